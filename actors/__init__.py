@@ -27,3 +27,7 @@ How the daemon starts, recovers and ends:
 
 Each of the other files has one actor, or a part of one.
 """
+
+from smeg import moved
+
+moved.install()

@@ -62,7 +62,7 @@ class Addressable(Protocol):
 
     name: str
     """Unique in a daemon: its kind, and `@` and the mesh id for an actor of a mesh."""
-    role: ActorKind
+    kind: ActorKind
     mesh: str
     address: Address
 

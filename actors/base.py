@@ -23,7 +23,7 @@ _SNAPSHOT_TYPES = frozenset(SNAPSHOTS)
 
 
 class Actor(Scheduled):
-    role: ActorKind
+    kind: ActorKind
     supervisor: Address | None = None
     """The address of Node, which gets `ActorFailed` or `ActorStopped` when this actor ends."""
 
@@ -31,7 +31,7 @@ class Actor(Scheduled):
         """`mesh`: the id of its mesh. Empty for the daemon's own actors."""
         self.runtime = runtime
         self.mesh = mesh
-        self.name = f"{self.role.value}@{mesh}" if mesh else self.role.value
+        self.name = f"{self.kind.value}@{mesh}" if mesh else self.kind.value
         self.address = runtime.address(self)
         self._directory: Directory | None = None
         self._early: list[Message] = []
@@ -139,9 +139,9 @@ class Actor(Scheduled):
 class CoreActor(Actor):
     """An actor that owns a core, and only passes messages to it and from it."""
 
-    def __init__(self, runtime: Runtime, mesh: str, core: Core, role: ActorKind | None = None) -> None:
-        """`role` is needed unless a subclass has one."""
-        self.role = role or self.role
+    def __init__(self, runtime: Runtime, mesh: str, core: Core, kind: ActorKind | None = None) -> None:
+        """`kind` is needed unless a subclass has one."""
+        self.kind = kind or self.kind
         super().__init__(runtime, mesh)
         self.core = core
 

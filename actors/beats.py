@@ -12,7 +12,7 @@ from smeg.edges.gossip.sealed_beats import name_of
 from smeg.edges.gossip.transport import Transport
 from smeg.errors import RemoteError
 from smeg.membership.switchboard import ConnectionTarget, Switchboard
-from smeg.wire import Word, unpack
+from smeg.wire import PayloadKind, unpack
 
 HEARTBEAT = m.Channel.HEARTBEAT
 
@@ -32,15 +32,15 @@ class Beats:
     def intercept(self, message: m.Received, transport: Transport, address: str, now: float) -> bool:
         """Handle a message that came over a connection, if it is about datagrams. Returns whether no other actor
         needs it. `address`: where this daemon listens."""
-        word = message.payload[:1]
-        if word == Word.BEAT.value:
+        kind = message.payload[:1]
+        if kind == PayloadKind.BEAT.value:
             for offer in self._datagrams.offer(message.curve, (address, transport.port), now):
                 transport.send(message.curve, message.mesh, HEARTBEAT.value, offer)
-        if word in (Word.BEAT_HERE.value, Word.BEAT_CAME.value, Word.BEAT_BRIEF.value):
+        if kind in (PayloadKind.UDP_BEAT_OFFER.value, PayloadKind.UDP_BEAT_ACK.value, PayloadKind.UDP_BEAT_SHORT.value):
             with suppress(RemoteError):
                 self._datagrams.negotiate(message.curve, *unpack(message.payload))
             return True
-        if word == Word.PING.value:
+        if kind == PayloadKind.PING.value:
             self._datagrams.pinged(message.curve, now)
         return False
 
@@ -60,7 +60,7 @@ class Beats:
         self, target: ConnectionTarget, message: m.Spread, transport: Transport, resolve: Resolve, now: float
     ) -> bool:
         """If this is a heartbeat, try to send it as a datagram. Returns whether that was done."""
-        if message.payload[:1] != Word.BEAT.value:
+        if message.payload[:1] != PayloadKind.BEAT.value:
             return False
         endpoints = partial(resolve, target.endpoints, now)
         if not self._datagrams.send(target.curve, message.mesh, message.payload, endpoints, now):

@@ -19,7 +19,7 @@ from actors.wiring import short_name
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.journal import Event
-from smeg.answers.mesh_view import SHORT
+from smeg.answers.mesh_view import SHORT_ID_LENGTH
 from smeg.answers.metrics import Queue
 from smeg.answers.queries import QUERIES, Query, is_early, lacks_members
 from smeg.config.configuration import Config
@@ -51,7 +51,7 @@ class _Pending:
 
 
 class ControlActor(Actor):
-    role = ActorKind.CONTROL
+    kind = ActorKind.CONTROL
 
     def __init__(self, runtime: Runtime, keys: Keys, config: Config) -> None:
         super().__init__(runtime)
@@ -83,7 +83,7 @@ class ControlActor(Actor):
                 for event in self._dashboard.update(message, self.runtime.wall()):
                     self._log(event)
                 if isinstance(message, m.LivenessChanged):
-                    leader = node_id(message.leader)[:SHORT] if message.leader else "none"
+                    leader = node_id(message.leader)[:SHORT_ID_LENGTH] if message.leader else "none"
                     self.runtime.log("info", "liveness", mesh=message.mesh, pruned=len(message.pruned), leader=leader)
         return []
 

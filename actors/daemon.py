@@ -38,7 +38,7 @@ from actors.stop_order import STAGES
 from actors.threads import ThreadedRuntime
 from smeg.config.configuration import Config
 from smeg.documents.keys import node_key
-from smeg.edges.disk.lock import await_end
+from smeg.edges.disk.lock import wait_until_unlocked
 from smeg.edges.disk.store import Store
 from smeg.edges.system.host_routes import routed_ipv4
 from smeg.edges.system.own_process import raise_open_files
@@ -53,9 +53,6 @@ from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from smeg.messages import Leftovers, Reload, Shutdown
 from smeg.model.ipv4 import mapped
-from smeg.moved import departed
-
-__getattr__ = departed(__name__)
 
 LEFT_BY_SIGNAL = {
     signal.SIGINT: Leftovers.NOTHING,
@@ -228,7 +225,7 @@ def run(config: Config, read: Callable[[], Config], clean_up: bool) -> Problem |
         return None
     try:
         if not clean_up:
-            await_end(config.state_dir, LOCK_TIMEOUT, END_TIMEOUT)
+            wait_until_unlocked(config.state_dir, LOCK_TIMEOUT, END_TIMEOUT)
         return serve(config, read, clean_up)
     except LocalError as error:
         return error.problem

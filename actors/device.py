@@ -29,7 +29,6 @@ from smeg.model.forwarding import Setting
 from smeg.model.hooks import Hook, Hooks
 from smeg.model.members import Members
 from smeg.model.new_keys import KeptKey
-from smeg.moved import departed
 from smeg.schedule import Schedule
 from smeg.tunnels.controller import InterfaceController
 from smeg.tunnels.monitor import TunnelMonitor
@@ -40,8 +39,6 @@ POLL_INTERVAL = 0.1
 DOWN_LIMIT = 3.0
 """The timeout of a hook that runs when an interface is removed, in seconds. A daemon that is stopped has to end
 soon."""
-
-__getattr__ = departed(__name__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +56,7 @@ class DeviceSettings:
 
 
 class DeviceActor(Actor):
-    role = ActorKind.DEVICE
+    kind = ActorKind.DEVICE
 
     def __init__(
         self,

@@ -39,7 +39,7 @@ SHORT_NAMES_DELAY = 0.5
 
 
 class DnsActor(Actor):
-    role = ActorKind.DNS
+    kind = ActorKind.DNS
 
     def __init__(
         self,
@@ -77,7 +77,7 @@ class DnsActor(Actor):
         match message:
             case m.Readable():
                 for server in self._servers.values():
-                    server.serve(self._responder.answer, self._zone.serves, now)
+                    server.serve(self._responder.answer, self._zone.allows_client, now)
             case m.MeshStarted(mesh):
                 if self._retry_at is not None:
                     # One of the addresses may belong to this mesh.

@@ -47,7 +47,7 @@ PROBLEM_CODES = (EXIT_GONE, EXIT_OPEN, UNTRANSLATED, IPV4_CLASH, "packet-filter"
 
 
 class ExitActor(Actor):
-    role = ActorKind.EXIT
+    kind = ActorKind.EXIT
 
     def __init__(
         self,

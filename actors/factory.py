@@ -164,7 +164,7 @@ class ActorFactory:
         # Either no other member has said where it sees this host, or the router may still open ports.
         provisional = (asks_peers and not self.seen) or config.port_mapping
         role = RoleSetting.METERED if config.metered else RoleSetting(config.role)
-        if role is RoleSetting.AUTO and config.routes.leads_on:
+        if role is RoleSetting.AUTO and config.routes.forwards_for_others:
             # A client forwards nothing, but this node is configured to forward packets.
             role = RoleSetting.PEER
         return MeshSettings(config.name, role, gossip, config.keep_alive_wg, provisional)

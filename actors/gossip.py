@@ -44,7 +44,6 @@ from smeg.liveness.line_times import LineTimes
 from smeg.liveness.watched_links import Outcome, WatchedLinks
 from smeg.local.settings import Keys
 from smeg.membership.switchboard import Switchboard
-from smeg.moved import departed
 from smeg.schedule import Schedule
 
 COUNT_EVERY = 2.0
@@ -73,11 +72,9 @@ OUTCOMES = {
 }
 """The meaning of a failed attempt for the endpoint. For other reasons, the endpoint was not even tried."""
 
-__getattr__ = departed(__name__)
-
 
 class GossipActor(Actor):
-    role = ActorKind.GOSSIP
+    kind = ActorKind.GOSSIP
 
     def __init__(
         self,
@@ -146,7 +143,7 @@ class GossipActor(Actor):
                 return [*self._read(now), *self._beats.read(self.transport, now)]
             case m.Spread():
                 self.outbox.spread(message, now)
-            case m.SendMember() | m.SendGuest():
+            case m.SendMember() | m.SendStranger():
                 self.outbox.send(message, now)
             case m.Watched():
                 self._watched.set_watched(message)

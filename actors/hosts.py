@@ -37,7 +37,7 @@ def _clashing_networks(meshes: Iterable[Network]) -> list[Network]:
 
 
 class HostsActor(Actor):
-    role = ActorKind.HOSTS
+    kind = ActorKind.HOSTS
 
     def __init__(self, runtime: Runtime, path: str, zone: str = "smeg") -> None:
         super().__init__(runtime)

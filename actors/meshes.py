@@ -16,12 +16,12 @@ from actors.address import ActorKind
 from actors.factory import ActorFactory
 from actors.runtime import Runtime
 from actors.supervision import DAY, MAX_TICKETS, STOP_TIMEOUT, NodeProblems, Supervisor
-from actors.wiring import OF_A_MESH, Directory, Slot
+from actors.wiring import MESH_ACTORS, Directory, Slot
 from smeg import messages as m
 from smeg.answers.mesh_view import find_mesh
 from smeg.core import Message
 from smeg.device.interface_names import interface_name
-from smeg.dns_labels import spelt
+from smeg.dns_labels import label_or_text
 from smeg.documents.keys import new_secret
 from smeg.documents.tokens import Token
 from smeg.errors import LocalError, Problem
@@ -84,7 +84,7 @@ class MeshEntry:
 
     @property
     def slots(self) -> list[Slot]:
-        return [(kind, self.stored.id) for kind in OF_A_MESH]
+        return [(kind, self.stored.id) for kind in MESH_ACTORS]
 
     @property
     def interrupted(self) -> Problem:
@@ -138,7 +138,7 @@ class Meshes(dict[str, MeshEntry]):
     def create(self, name: str, keys: Keys, ticket: int) -> None:
         """Start a new mesh. Raises `LocalError`."""
         self._check_limit()
-        name = spelt(name)
+        name = label_or_text(name)
         if name in self.names().values():
             raise LocalError("name-taken", f"this node is already in a mesh called {name}", "choose another name")
         entropy = self._runtime.entropy

@@ -24,7 +24,7 @@ PAGE_TIMEOUT = 5.0
 
 
 class MetricsActor(Actor):
-    role = ActorKind.METRICS
+    kind = ActorKind.METRICS
 
     def __init__(self, runtime: Runtime, address: IPv4Address | IPv6Address, port: int) -> None:
         super().__init__(runtime)

@@ -38,7 +38,6 @@ from smeg.local.requests import COMMANDS as LOCAL_COMMANDS
 from smeg.local.settings import Keys, Origin
 from smeg.membership.core import HISTORY
 from smeg.model.restored import REPLACED
-from smeg.moved import departed
 from smeg.paths.evictions import COMMAND as EVICTED
 from smeg.schedule import Schedule
 
@@ -49,11 +48,9 @@ ANSWERED_BY = {EVICTED: ActorKind.PATHS, HISTORY: ActorKind.MEMBERSHIP}
 MESH_COMMANDS = frozenset({*LOCAL_COMMANDS, *ANSWERED_BY})
 _NO_STORE = Problem("interrupted", "the state folder cannot be used at the moment", "see `smeg-cli status`")
 
-__getattr__ = departed(__name__)
-
 
 class Node(Actor):
-    role = ActorKind.NODE
+    kind = ActorKind.NODE
 
     def __init__(
         self,
@@ -79,7 +76,7 @@ class Node(Actor):
         their number."""
         self._stop: StagedStop | None = None
         """Set while the daemon is ending."""
-        self._last_report = m.Supervised(0, ())
+        self._last_report = m.SupervisorReport(0, ())
 
     def open(self) -> None:
         """Start the daemon. Like every actor, this one begins when it gets its first directory."""
@@ -113,7 +110,7 @@ class Node(Actor):
                 return self._actor_failed(message, now)
             case m.ActorStopped(_, actor_id) if slot := self._supervisor.slot_of(actor_id):
                 return self._supervisor.ended(slot)
-            case m.StoreFailed(mesh, problem):
+            case m.DiskFailed(mesh, problem):
                 self._problems.add(problem, now + STORE_FAILURE_SHOWN_FOR)
                 self._meshes.load_failed(mesh, now)
             case m.DeviceReady(mesh) if mesh in self._meshes:
@@ -159,7 +156,7 @@ class Node(Actor):
         actors, problems = self._supervisor.states(), self._problems.all()
         if (actors, problems) == (self._last_report.actors, self._last_report.problems):
             return []
-        self._last_report = m.Supervised(self._last_report.version + 1, actors, problems)
+        self._last_report = m.SupervisorReport(self._last_report.version + 1, actors, problems)
         return [self._last_report]
 
     # Starting.

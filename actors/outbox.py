@@ -23,7 +23,7 @@ MAX_HELD_BYTES = 512 * 1024
 """for each receiver."""
 MAX_HELD_RECEIVERS = 1024
 
-Outgoing = m.SendMember | m.SendGuest
+Outgoing = m.SendMember | m.SendStranger
 
 
 class HeldMessages:
@@ -58,7 +58,7 @@ class Outbox:
 
     def send(self, message: Outgoing, now: float) -> None:
         try:
-            target = self._switchboard.line(message)
+            target = self._switchboard.target_of(message)
         except RemoteError:
             self.unknown_receivers += 1
             return

@@ -9,7 +9,7 @@ from smeg.paths.core import Paths
 
 
 class PathsActor(CoreActor):
-    role = ActorKind.PATHS
+    kind = ActorKind.PATHS
 
     def __init__(self, runtime: Runtime, mesh: str, core: Paths) -> None:
         super().__init__(runtime, mesh, core)

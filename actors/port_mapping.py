@@ -38,7 +38,7 @@ class RouterAnswered:
 
 
 class PortMappingActor(Actor):
-    role = ActorKind.PORT_MAPPING
+    kind = ActorKind.PORT_MAPPING
 
     def __init__(self, runtime: Runtime, nonce: bytes) -> None:
         super().__init__(runtime)

@@ -28,7 +28,7 @@ million routes."""
 
 
 class ProberActor(Actor):
-    role = ActorKind.PROBER
+    kind = ActorKind.PROBER
 
     def __init__(
         self,

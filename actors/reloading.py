@@ -131,7 +131,7 @@ def _save_switch(config: Config, request: m.Request) -> Config:
     """Save the setting of one of `SWITCHES`, and return the configuration with it. Raises `LocalError`."""
     match request.command:
         case "exit":
-            switch = config.exit.turned(request.arguments)
+            switch = config.exit.after_request(request.arguments)
             write_switch(config.state_dir, switch)
             return replace(config, exit=switch)
         case "share":

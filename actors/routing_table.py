@@ -7,4 +7,4 @@ from actors.base import CoreActor
 
 
 class RoutingTableActor(CoreActor):
-    role = ActorKind.ROUTING
+    kind = ActorKind.ROUTING

@@ -81,7 +81,7 @@ class _Mesh:
 class RulesActor(Actor):
     """`open_table` gives the table for the name of an interface."""
 
-    role = ActorKind.RULES
+    kind = ActorKind.RULES
 
     def __init__(self, runtime: Runtime, own: NodeKey, open_table: Callable[[str], Table] = RulesTable) -> None:
         super().__init__(runtime)

@@ -49,11 +49,11 @@ class Disk(Protocol):
 
     def take_backup(self) -> Path: ...
 
-    def note_backup(self, meshes: Iterable[str]) -> None: ...
+    def mark_backed_up(self, meshes: Iterable[str]) -> None: ...
 
-    def note_export(self, mesh: str) -> None: ...
+    def mark_root_exported(self, mesh: str) -> None: ...
 
-    def save_worked(self, mesh: str, endpoints: Iterable[Endpoint]) -> None: ...
+    def save_endpoints(self, mesh: str, endpoints: Iterable[Endpoint]) -> None: ...
 
     def forget_root(self, mesh: str) -> None: ...
 
@@ -81,7 +81,7 @@ class _PendingWrite:
 
 
 class StoreActor(Actor):
-    role = ActorKind.STORE
+    kind = ActorKind.STORE
 
     def __init__(self, runtime: Runtime, open_disk: Callable[[], Disk]) -> None:
         super().__init__(runtime)
@@ -116,7 +116,7 @@ class StoreActor(Actor):
             case m.EndpointsWorked(mesh_id, endpoints):
                 # An error is not reported: without these endpoints, the next daemon only needs longer to connect.
                 with suppress(LocalError):
-                    self.disk.save_worked(mesh_id, endpoints)
+                    self.disk.save_endpoints(mesh_id, endpoints)
             case m.LoadMesh(mesh_id):
                 return self._load(mesh_id, now)
             case m.ForgetMesh(mesh_id, ended):
@@ -124,9 +124,9 @@ class StoreActor(Actor):
             case m.TakeBackup(ticket):
                 return self._back_up(ticket, now)
             case m.NoteBackup(ticket, meshes):
-                return self._mark_keys_as_copied(ticket, lambda: self.disk.note_backup(meshes))
+                return self._mark_keys_as_copied(ticket, lambda: self.disk.mark_backed_up(meshes))
             case m.NoteExport(ticket, mesh_id):
-                return self._mark_keys_as_copied(ticket, lambda: self.disk.note_export(mesh_id))
+                return self._mark_keys_as_copied(ticket, lambda: self.disk.mark_root_exported(mesh_id))
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
@@ -141,7 +141,7 @@ class StoreActor(Actor):
         try:
             write()
         except LocalError as error:
-            return [m.SaveFailed(mesh, ticket, error.problem), m.StoreFailed(mesh, error.problem)]
+            return [m.SaveFailed(mesh, ticket, error.problem), m.DiskFailed(mesh, error.problem)]
         return [m.Saved(mesh, ticket)]
 
     def _save_mesh(self, mesh: StoredMesh, forget_root: bool) -> None:
@@ -158,7 +158,7 @@ class StoreActor(Actor):
                 # Documents may still arrive for a mesh that was just forgotten. They are dropped.
                 if error.problem.code != "mesh-unknown":
                     self._write_at = now + RETRY_INTERVAL
-                    return [m.StoreFailed(mesh, error.problem)]
+                    return [m.DiskFailed(mesh, error.problem)]
             del self._pending[mesh]
         return []
 
@@ -167,14 +167,14 @@ class StoreActor(Actor):
         try:
             return [m.MeshLoaded(self.disk.load_mesh(mesh))]
         except LocalError as error:
-            return [m.StoreFailed(mesh, error.problem)]
+            return [m.DiskFailed(mesh, error.problem)]
 
     def _forget(self, mesh: str, ended: Ended | None) -> Iterable[Message]:
         self._pending.pop(mesh, None)
         try:
             kept = self.disk.forget_mesh(mesh, ended)
         except LocalError as error:
-            return [m.StoreFailed(mesh, error.problem), m.MeshForgotten(mesh)]
+            return [m.DiskFailed(mesh, error.problem), m.MeshForgotten(mesh)]
         return [m.MeshForgotten(mesh, str(kept or ""))]
 
     def _back_up(self, ticket: int, now: float) -> Iterable[Message]:

@@ -110,7 +110,7 @@ class Supervisor:
 
     def start(self, actor: Actor) -> Address:
         """The actor begins to work when it gets its first `Directory`."""
-        slot = (actor.role, actor.mesh)
+        slot = (actor.kind, actor.mesh)
         self._last_id += 1
         actor.address.actor_id = self._last_id
         actor.supervisor = self._node

@@ -17,7 +17,7 @@ import pykka
 
 from actors.address import Address, Addressable
 from actors.logs import log
-from actors.runtime import INBOX_BOUND, URGENT
+from actors.runtime import MAX_INBOX_MESSAGES, NEVER_DROPPED
 from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.messages import Readable, Tick
@@ -46,7 +46,7 @@ class ThreadInbox:
         if self.thread is None or not self.alive:
             return
         with self._lock:
-            if self.waiting >= INBOX_BOUND and not isinstance(message, URGENT):
+            if self.waiting >= MAX_INBOX_MESSAGES and not isinstance(message, NEVER_DROPPED):
                 self.dropped += 1
                 return
             self.waiting += 1

@@ -19,7 +19,7 @@ from random import Random
 from typing import Any
 
 from actors.address import Address, Addressable
-from actors.runtime import INBOX_BOUND, URGENT
+from actors.runtime import MAX_INBOX_MESSAGES, NEVER_DROPPED
 from smeg.core import Message
 from smeg.messages import Tick
 
@@ -72,7 +72,7 @@ class VirtualInbox:
         if not self.alive:
             return
         count = len(self._waiting)
-        if count >= INBOX_BOUND and not isinstance(message, URGENT):
+        if count >= MAX_INBOX_MESSAGES and not isinstance(message, NEVER_DROPPED):
             self.dropped += 1
             return
         if count >= self.peak:

@@ -16,16 +16,16 @@ from smeg.core import Message
 Slot = tuple[ActorKind, str]
 """A kind of actor, and a mesh id that is empty for the daemon's own actors. A slot has one actor at a time."""
 
-OF_A_MESH = (ActorKind.DEVICE, ActorKind.PATHS, ActorKind.MEMBERSHIP, ActorKind.HEARTBEAT, ActorKind.MESH)
+MESH_ACTORS = (ActorKind.DEVICE, ActorKind.PATHS, ActorKind.MEMBERSHIP, ActorKind.HEARTBEAT, ActorKind.MESH)
 """The actors that every mesh has, in the order in which they are started."""
 
-NAMING = (ActorKind.DNS, ActorKind.HOSTS)
+NAME_SERVICES = (ActorKind.DNS, ActorKind.HOSTS)
 """The actors that make names known on this host."""
 
 LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.SendMember: (ActorKind.GOSSIP,),
     m.Spread: (ActorKind.GOSSIP,),
-    m.SendGuest: (ActorKind.GOSSIP,),
+    m.SendStranger: (ActorKind.GOSSIP,),
     m.Dial: (ActorKind.GOSSIP,),
     m.ListenAt: (ActorKind.GOSSIP,),
     m.MembersFoundAt: (ActorKind.GOSSIP, ActorKind.DEVICE, ActorKind.CONTROL),
@@ -43,7 +43,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.CONTROL,
         ActorKind.EXIT,
         ActorKind.RULES,
-        *NAMING,
+        *NAME_SERVICES,
     ),
     m.LivenessChanged: (
         ActorKind.MEMBERSHIP,
@@ -52,7 +52,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.PATHS,
         ActorKind.MESH,
         ActorKind.CONTROL,
-        *NAMING,
+        *NAME_SERVICES,
     ),
     m.TunnelsSeen: (ActorKind.PATHS, ActorKind.MESH, ActorKind.CONTROL),
     m.PathsChanged: (ActorKind.DEVICE, ActorKind.MESH, ActorKind.GOSSIP, ActorKind.CONTROL),
@@ -65,17 +65,17 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.LinkRefused: (ActorKind.HEARTBEAT,),
     m.LinkSilent: (ActorKind.HEARTBEAT,),
     m.LinkRestored: (ActorKind.DEVICE,),
-    m.RootChanged: (ActorKind.HEARTBEAT, ActorKind.CONTROL),
+    m.DigestChanged: (ActorKind.HEARTBEAT, ActorKind.CONTROL),
     m.RoleFound: (ActorKind.CONTROL,),
     m.DateChanged: (ActorKind.MESH,),
-    m.RootDiffers: (ActorKind.MEMBERSHIP,),
+    m.DigestDiffers: (ActorKind.MEMBERSHIP,),
     m.StaticClientsServed: (ActorKind.DEVICE, ActorKind.EXIT),
-    m.AnnexesChanged: (ActorKind.ROUTING, ActorKind.MESH, ActorKind.CONTROL, ActorKind.RULES, *NAMING),
+    m.AnnexesChanged: (ActorKind.ROUTING, ActorKind.MESH, ActorKind.CONTROL, ActorKind.RULES, *NAME_SERVICES),
     m.AdvertisementsChanged: (ActorKind.MESH, ActorKind.CONTROL),
     m.Admitted: (ActorKind.ROUTING, ActorKind.CONTROL),
     m.Reconfigured: (ActorKind.ROUTING, ActorKind.CONTROL),
     m.SelfConfigured: (ActorKind.MESH,),
-    m.AuthorityChanged: (ActorKind.MESH, ActorKind.CONTROL, ActorKind.ROUTING, *NAMING, ActorKind.RULES),
+    m.AuthorityChanged: (ActorKind.MESH, ActorKind.CONTROL, ActorKind.ROUTING, *NAME_SERVICES, ActorKind.RULES),
     m.RulesEnforced: (ActorKind.MESH, ActorKind.CONTROL),
     m.HistoryAsked: (ActorKind.MEMBERSHIP,),
     m.DocumentsLost: (ActorKind.MEMBERSHIP,),
@@ -127,12 +127,12 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.Loaded: (ActorKind.NODE,),
     m.MeshLoaded: (ActorKind.NODE,),
     m.MeshForgotten: (ActorKind.NODE,),
-    m.StoreFailed: (ActorKind.NODE,),
+    m.DiskFailed: (ActorKind.NODE,),
     m.Saved: (ActorKind.MESH,),
     m.SaveFailed: (ActorKind.MESH,),
     m.Publish: (ActorKind.MEMBERSHIP,),
     m.Countersign: (ActorKind.MEMBERSHIP,),
-    m.MeshStarted: (ActorKind.NODE, ActorKind.CONTROL, ActorKind.ROUTING, ActorKind.RULES, *NAMING),
+    m.MeshStarted: (ActorKind.NODE, ActorKind.CONTROL, ActorKind.ROUTING, ActorKind.RULES, *NAME_SERVICES),
     m.MeshStopped: (
         ActorKind.NODE,
         ActorKind.CONTROL,
@@ -141,13 +141,13 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.PORT_MAPPING,
         ActorKind.EXIT,
         ActorKind.RULES,
-        *NAMING,
+        *NAME_SERVICES,
     ),
     m.MeshAnnounced: (ActorKind.CONTROL,),
     m.MeshRekeyed: (ActorKind.NODE,),
     m.Request: (ActorKind.NODE,),
     m.Reply: (ActorKind.CONTROL,),
-    m.Supervised: (ActorKind.CONTROL,),
+    m.SupervisorReport: (ActorKind.CONTROL,),
     m.GossipReady: (ActorKind.NODE, ActorKind.CONTROL, ActorKind.PORT_MAPPING, ActorKind.RULES),
     m.AddressesFound: (ActorKind.NODE, ActorKind.PORT_MAPPING),
     m.ControlReady: (ActorKind.NODE,),
@@ -171,7 +171,7 @@ SNAPSHOTS = (
     m.MembersChanged,
     m.LivenessChanged,
     m.Watched,
-    m.RootChanged,
+    m.DigestChanged,
     m.RoleFound,
     m.ReplicasCompared,
     m.RoutesChanged,
@@ -199,7 +199,7 @@ SNAPSHOTS = (
     m.DeviceReady,
     m.DeviceApplied,
     m.DeviceWarned,
-    m.Supervised,
+    m.SupervisorReport,
     m.MeshStarted,
     m.GossipReady,
     m.PortsOpened,
@@ -230,7 +230,7 @@ class Directory:
         mesh = getattr(message, "mesh", "")
         if isinstance(message, m.Received):
             return [(BY_CHANNEL[message.channel], mesh)]
-        return [(kind, mesh if kind in OF_A_MESH else "") for kind in LISTENERS[type(message)]]
+        return [(kind, mesh if kind in MESH_ACTORS else "") for kind in LISTENERS[type(message)]]
 
     def addresses(self, message: Message) -> tuple[Address, ...]:
         """The addresses of the running actors that listen to `message`."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 from math import inf
 from random import Random
 
-FIRST = 0.5
-CEILING = 30.0
-FORGIVEN_AFTER = 60.0
+FIRST_WAIT = 0.5
+LONGEST_WAIT = 30.0
+RESET_AFTER = 60.0
 
 
 class Backoff:
@@ -20,9 +20,9 @@ class Backoff:
     def __init__(
         self,
         random: Random | None = None,
-        first: float = FIRST,
-        longest: float = CEILING,
-        calm: float = FORGIVEN_AFTER,
+        first: float = FIRST_WAIT,
+        longest: float = LONGEST_WAIT,
+        calm: float = RESET_AFTER,
     ) -> None:
         self._random = random
         self._first = first

@@ -8,9 +8,9 @@ from smeg.errors import LocalError
 
 EARLIEST = 1_704_067_200
 """seconds since 1970: the beginning of 2024. smegmesh did not exist yet."""
-APART = 60
+TOLERATED_SKEW = 60
 """seconds by which a clock may be wrong before anybody is told."""
-KEEP_RIGHT = "a service such as chrony or systemd-timesyncd keeps it right"
+NTP_ADVICE = "a service such as chrony or systemd-timesyncd keeps it right"
 
 
 def check_clock(wall: int) -> None:
@@ -18,7 +18,7 @@ def check_clock(wall: int) -> None:
     if wall < EARLIEST:
         shown = datetime.fromtimestamp(max(0, wall), UTC).date()
         message = f"the clock of this host shows {shown}, so other members would reject its signatures"
-        hint = f"try again when the clock is right: NTP often sets it a minute after the start, and {KEEP_RIGHT}"
+        hint = f"try again when the clock is right: NTP often sets it a minute after the start, and {NTP_ADVICE}"
         raise LocalError("clock-wrong", message, hint)
 
 
@@ -27,7 +27,7 @@ def plausible_time(wall: int, earliest: int, latest: int) -> int:
     return wall if earliest <= wall <= latest else earliest
 
 
-def difference(ahead: int) -> str:
+def skew_text(ahead: int) -> str:
     """The error of a clock that is `ahead` seconds ahead, in words such as `3 days behind`."""
     size, unit = next(((size, unit) for size, unit in _UNITS if abs(ahead) >= 2 * size), _UNITS[-1])
     return f"{round(abs(ahead) / size)} {unit} {'ahead' if ahead > 0 else 'behind'}"
@@ -35,7 +35,7 @@ def difference(ahead: int) -> str:
 
 def how_to_set(ahead: int) -> str:
     """The command that corrects a clock that is `ahead` seconds ahead, and how to keep it right."""
-    return f"set it with `sudo date -s '{-ahead:+d} seconds'`; {KEEP_RIGHT}"
+    return f"set it with `sudo date -s '{-ahead:+d} seconds'`; {NTP_ADVICE}"
 
 
 _UNITS = ((365 * 86400, "years"), (86400, "days"), (3600, "hours"), (60, "minutes"), (1, "seconds"))

@@ -21,13 +21,13 @@ def decode(data: bytes) -> str:
     """Decode text in UTF-8, UTF-16 or UTF-32, with or without a byte-order mark.
 
     A byte that is not UTF-8 becomes a lone surrogate, as in file names (PEP 383). In a comment it does no harm.
-    Elsewhere `odd` reports it.
+    Elsewhere `one_line_problem` reports it.
     """
     encoding = detect_encoding(data)
     return data.decode(encoding, "surrogateescape" if encoding.startswith("utf-8") else "replace")
 
 
-def undecoded(text: str) -> str:
+def encoding_problem(text: str) -> str:
     """The problem with a text that contains bytes that are not UTF-8, and what to do; empty if there are none."""
     if UNDECODED.search(text) is None:
         return ""
@@ -36,35 +36,35 @@ def undecoded(text: str) -> str:
     return f"is not saved as UTF-8 (save the file as UTF-8; in Windows-1252 it reads {meant!r})"
 
 
-def odd(text: str) -> str:
+def one_line_problem(text: str) -> str:
     """The problem with a text that should be one printable line, and what to do; empty if there is none."""
-    if words := undecoded(text):
+    if words := encoding_problem(text):
         return words
     character = next((character for character in text if not character.isprintable()), "")
-    return f"holds {named(character)}, which is invisible (type the text again)" if character else ""
+    return f"holds {character_name(character)}, which is invisible (type the text again)" if character else ""
 
 
-def named(character: str) -> str:
+def character_name(character: str) -> str:
     """The name and the number of a character."""
     usual = {"\t": "a tab", "\n": "a line break", "\r": "a line break", "\xa0": "a no-break space"}
     words = usual.get(character) or f"the character {name(character, 'without a name').lower()}"
     return f"{words} (U+{ord(character):04X})"
 
 
-def straight(text: str) -> str:
+def with_straight_quotes(text: str) -> str:
     """`text` with the quotes of word processors replaced by those that programs understand."""
     return text.translate(_QUOTES)
 
 
-def legible(text: str) -> str:
+def without_shaping(text: str) -> str:
     """`text` without characters that only shape their neighbours."""
     return _SHAPING.sub("", text)
 
 
-def shows(text: str) -> bool:
+def is_visible(text: str) -> bool:
     """Whether every character of a text can be seen, or shapes one that can. A character that is newer than this
     Python's Unicode counts as visible."""
-    legible_text = legible(text)
+    legible_text = without_shaping(text)
     if legible_text.isprintable():
         return True
     return all(character.isprintable() or category(character) == "Cn" for character in legible_text)

@@ -11,9 +11,9 @@ from codecs import lookup
 from functools import lru_cache
 from unicodedata import category, name, normalize
 
-from smeg.notation import ordinary, shown
+from smeg.notation import short_repr, single_spaced
 
-WORDS = "1 to 63 letters, digits and -, no - at either end"
+LABEL_RULE = "1 to 63 letters, digits and -, no - at either end"
 _LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _ENCODED = re.compile(r"\bxn--[a-z0-9-]+")
 _PUNYCODE = lookup("punycode")
@@ -23,14 +23,14 @@ _ALIKE = {"HIRAGANA": "CJK", "KATAKANA": "CJK", "KATAKANA-HIRAGANA": "CJK", "HAN
 
 def label(text: str) -> str:
     """The DNS label for a name. Upper and lower case mean the same. Raises `ValueError`, which says what is wrong."""
-    lowered = ordinary(text).lower()
+    lowered = single_spaced(text).lower()
     found = lowered if lowered.isascii() else _encoded(lowered)
     if not _LABEL.fullmatch(found):
-        raise ValueError(f"is {shown(text)}{meant(lowered)}")
+        raise ValueError(f"is {short_repr(text)}{did_you_mean(lowered)}")
     return found
 
 
-def meant(text: str) -> str:
+def did_you_mean(text: str) -> str:
     """The valid name that was probably meant by one that is not valid: ` (did you mean my-home?)`."""
     near = re.sub(r"[\W_]+", "-", text.lower()).strip("-")
     return f" (did you mean {near}?)" if near != text and is_label(near) else ""
@@ -40,7 +40,7 @@ def is_label(text: str) -> bool:
     return _LABEL.fullmatch(text if text.isascii() else _encoded(text)) is not None
 
 
-def spelt(text: str) -> str:
+def label_or_text(text: str) -> str:
     """The label for a name that somebody searches for. A text that cannot be a label stays as it is."""
     try:
         return label(text)

@@ -14,7 +14,7 @@ _CONTROL_SOCKET = "control.sock"
 _CONFIG = "node.yaml"
 
 
-def usual_folders(root: bool, environ: Mapping[str, str]) -> tuple[Path, Path]:
+def default_folders(root: bool, environ: Mapping[str, str]) -> tuple[Path, Path]:
     """The default `stateDir` and `runtimeDir`. Relative XDG paths are ignored, as the specification demands. Raises
     `LocalError` (`no-home`)."""
     if root:
@@ -28,7 +28,7 @@ def usual_folders(root: bool, environ: Mapping[str, str]) -> tuple[Path, Path]:
     return state_dir, runtime_dir
 
 
-def usual_config(root: bool, environ: Mapping[str, str]) -> Path:
+def default_config_file(root: bool, environ: Mapping[str, str]) -> Path:
     """The path for a new configuration file."""
     own = None if root else _xdg(environ, "XDG_CONFIG_HOME", ".config")
     # A user without a home is a service, and services have their configuration in /etc.
@@ -41,8 +41,8 @@ def config_files(root: bool, environ: Mapping[str, str]) -> tuple[Path, ...]:
     For root, the second one is in the state folder. It is for systems with a read-only `/etc`, such as some containers
     and image-based systems.
     """
-    usual = usual_config(root, environ)
-    return (usual, usual_folders(root, environ)[0] / _CONFIG) if root else (usual,)
+    usual = default_config_file(root, environ)
+    return (usual, default_folders(root, environ)[0] / _CONFIG) if root else (usual,)
 
 
 def control_socket(runtime_dir: Path) -> Path:

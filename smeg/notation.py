@@ -23,7 +23,7 @@ _NAMES: Mapping[str, tuple[str, ...]] = {
 _AMOUNT = r"[0-9]{1,9}(?:\.[0-9]{1,6})?"
 DURATION_PATTERN = "(?=[0-9])" + " *".join(f"(?:{_AMOUNT} *(?:{'|'.join(names)}))?" for names in _NAMES.values())
 """A duration with units, for `re` and for JSON schemas."""
-DURATION_WORDS = "a duration like 10s, 10m or 1h30m"
+DURATION_RULE = "a duration like 10s, 10m or 1h30m"
 _PARTS = re.compile(f"({_AMOUNT}) *([a-z]+)")
 _UNIT_OF = {name: unit for unit, names in _NAMES.items() for name in names}
 
@@ -35,7 +35,7 @@ BYTES: Mapping[str, int] = {
 }  # fmt: skip
 """By unit in lower case. K, M and G alone are powers of 1024, as in GNU's tools and systemd."""
 SIZE_PATTERN = r"[0-9]{1,15}(?:\.[0-9]{1,6})? *(?:[KkMmGg](?:i?[Bb])?|[Bb])?"
-SIZE_WORDS = "a size like 1420, 100 MiB or 2 GB"
+SIZE_RULE = "a size like 1420, 100 MiB or 2 GB"
 _SIZE = re.compile(r"([0-9.]+) *([A-Za-z]*)")
 
 _DECIMAL = re.compile(r"[-+]?[0-9][0-9_]*(?:\.0)?")
@@ -45,35 +45,35 @@ _GROUPED = re.compile(r"[0-9]{1,3}(?:[., '\u2019][0-9]{3})+")
 _LONGEST = 400
 """characters of a number. Python refuses numbers with thousands of digits."""
 _TRUTH = {"true": True, "yes": True, "y": True, "on": True, "false": False, "no": False, "n": False, "off": False}
-TRUTH_PATTERN = "|".join(sorted({form(word) for word in _TRUTH for form in (str.lower, str.upper, str.capitalize)}))
+BOOLEAN_PATTERN = "|".join(sorted({form(word) for word in _TRUTH for form in (str.lower, str.upper, str.capitalize)}))
 _ALMOST_TRUTH = {"1": "true", "enabled": "true", "enable": "true", "0": "false", "disabled": "false"}
 
 
-def shown(value: object) -> str:
+def short_repr(value: object) -> str:
     """A value on one short line. Characters that cannot be printed are escaped."""
     # Python has no `repr` for numbers with more digits than `sys.set_int_max_str_digits` allows.
     text = hex(value) if isinstance(value, int) and value.bit_length() > 256 else repr(value)
     return text if len(text) <= 60 else f"{text[:59]}…"
 
 
-def ordinary(text: str) -> str:
+def single_spaced(text: str) -> str:
     """`text` with every kind of blank replaced by a single space, and without blanks at its ends."""
     return " ".join(text.split())
 
 
 def duration(text: str) -> float:
     """Read a duration in seconds: `10s`, `250ms`, `1.5h`, `1h30m`, `2 days`. It needs a unit, except for 0."""
-    normalized = ordinary(text)
+    normalized = single_spaced(text)
     if normalized == "0":
         return 0.0
     if re.fullmatch(DURATION_PATTERN, normalized) is None:
-        raise ValueError(f"{shown(text)} {_no_duration(normalized)}")
+        raise ValueError(f"{short_repr(text)} {_no_duration(normalized)}")
     return sum(float(amount) * SECONDS[_UNIT_OF[name]] for amount, name in _PARTS.findall(normalized))
 
 
 def seconds(text: str) -> float:
     """Read a duration as `duration` does. A number without a unit is in seconds."""
-    return float(ordinary(text).replace("_", "")) if _is_number(text) else duration(text)
+    return float(single_spaced(text).replace("_", "")) if _is_number(text) else duration(text)
 
 
 def _no_duration(normalized: str) -> str:
@@ -92,7 +92,7 @@ def _no_duration(normalized: str) -> str:
     units = re.findall(r"[^\W\d_]+", normalized)
     unknown = next((unit for unit in units if unit not in _UNIT_OF), None)
     if unknown is not None and normalized[:1].isdecimal():
-        return f"has the unit {shown(unknown)}; units are {_or(SECONDS)}"
+        return f"has the unit {short_repr(unknown)}; units are {_or(SECONDS)}"
     last = re.fullmatch(rf"(.*?([a-z]+)) *({_AMOUNT})", normalized)
     if last is not None and re.fullmatch(DURATION_PATTERN, last[1]) and _UNIT_OF[last[2]] != "ms":
         units_below = list(SECONDS)[list(SECONDS).index(_UNIT_OF[last[2]]) + 1 :]
@@ -118,46 +118,46 @@ def duration_text(value: float) -> str:
 
 def size(text: str, unit: int = 1) -> int:
     """Read a size in bytes: `1420`, `100 MiB`, `1.5 GB`. A number without a unit counts units of `unit` bytes."""
-    normalized = ordinary(text)
+    normalized = single_spaced(text)
     found = _SIZE.fullmatch(normalized) if re.fullmatch(SIZE_PATTERN, normalized) else None
     if found is None:
-        raise ValueError(f"{shown(text)} is not a size{_meant_number(text)}")
+        raise ValueError(f"{short_repr(text)} is not a size{_meant_number(text)}")
     each = BYTES[found[2].lower()] if found[2] else unit
     return round(float(found[1]) * each)
 
 
-def whole(text: str) -> int:
+def whole_number(text: str) -> int:
     """Read a whole number. Leading zeros are ignored."""
-    normalized = ordinary(text)
+    normalized = single_spaced(text)
     if len(normalized) <= _LONGEST and _DECIMAL.fullmatch(normalized):
         return int(normalized.removesuffix(".0").replace("_", ""))
     if len(normalized) <= _LONGEST and _OTHER_BASE.fullmatch(normalized) and not normalized.endswith("_"):
         return int(normalized.replace("_", ""), 0)
-    raise ValueError(f"{shown(text)} is not a whole number{_meant_number(normalized)}")
+    raise ValueError(f"{short_repr(text)} is not a whole number{_meant_number(normalized)}")
 
 
 def number(text: str) -> float:
     if not _is_number(text):
-        raise ValueError(f"{shown(text)} is not a number{_meant_number(text)}")
-    return float(ordinary(text).replace("_", ""))
+        raise ValueError(f"{short_repr(text)} is not a number{_meant_number(text)}")
+    return float(single_spaced(text).replace("_", ""))
 
 
 def _is_number(text: str) -> bool:
-    return len(text) <= _LONGEST and _NUMBER.fullmatch(ordinary(text)) is not None
+    return len(text) <= _LONGEST and _NUMBER.fullmatch(single_spaced(text)) is not None
 
 
 def _meant_number(text: str) -> str:
     """The number that was probably meant, if its digits are in groups."""
-    normalized = ordinary(text)
+    normalized = single_spaced(text)
     return f" (did you mean {re.sub('[^0-9]', '', normalized)}?)" if _GROUPED.fullmatch(normalized) else ""
 
 
-def truth(text: str) -> bool:
+def read_boolean(text: str) -> bool:
     """Read `true` or `false`, `yes` or `no`, `on` or `off`, in upper or lower case."""
-    normalized = ordinary(text).lower()
+    normalized = single_spaced(text).lower()
     if normalized not in _TRUTH:
         near = f" (did you mean {_ALMOST_TRUTH[normalized]}?)" if normalized in _ALMOST_TRUTH else ""
-        raise ValueError(f"{shown(text)} is neither true nor false{near}")
+        raise ValueError(f"{short_repr(text)} is neither true nor false{near}")
     return _TRUTH[normalized]
 
 

@@ -6,7 +6,7 @@ from functools import lru_cache
 from ipaddress import IPv6Network
 from typing import Any
 
-REMEMBERED = 1 << 14
+CACHE_SIZE = 1 << 14
 
 
 class Prefix(IPv6Network):
@@ -31,13 +31,13 @@ class Prefix(IPv6Network):
         return super().__lt__(other)
 
 
-@lru_cache(maxsize=REMEMBERED)
+@lru_cache(maxsize=CACHE_SIZE)
 def prefix(first_address: int, length: int) -> IPv6Network:
     """The prefix with this length that begins at this address. Usually the same object for the same numbers."""
     return Prefix((first_address, length))
 
 
-@lru_cache(maxsize=REMEMBERED)
+@lru_cache(maxsize=CACHE_SIZE)
 def read_prefix(text: str) -> IPv6Network | None:
     """Read a prefix that somebody else has written; None if the text is not a prefix.
 

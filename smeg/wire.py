@@ -1,6 +1,6 @@
 """Gossip payloads as bytes: a letter for the kind of message, then items that begin with their lengths.
 
-`Word` explains the items of each kind. Everything that cannot be parsed raises `RemoteError`.
+`PayloadKind` explains the items of each kind. Everything that cannot be parsed raises `RemoteError`.
 """
 
 from __future__ import annotations
@@ -32,35 +32,35 @@ _LENGTH = struct.Struct(">H")
 
 
 @unique
-class Word(bytes, Enum):
+class PayloadKind(bytes, Enum):
     """The kind of a payload."""
 
     DOCUMENTS = b"D"
     """Signed documents, each after the certificates of its issuers."""
-    STATE = b"S"
+    FULL_STATE = b"S"
     """All documents of the sender, in the same order, for a node with an empty replica. They are not passed on."""
-    ROOT = b"R"
+    ROOT_DIGEST = b"R"
     """The digest of the sender's whole replica, 8 bytes. It begins a repair."""
-    PARTS = b"P"
+    RANGE_DIGESTS = b"P"
     """For each of some ranges of node keys: its hexadecimal prefix, and the digests of its sixteen parts."""
-    LISTING = b"L"
+    KEY_DIGESTS = b"L"
     """For each of some ranges of node keys: its hexadecimal prefix, then the beginning of each key in it, with its
     digest."""
-    NEED = b"N"
+    GET_WITH_CERTIFICATES = b"N"
     """Node keys or their beginnings. Asks for all documents of these nodes, with their certificates."""
-    WANT = b"W"
+    GET_DOCUMENTS = b"W"
     """Node keys or their beginnings. Asks for all documents of these nodes, without certificates."""
-    HELD = b"H"
+    GET_OTHER_DOCUMENTS = b"H"
     """The key of a node, then the names of its annexes that the sender has. Asks for the node's other documents,
-    without certificates. If the receiver lacks any of these annexes, it answers with `LACK`."""
-    LACK = b"K"
+    without certificates. If the receiver lacks any of these annexes, it answers with `GET_OTHER_ANNEXES`."""
+    GET_OTHER_ANNEXES = b"K"
     """The key of a node, then the names of its annexes that the sender has. Asks for the node's other annexes."""
     CLOCK = b"U"
     """The time at the sender: seconds since 1970, 8 bytes. Not sent to nodes of version 1."""
-    ASK = b"A"
+    JOIN_REQUEST = b"A"
     """From a joining node: the certificates of the admin, of the invite and of the node, and a proof that it holds
     the WireGuard key."""
-    PRESENT = b"I"
+    INTRODUCTION = b"I"
     """From a joining node or a forgotten member: the digest of its replica, then its own documents."""
     ADMITTED = b"Y"
     """To a joining node: certificates. The last one is its countersignature."""
@@ -70,11 +70,11 @@ class Word(bytes, Enum):
     """The newest epoch and the tag of the list of members, then answers: see `liveness.refresh`."""
     BEAT = b"B"
     """A heartbeat. It does not consist of items: see `liveness.beat`."""
-    BEAT_HERE = b"F"
+    UDP_BEAT_OFFER = b"F"
     """A number and a key, 4 and 16 bytes. The sender accepts heartbeats as datagrams that are sealed with them."""
-    BEAT_CAME = b"M"
+    UDP_BEAT_ACK = b"M"
     """The counter of such a datagram, 4 bytes. It has arrived, so heartbeats need not be sent over the connection."""
-    BEAT_BRIEF = b"f"
+    UDP_BEAT_SHORT = b"f"
     """No items. Such datagrams may leave out heartbeats that have not changed."""
     MISSED = b"Q"
     """To the other observers of a member: its key, and the milliseconds for which it has been silent."""
@@ -82,49 +82,49 @@ class Word(bytes, Enum):
     """The key of a member that the sender suspects, and the state that it suspects."""
     STATE_UPDATES = b"V"
     """Reports that members are dead or alive: see `liveness.member_states.StateUpdate`."""
-    LETTER = b"T"
+    PATH_MESSAGE = b"T"
     """An agreement about the path between two members: see `paths.path_messages`."""
-    TRY = b"O"
+    DIAL_BACK_REQUEST = b"O"
     """To a peer: a request to dial the sender. It has a number, and a secret key with which the sender's WireGuard
     expects a handshake."""
-    TRIED = b"J"
-    """The answer to `TRY`: its number, then three octets that say whether TCP got through, whether UDP did, and whether
-    it came from outside. They are missing if the peer could not try. From version 6 on there is a fourth octet: whether
-    a ping through the mesh was answered."""
+    DIAL_BACK_RESULT = b"J"
+    """The answer to `DIAL_BACK_REQUEST`: its number, then three octets that say whether TCP got through, whether UDP
+    did, and whether it came from outside. They are missing if the peer could not try. From version 6 on there is a
+    fourth octet: whether a ping through the mesh was answered."""
     DATAGRAMS = b"G"
     """A number of 4 bytes, then WireGuard packets for the receiver's interface."""
-    TAKEN = b"Z"
+    DATAGRAMS_ACK = b"Z"
     """The number of the latest `DATAGRAMS` that has arrived."""
     PING = b"?"
     PONG = b"!"
 
 
-def pack(word: Word, items: Iterable[bytes]) -> bytes:
+def pack(kind: PayloadKind, items: Iterable[bytes]) -> bytes:
     """Make one payload. The caller has to make sure that the items fit into it (`chunks`)."""
-    parts = [word.value]
+    parts = [kind.value]
     for item in items:
         parts += (_LENGTH.pack(len(item)), item)
     return b"".join(parts)
 
 
-def chunks(word: Word, items: Iterable[bytes]) -> Iterator[bytes]:
+def chunks(kind: PayloadKind, items: Iterable[bytes]) -> Iterator[bytes]:
     """Make as many payloads as the items need. None is larger than `MAX_PAYLOAD`."""
     waiting: list[bytes] = []
     size = 1
     for item in items:
         if waiting and (size + len(item) + 2 > MAX_PAYLOAD or len(waiting) == MAX_ITEMS):
-            yield pack(word, waiting)
+            yield pack(kind, waiting)
             waiting, size = [], 1
         waiting.append(item)
         size += len(item) + 2
     if waiting:
-        yield pack(word, waiting)
+        yield pack(kind, waiting)
 
 
-def unpack(payload: bytes) -> tuple[Word, list[bytes]]:
+def unpack(payload: bytes) -> tuple[PayloadKind, list[bytes]]:
     """Inverse of `pack`. Raises `RemoteError`."""
     try:
-        word = Word(payload[:1])
+        kind = PayloadKind(payload[:1])
     except ValueError as error:
         raise RemoteError("malformed", f"the gossip message has the unknown kind {payload[:1]!r}") from error
     items: list[bytes] = []
@@ -138,7 +138,7 @@ def unpack(payload: bytes) -> tuple[Word, list[bytes]]:
             raise RemoteError("malformed", "the gossip message ends inside an item")
         items.append(payload[at + 2 : end])
         at = end
-    return word, items
+    return kind, items
 
 
 def expect(items: list[bytes], *sizes: int | None) -> list[bytes]:

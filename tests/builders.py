@@ -14,7 +14,7 @@ from ipaddress import IPv6Network
 from hypothesis import HealthCheck, settings
 
 from smeg.documents.addresses import mesh_id
-from smeg.documents.admin_documents import part_of, seal_confirmation, seal_lasting
+from smeg.documents.admin_documents import confirmation_part, seal_confirmation, seal_lasting
 from smeg.documents.annexes import Annex, read_annex, seal_annex
 from smeg.documents.certificates import (
     EVERYWHERE,
@@ -263,11 +263,16 @@ class MadeMesh:
 
     def confirm(self, nodes: Iterable[Node], serial: int = 1) -> list[Document]:
         """The signed lists with which an admin confirms that these nodes stay members."""
-        parts = {part_of(node.key) for node in nodes}
+        parts = {confirmation_part(node.key) for node in nodes}
         keys = [node.key for node in nodes]
         return [
             seal_confirmation(
-                self.id, self.admin, self.admin_seed, part, serial, [key for key in keys if part_of(key) == part]
+                self.id,
+                self.admin,
+                self.admin_seed,
+                part,
+                serial,
+                [key for key in keys if confirmation_part(key) == part],
             )
             for part in sorted(parts)
         ]
@@ -296,7 +301,7 @@ class NodeLedger:
         self.roster = self.ledger.roster
 
     def take(self, documents: Iterable[bytes], wall: int = WALL) -> LedgerChanges:
-        return self.ledger.take(documents, wall)
+        return self.ledger.accept_documents(documents, wall)
 
     def fork(self) -> NodeLedger:
         return NodeLedger(self.mesh, self.verifier, self.ledger.fork())

@@ -34,7 +34,7 @@ class StandingMesh(World):
         return core
 
     def _actor(self, host: Host) -> Any:
-        return next(actor for actor in host.runtime.actors if actor.role is ActorKind.MEMBERSHIP)
+        return next(actor for actor in host.runtime.actors if actor.kind is ActorKind.MEMBERSHIP)
 
     def change_record(self, host: Host) -> None:
         """The host publishes a new record."""

@@ -10,7 +10,7 @@ from smeg.clock import EARLIEST, check_clock
 from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.authority import Authority, create_mesh
-from smeg.model.static_clients import revised
+from smeg.model.static_clients import clients_after_command
 from tests.builders import VERIFIER, WALL, secret
 
 KEYS = (secret("identity"), secret("curve"), secret("wireguard"))
@@ -23,7 +23,7 @@ def refused(wall: int) -> list[str]:
     attempts = (
         lambda: create_mesh("home", *KEYS, "smeg-home", 1, bytes, wall),
         lambda: Authority(stored, VERIFIER, bytes, lambda: wall).invite({}, ()),
-        lambda: revised((), "add-static", phone, wall, WALL),
+        lambda: clients_after_command((), "add-static", phone, wall, WALL),
     )
     codes = []
     for attempt in attempts:

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.decoding import decode, odd
+from smeg.decoding import decode, one_line_problem
 from tests.builders import QUICK
 
 ENCODINGS = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "utf-32-le", "utf-32-be")
@@ -21,7 +21,7 @@ def test_text_is_read_in_every_unicode_encoding(text: str, encoding: str) -> Non
 def test_text_that_is_not_unicode_is_reported_with_its_likely_meaning() -> None:
     text = decode("name: Zürich".encode("cp1252"))
     assert text.startswith("name: Z")
-    assert "save the file as UTF-8; in Windows-1252 it reads 'name: Zürich'" in odd(text)
+    assert "save the file as UTF-8; in Windows-1252 it reads 'name: Zürich'" in one_line_problem(text)
 
 
 @pytest.mark.parametrize(
@@ -37,8 +37,8 @@ def test_text_that_is_not_unicode_is_reported_with_its_likely_meaning() -> None:
     ],
 )
 def test_invisible_characters_are_named(text: str, said: str) -> None:
-    assert said in odd(text)
-    assert bool(odd(text)) == bool(said)
+    assert said in one_line_problem(text)
+    assert bool(one_line_problem(text)) == bool(said)
 
 
 @QUICK

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.dns_labels import is_label, label, readable, spelt
+from smeg.dns_labels import is_label, label, label_or_text, readable
 from tests.builders import QUICK
 
 LABELS = {
@@ -35,7 +35,7 @@ WRONG = {
 
 @pytest.mark.parametrize("name", LABELS)
 def test_a_name_is_kept_as_a_label(name: str) -> None:
-    assert label(name) == spelt(name) == LABELS[name]
+    assert label(name) == label_or_text(name) == LABELS[name]
 
 
 @pytest.mark.parametrize("name", ["Zürich", "straße", "Москва", "東京", "büro-2", "القاهرة", "कखग"])
@@ -62,7 +62,7 @@ def test_a_name_that_mixes_scripts_is_shown_as_it_is_kept() -> None:
 @QUICK
 @given(st.text(max_size=20))
 def test_any_text_is_a_label_or_refused(text: str) -> None:
-    found = spelt(text)
+    found = label_or_text(text)
     if found != text:
         assert is_label(found)
         assert label(found) == found

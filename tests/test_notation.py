@@ -15,9 +15,9 @@ from scenarios.script.values import offset, share
 from smeg.api.models import Inviting
 from smeg.cli import parameters
 from smeg.config.configuration import parse
-from smeg.config.values import endpoint, listen, prefix, rule
+from smeg.config.values import endpoint, listening_endpoint, prefix, read_prefix_rule
 from smeg.dns_labels import label
-from smeg.notation import duration, duration_text, number, seconds, size, truth, whole
+from smeg.notation import duration, duration_text, number, read_boolean, seconds, size, whole_number
 from tests.builders import QUICK
 
 DURATIONS = {
@@ -105,13 +105,13 @@ TABLES: tuple[tuple[Callable[[str], object], dict[str, object]], ...] = (
     (duration, dict(DURATIONS)),
     (seconds, dict(SECONDS)),
     (size, dict(SIZES)),
-    (whole, dict(WHOLE)),
+    (whole_number, dict(WHOLE)),
     (number, dict(NUMBERS)),
-    (truth, dict(TRUTH)),
+    (read_boolean, dict(TRUTH)),
     (lambda text: str(endpoint(text)), dict(ENDPOINTS)),
-    (lambda text: str(listen(text)), dict(LISTENING)),
+    (lambda text: str(listening_endpoint(text)), dict(LISTENING)),
     (lambda text: str(prefix(text)), dict(PREFIXES)),
-    (lambda text: str(rule(text)), dict(RULES)),
+    (lambda text: str(read_prefix_rule(text)), dict(RULES)),
     (label, dict(NAMES)),
     (share, dict(SHARES)),
     (offset, dict(OFFSETS)),
@@ -133,16 +133,16 @@ REFUSED: tuple[tuple[Callable[[str], object], str, str], ...] = (
     (duration, "n/a", "is not a duration"),
     (size, "1,420", "did you mean 1420?"),
     (size, "10 apples", "is not a size"),
-    (whole, "51,800", "did you mean 51800?"),
-    (whole, "51.800", "did you mean 51800?"),
-    (whole, "1.5", "is not a whole number"),
-    (whole, "1:30", "is not a whole number"),
-    (whole, "9" * 5000, "is not a whole number"),
-    (whole, "", "is not a whole number"),
+    (whole_number, "51,800", "did you mean 51800?"),
+    (whole_number, "51.800", "did you mean 51800?"),
+    (whole_number, "1.5", "is not a whole number"),
+    (whole_number, "1:30", "is not a whole number"),
+    (whole_number, "9" * 5000, "is not a whole number"),
+    (whole_number, "", "is not a whole number"),
     (number, "1,5", "is not a number"),
-    (truth, "1", "did you mean true?"),
-    (truth, "disabled", "did you mean false?"),
-    (truth, "perhaps", "neither true nor false"),
+    (read_boolean, "1", "did you mean true?"),
+    (read_boolean, "disabled", "did you mean false?"),
+    (read_boolean, "perhaps", "neither true nor false"),
 )
 
 

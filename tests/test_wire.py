@@ -19,12 +19,12 @@ from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import DIGEST_BYTES, FAN_OUT
 from smeg.membership.switchboard import Switchboard
 from smeg.messages import Channel
-from smeg.wire import MAX_ITEMS, MAX_PAYLOAD, Word, chunks, expect, pack, unpack
+from smeg.wire import MAX_ITEMS, MAX_PAYLOAD, PayloadKind, chunks, expect, pack, unpack
 from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, Node
 from tests.membership.universe import universe
 
 ITEMS = st.lists(st.binary(max_size=80), max_size=20)
-WORDS = st.sampled_from(Word)
+WORDS = st.sampled_from(PayloadKind)
 MESH = MadeMesh("wire")
 FOUNDER = MESH.founder()
 INVITE = MESH.invite("many", uses=50)
@@ -32,8 +32,8 @@ INVITE = MESH.invite("many", uses=50)
 
 @QUICK
 @given(WORDS, ITEMS)
-def test_a_packed_message_unpacks_the_same(word: Word, items: list[bytes]) -> None:
-    assert unpack(pack(word, items)) == (word, items)
+def test_a_packed_message_unpacks_the_same(kind: PayloadKind, items: list[bytes]) -> None:
+    assert unpack(pack(kind, items)) == (kind, items)
 
 
 @QUICK
@@ -42,25 +42,27 @@ def test_a_packed_message_unpacks_the_same(word: Word, items: list[bytes]) -> No
 @example(b"D" + b"\0\0" * (MAX_ITEMS + 1))
 def test_any_bytes_unpack_or_are_an_error_about_others(payload: bytes) -> None:
     try:
-        word, items = unpack(payload)
+        kind, items = unpack(payload)
     except RemoteError as error:
         if error.problem.code != "malformed":
             raise
     else:
-        assert pack(word, items) == payload
+        assert pack(kind, items) == payload
 
 
 @QUICK
 @given(st.lists(st.integers(0, 30_000), max_size=30))
 def test_chunks_hold_everything_in_order_and_none_is_too_large(sizes: list[int]) -> None:
     items = [bytes([index % 256]) * size for index, size in enumerate(sizes)]
-    payloads = list(chunks(Word.DOCUMENTS, items))
+    payloads = list(chunks(PayloadKind.DOCUMENTS, items))
     assert all(len(payload) <= MAX_PAYLOAD for payload in payloads)
     assert [item for payload in payloads for item in unpack(payload)[1]] == items
 
 
 def test_chunks_have_no_more_items_than_are_read() -> None:
-    assert [len(unpack(payload)[1]) for payload in chunks(Word.NEED, [b""] * (MAX_ITEMS + 1))] == [MAX_ITEMS, 1]
+    assert [
+        len(unpack(payload)[1]) for payload in chunks(PayloadKind.GET_WITH_CERTIFICATES, [b""] * (MAX_ITEMS + 1))
+    ] == [MAX_ITEMS, 1]
 
 
 @QUICK
@@ -108,8 +110,8 @@ class Line:
         self.cores = cores
         self.boards = {key: Switchboard() for key in cores}
         self.by_curve = {x25519_public(node.curve): key for key, (node, _) in cores.items()}
-        self.delivered: Counter[Word] = Counter()
-        self.waiting: list[tuple[NodeKey, bytes, m.SendMember | m.SendGuest]] = []
+        self.delivered: Counter[PayloadKind] = Counter()
+        self.waiting: list[tuple[NodeKey, bytes, m.SendMember | m.SendStranger]] = []
         self.now = 0.0
         for key, (node, membership) in cores.items():
             self.sent(key, membership.begin(0.0))
@@ -123,9 +125,9 @@ class Line:
             elif isinstance(message, m.Spread):
                 said = (message.mesh, message.channel)
                 self.sent(source, [m.SendMember(*said, to, message.payload) for to in message.to])
-            elif isinstance(message, (m.SendMember, m.SendGuest)):
+            elif isinstance(message, (m.SendMember, m.SendStranger)):
                 try:
-                    target = self.boards[source].line(message).curve
+                    target = self.boards[source].target_of(message).curve
                 except RemoteError:
                     continue
                 copies = 0 if self.random.random() < self.loss else self.random.choice([1, 1, 1, 2])
@@ -222,7 +224,7 @@ def test_one_update_among_equals_spreads_as_a_rumour_and_then_there_is_silence()
     line.run(3.0)
     line.delivered.clear()
     line.run(20.0)
-    assert set(line.delivered) <= {Word.ROOT, Word.PRESENT, Word.CLOCK}
+    assert set(line.delivered) <= {PayloadKind.ROOT_DIGEST, PayloadKind.INTRODUCTION, PayloadKind.CLOCK}
 
 
 def test_an_invalid_message_causes_no_outbound_byte_and_no_change() -> None:
@@ -232,7 +234,12 @@ def test_an_invalid_message_causes_no_outbound_byte_and_no_change() -> None:
     sender = crowd(3)[1]
     altered = bytearray(sender.record(9).raw)
     altered[70] ^= 1
-    for payload in (b"", b"?", pack(Word.DOCUMENTS, [bytes(altered)]), pack(Word.PARTS, [b"zz", bytes(128)])):
+    for payload in (
+        b"",
+        b"?",
+        pack(PayloadKind.DOCUMENTS, [bytes(altered)]),
+        pack(PayloadKind.RANGE_DIGESTS, [b"zz", bytes(128)]),
+    ):
         for channel, who in ((Channel.MEMBERSHIP, sender.key), (Channel.JOIN, None)):
             received = m.Received(MESH.id, channel, who, x25519_public(sender.curve), payload)
             out = [*membership.handle(received, 0.0), *membership.settle(0.0)]
@@ -268,7 +275,11 @@ def test_no_message_of_a_member_or_a_guest_raises_anything(messages: list[tuple[
 def test_a_stranger_cannot_compare_replicas() -> None:
     membership = core(FOUNDER, FOUNDER.documents())
     membership.begin(0.0)
-    for payload in (pack(Word.ROOT, [bytes(8)]), pack(Word.NEED, [FOUNDER.key]), pack(Word.LISTING, [b"", b""])):
+    for payload in (
+        pack(PayloadKind.ROOT_DIGEST, [bytes(8)]),
+        pack(PayloadKind.GET_WITH_CERTIFICATES, [FOUNDER.key]),
+        pack(PayloadKind.KEY_DIGESTS, [b"", b""]),
+    ):
         received = m.Received(MESH.id, Channel.MEMBERSHIP, None, bytes(32), payload)
         assert membership.handle(received, 1.0) == []
 
@@ -279,17 +290,19 @@ def test_a_refused_guest_is_told_why_and_an_admitted_one_gets_its_whole_chain() 
     keys = MESH._bare("guest", 1)
     raw = MESH.certificate("guest", INVITE).raw
     proof = possession(keys.wireguard, x25519_public(FOUNDER.curve), raw)
-    for items, word in (
-        ([MESH.admin.raw, INVITE.document.raw, raw, bytes(32)], Word.REFUSED),
-        ([MESH.admin.raw, INVITE.document.raw, raw, proof], Word.ADMITTED),
+    for items, kind in (
+        ([MESH.admin.raw, INVITE.document.raw, raw, bytes(32)], PayloadKind.REFUSED),
+        ([MESH.admin.raw, INVITE.document.raw, raw, proof], PayloadKind.ADMITTED),
     ):
-        received = m.Received(MESH.id, Channel.JOIN, None, x25519_public(keys.curve), pack(Word.ASK, items))
+        received = m.Received(
+            MESH.id, Channel.JOIN, None, x25519_public(keys.curve), pack(PayloadKind.JOIN_REQUEST, items)
+        )
         (answer,) = membership.handle(received, 1.0)
-        assert isinstance(answer, m.SendGuest)
+        assert isinstance(answer, m.SendStranger)
         assert (answer.channel, answer.to) == (Channel.WELCOME, x25519_public(keys.curve))
         found, said = unpack(answer.payload)
-        assert found is word
-        if word is Word.REFUSED:
+        assert found is kind
+        if kind is PayloadKind.REFUSED:
             assert said[0] == b"no-possession"
         else:
             assert {MESH.admin.raw, INVITE.document.raw, raw, *FOUNDER.certificates} < set(said)

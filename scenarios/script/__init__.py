@@ -13,7 +13,3 @@ names         finds the names that an action or a check refers to
 writing       the inverse of `reading`
 files         finds files, and the scripts of the library
 """
-
-from smeg.moved import departed
-
-__getattr__ = departed(__name__)

@@ -21,7 +21,7 @@ from scenarios.script.files import library
 from scenarios.script.model import LARGEST, LASTS, REST, SETTINGS, SMALLEST, Event, Expectation, Group, Script, When
 from scenarios.script.tables import ABOUT_EVENT, ABOUT_EVENTUALLY, DURATION, SIZE, TEXT, TOP, Spec, specs
 from scenarios.script.values import LABEL, Kind, Seconds, Sides, nearest_name
-from smeg.config.yaml_nodes import line_of, plain, shape
+from smeg.config.yaml_nodes import line_of, shape, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_as_meant
 from smeg.decoding import decode
 from smeg.errors import LocalError
@@ -99,7 +99,7 @@ class ScriptReader(YamlReader):
             self.add_mistake(entry[0], "hosts", f"has {len(entries)} groups", f"at most {MAX_GROUPS}")
             return ()
         for name, (line, node) in entries.items():
-            location = f"hosts.{plain(name)}"
+            location = f"hosts.{shown_key(name)}"
             for label in self._label(name, line, location):
                 # If a group has a mistake, go on with its name and with everything else that could be read.
                 group = self._build(Group, node, location, line, name=label, line=line)
@@ -128,7 +128,7 @@ class ScriptReader(YamlReader):
             self.add_mistake(entry[0], location, f"has {len(entries)} entries", f"at most {most}")
             return found
         for name, (line, node) in entries.items():
-            for label in self._label(name, line, f"{location}.{plain(name)}"):
+            for label in self._label(name, line, f"{location}.{shown_key(name)}"):
                 found[label] = (line, self._values(node, f"{location}.{label}", LABEL))
         return found
 
@@ -181,7 +181,7 @@ class ScriptReader(YamlReader):
         if isinstance(node, ScalarNode):
             if node.value not in CHECKS:
                 expected = self._did_you_mean(node.value, CHECKS)
-                self.add_mistake(line, location, f"{plain(node.value)} is not a check", expected)
+                self.add_mistake(line, location, f"{shown_key(node.value)} is not a check", expected)
                 return None
             return self._build(CHECKS[node.value], ScalarNode("", ""), node.value, line)
         before = len(self.mistakes)
@@ -222,7 +222,7 @@ class ScriptReader(YamlReader):
         entries = self._entries(node, location, expected or f"a mapping of some of {', '.join(known)}")
         for name in [name for name in entries if name not in known]:
             line, _ = entries.pop(name)
-            self.add_mistake(line, f"{location}.{plain(name)}", "is not known", self._did_you_mean(name, known))
+            self.add_mistake(line, f"{location}.{shown_key(name)}", "is not known", self._did_you_mean(name, known))
         return entries
 
     def _did_you_mean(self, name: str, known: Collection[str]) -> str:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from typing import NewType
 
-from smeg.notation import ordinary, shown
+from smeg.notation import short_repr, single_spaced
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,14 +129,14 @@ RESERVED = frozenset({"everyone", "rest", "running", "down", "leader", "role", "
 
 def read_selector(text: str) -> Selector:
     """Raises `ValueError`, which says what is wrong."""
-    text = ordinary(text)
+    text = single_spaced(text)
     for _, pattern, make in _FORMS:
         found = re.fullmatch(pattern, text)
         if found is not None:
             made = make(found)
             if isinstance(made, Part) and not 0 < made.share <= 1:
-                raise ValueError(f"{shown(text)} is no share of anything")
+                raise ValueError(f"{short_repr(text)} is no share of anything")
             return made
     first = text[:40].split(" ")[0].lower()
     near = get_close_matches(first, RESERVED, 1)
-    raise ValueError(f"{shown(text)} names no hosts" + (f" (did you mean {near[0]}?)" if near else ""))
+    raise ValueError(f"{short_repr(text)} names no hosts" + (f" (did you mean {near[0]}?)" if near else ""))

@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal, get_args, get_origin, get_type_hints
 
 from scenarios.script.model import REST, Begins, GroupSize
 from scenarios.script.values import KINDS, Count, Kind, Seconds, count, one_of, share
-from smeg.decoding import undecoded
+from smeg.decoding import encoding_problem
 
 TOP = ("name", "about", "nodes", "hosts", "meshes", "bridges", "settings", "timeline", "expect", "lasts")
 ABOUT_EVENT = ("at", "after", "wait", "as")
@@ -77,7 +77,7 @@ SIZE = KINDS[Count]
 def _short(text: str, most: int) -> str:
     if len(text) > most:
         raise ValueError(f"has {len(text)} characters")
-    if wrong := undecoded(text):
+    if wrong := encoding_problem(text):
         raise ValueError(wrong)
     control = _NO_TEXT.search(text)
     if control is not None:

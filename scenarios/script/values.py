@@ -16,7 +16,7 @@ from typing import Annotated, Any, NewType, get_args
 
 from scenarios.script.selectors import FORMS, Selection, read_selector
 from smeg import notation
-from smeg.notation import shown
+from smeg.notation import short_repr
 
 Seconds = NewType("Seconds", float)
 Share = NewType("Share", float)
@@ -63,7 +63,7 @@ def seconds(text: str) -> Seconds:
     """For example `5s`, `250 ms`, `1h30m` or `7d`. A bare 0 needs no unit."""
     value = notation.duration(text)
     if value > LONGEST:
-        raise ValueError(f"{shown(text)} is longer than 30 days")
+        raise ValueError(f"{short_repr(text)} is longer than 30 days")
     return Seconds(value)
 
 
@@ -76,20 +76,20 @@ def offset(text: str) -> Offset:
 
 def share(text: str) -> Share:
     """For example `5 %`."""
-    normalized = notation.ordinary(text)
+    normalized = notation.single_spaced(text)
     digits = normalized.removesuffix("%").rstrip()
     if not normalized.endswith("%") or _NUMBER.fullmatch(digits) is None:
         meant = f" (did you mean {normalized} %?)" if _NUMBER.fullmatch(normalized) else ""
-        raise ValueError(f"{shown(text)} is no percentage{meant}")
+        raise ValueError(f"{short_repr(text)} is no percentage{meant}")
     if float(digits) > 100:
-        raise ValueError(f"{shown(text)} is more than all")
+        raise ValueError(f"{short_repr(text)} is more than all")
     return Share(float(digits) / 100)
 
 
 def count(text: str) -> Count:
-    value = notation.whole(text)
+    value = notation.whole_number(text)
     if not 0 <= value <= MOST:
-        raise ValueError(f"{shown(text)} is not from 0 to {MOST}")
+        raise ValueError(f"{short_repr(text)} is not from 0 to {MOST}")
     return Count(value)
 
 
@@ -97,20 +97,20 @@ def mebibytes(text: str) -> Mebibytes:
     """For example `100 MiB` or `2 GB`. A number alone means MiB."""
     value = ceil(notation.size(text, MIB) / MIB)
     if value > MOST:
-        raise ValueError(f"{shown(text)} is more than {MOST} MiB")
+        raise ValueError(f"{short_repr(text)} is more than {MOST} MiB")
     return Mebibytes(value)
 
 
 def factor(text: str) -> Factor:
     value = notation.number(text)
     if not 0.1 <= value <= 1000:
-        raise ValueError(f"{shown(text)} is not a number from 0.1 to 1000")
+        raise ValueError(f"{short_repr(text)} is not a number from 0.1 to 1000")
     return Factor(value)
 
 
 def name(text: str) -> str:
     if NAME.fullmatch(text) is None:
-        raise ValueError(f"{shown(text)} is no name")
+        raise ValueError(f"{short_repr(text)} is no name")
     return text
 
 
@@ -124,9 +124,9 @@ def prefix(text: str) -> IPv6Network:
     try:
         found = IPv6Network(text)
     except ValueError:
-        raise ValueError(f"{shown(text)} is no IPv6 prefix") from None
+        raise ValueError(f"{short_repr(text)} is no IPv6 prefix") from None
     if found.network_address.scope_id is not None:
-        raise ValueError(f"{shown(text)} has a zone")
+        raise ValueError(f"{short_repr(text)} has a zone")
     return found
 
 
@@ -134,7 +134,7 @@ def one_of(*words: str) -> Kind:
     def read(text: str) -> str:
         if text not in words:
             near = get_close_matches(text[:64], words, 1)
-            raise ValueError(f"{shown(text)} is none of these" + (f" (did you mean {near[0]}?)" if near else ""))
+            raise ValueError(f"{short_repr(text)} is none of these" + (f" (did you mean {near[0]}?)" if near else ""))
         return text
 
     return Kind(f"one of {', '.join(words)}", read)
@@ -147,17 +147,17 @@ def by_word(union: object) -> dict[str, Any]:
 
 LABEL = Kind("a name: 1 to 40 of a-z, 0-9 and -, a letter first, no - at the end", name)
 KINDS: dict[object, Kind] = {
-    Seconds: Kind(notation.DURATION_WORDS, seconds),
-    Offset: Kind(f"{notation.DURATION_WORDS}, with - before it to go back", offset),
+    Seconds: Kind(notation.DURATION_RULE, seconds),
+    Offset: Kind(f"{notation.DURATION_RULE}, with - before it to go back", offset),
     Share: Kind("a percentage from 0 % to 100 %", share),
     Count: Kind(f"a whole number from 0 to {MOST}", count),
-    Mebibytes: Kind(f"{notation.SIZE_WORDS}; a number alone is MiB", mebibytes),
+    Mebibytes: Kind(f"{notation.SIZE_RULE}; a number alone is MiB", mebibytes),
     Factor: Kind("a number from 0.1 to 1000", factor),
     MeshName: Kind("a mesh of this script", name),
     EventName: Kind("an event of this script, by its `as` or its verb", name),
     ProblemCode: Kind("the code of a problem, like second-daemon", name),
     IPv6Network: Kind("an IPv6 prefix", prefix),
-    bool: Kind("yes or no", notation.truth),
+    bool: Kind("yes or no", notation.read_boolean),
     Selection: Kind(f"{', '.join(FORMS)}, or a list of these", read_selector, many=True),
     Sides: Kind("a list of groups that are apart from each other, each written as hosts are", read_selector, many=True),
 }

@@ -19,7 +19,7 @@ from smeg.errors import RemoteError
 from smeg.liveness.line_times import LineTimes
 from smeg.membership.switchboard import Switchboard
 from smeg.model.round_trip import RoundTrip
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 
 SILENT_AFTER = 2.0
 """seconds after which no answer is expected any more from a host that was dialled."""
@@ -69,7 +69,7 @@ class LinesChanged:
 
 
 class SimulatedGossip(Actor):
-    role = ActorKind.GOSSIP
+    kind = ActorKind.GOSSIP
 
     def __init__(self, runtime: Runtime, network: Network, station: Station, *addresses: str) -> None:
         super().__init__(runtime)
@@ -106,7 +106,7 @@ class SimulatedGossip(Actor):
                     self._send(message.mesh, message.channel, to, message.payload)
             case m.SendMember():
                 self._send(message.mesh, message.channel, message.to, message.payload)
-            case m.SendGuest():
+            case m.SendStranger():
                 target = self._network.find(message.to, (), self._station)
                 if target is not None:
                     self._network.send(self._station, target, message.mesh, message.channel, message.payload)
@@ -260,7 +260,7 @@ class SimulatedGossip(Actor):
 
 
 class LaterGossip(SimulatedGossip):
-    """The Gossip actor of a later version. It also sends words and documents that others do not know."""
+    """The Gossip actor of a later version. It also sends payloads and documents that others do not know."""
 
     _sent = 0
 
@@ -268,6 +268,8 @@ class LaterGossip(SimulatedGossip):
         super()._send(mesh, channel, to, payload)
         self._sent += 1
         if self._sent % UNKNOWN_EVERY == 0:
-            unknown = pack(Word.DOCUMENTS, [UNKNOWN_DOCUMENT]) if self._sent % (2 * UNKNOWN_EVERY) else UNKNOWN_WORD
+            unknown = (
+                pack(PayloadKind.DOCUMENTS, [UNKNOWN_DOCUMENT]) if self._sent % (2 * UNKNOWN_EVERY) else UNKNOWN_WORD
+            )
             super()._send(mesh, m.Channel.MEMBERSHIP, to, unknown)
             super()._send(mesh, m.Channel.HEARTBEAT, to, UNKNOWN_WORD)

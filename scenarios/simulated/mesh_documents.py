@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 
-from smeg.documents.admin_documents import part_of, seal_confirmation
+from smeg.documents.admin_documents import confirmation_part, seal_confirmation
 from smeg.documents.certificates import EVERYWHERE, Grant, new_countersignature, new_invite, new_node
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.endpoints import Endpoint
@@ -75,7 +75,7 @@ class MeshDocuments:
         """The founder's confirmations of members that it has seen for a while."""
         parts: defaultdict[int, list[NodeKey]] = defaultdict(list)
         for key in members:
-            parts[part_of(key)].append(key)
+            parts[confirmation_part(key)].append(key)
         assert self.mesh.admin_seed is not None
         for part, keys in parts.items():
             yield seal_confirmation(self.mesh.id, self._admin, self.mesh.admin_seed, part, self._since, keys).raw

@@ -29,14 +29,14 @@ from smeg.liveness.beat import BEAT_BYTES
 from smeg.liveness.line_times import SLOW
 from smeg.messages import Channel
 from smeg.model.round_trip import RoundTrip
-from smeg.wire import Word
+from smeg.wire import PayloadKind
 
 MEDIAN_LATENCY = 0.040
 SIGMA = 0.5
 """One-way latency is lognormal: its median in seconds, and the standard deviation of its logarithm."""
 OVERHEAD = 80
 """bytes of TCP, IP, CURVE and ZMTP that a message needs in addition to its payload."""
-BEAT = Word.BEAT.value
+BEAT = PayloadKind.BEAT.value
 DATAGRAM = 28 + len(seal(bytes(NUMBER), bytes(KEY), 0, [(name_of(""), BEAT + bytes(BEAT_BYTES - 1))]))
 """bytes of a heartbeat with the headers of IP and UDP. Like every message here, it is not sent again if it is lost."""
 HANDSHAKE = 4.0

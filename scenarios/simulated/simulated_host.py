@@ -224,8 +224,8 @@ class SimulatedHost(Host):
         for actor in self.actors(ActorKind.DEVICE) if self.station.is_connected(other.station) else ():
             actor.address.tell(m.LinkRestored(actor.mesh, other.key))
 
-    def actors(self, role: ActorKind) -> list[Addressable]:
-        return [actor for actor in self.runtime.actors if actor.role is role]
+    def actors(self, kind: ActorKind) -> list[Addressable]:
+        return [actor for actor in self.runtime.actors if actor.kind is kind]
 
     def deepest_queue(self) -> int:
         """The most messages that ever waited for one actor of this host."""

@@ -179,7 +179,7 @@ class World:
     def know(self, mesh: str, documents: Iterable[bytes]) -> None:
         """Set the documents that all nodes of a mesh know from the start."""
         self._ledgers[mesh] = Ledger(mesh, self.verifier)
-        self._ledgers[mesh].take(documents, WALL_START)
+        self._ledgers[mesh].accept_documents(documents, WALL_START)
 
     def ledger(self, mesh: str) -> Ledger:
         """The ledger with which a node starts."""

@@ -196,7 +196,7 @@ class SimulatedStage:
                 self._device_applied(host.name, message.mesh, message.plan)
             case m.MeshStopped(_, Problem(code)) | m.Alarm(_, Problem(code)) | m.DeviceFailed(_, Problem(code)):
                 self._observer.noticed(host.name, code)
-            case m.Supervised():
+            case m.SupervisorReport():
                 for actor in message.actors:
                     if actor.state != "running":
                         self._observer.noticed(host.name, f"{actor.name.split('@')[0]} {actor.state}")

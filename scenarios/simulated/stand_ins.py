@@ -34,7 +34,7 @@ class Listener(Protocol):
 class Console(Actor):
     """Plays the control actor. It takes requests from the scenario, and passes on the messages that it gets."""
 
-    role = ActorKind.CONTROL
+    kind = ActorKind.CONTROL
 
     def __init__(self, runtime: Runtime, listener: Listener) -> None:
         super().__init__(runtime)
@@ -96,13 +96,13 @@ class MemoryDisk:
     def take_backup(self) -> Path:
         raise LocalError("no-backup", "this disk is memory")
 
-    def note_backup(self, meshes: Iterable[str]) -> None:
+    def mark_backed_up(self, meshes: Iterable[str]) -> None:
         pass
 
-    def note_export(self, mesh: str) -> None:
+    def mark_root_exported(self, mesh: str) -> None:
         """Not needed, because nothing is exported here."""
 
-    def save_worked(self, mesh: str, endpoints: Iterable[Endpoint]) -> None:
+    def save_endpoints(self, mesh: str, endpoints: Iterable[Endpoint]) -> None:
         if mesh in self._meshes:
             self._meshes[mesh] = replace(self._meshes[mesh], worked=tuple(endpoints))
 
@@ -145,7 +145,7 @@ class ProbeResult:
 class Prober(Actor):
     """Plays the prober actor. A message gives it the result of its probe."""
 
-    role = ActorKind.PROBER
+    kind = ActorKind.PROBER
 
     def __init__(self, runtime: Runtime, reached: bool) -> None:
         super().__init__(runtime)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 
 from smeg.answers.findings import DaemonFacts, Facts, Finding, State
 from smeg.answers.port_check import check_ports
-from smeg.clock import KEEP_RIGHT
+from smeg.clock import NTP_ADVICE
 from smeg.config.configuration import Config
 from smeg.config.keys import MAX_MTU, MIN_MTU
 from smeg.errors import Problem
@@ -172,7 +172,7 @@ def _endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 def _clock(facts: Facts, config: Config) -> Iterable[Finding]:
-    hint = f"set it, if it is wrong; {KEEP_RIGHT}"
+    hint = f"set it, if it is wrong; {NTP_ADVICE}"
     if facts.wall < facts.installed:
         yield Finding("clock", State.WRONG, "the clock is wrong: it shows a time before smeg-cli was installed", hint)
     elif facts.synchronised is False:

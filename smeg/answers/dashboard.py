@@ -50,7 +50,7 @@ class Dashboard:
         self._keepalive = keepalive
         self._name = name
         self._started = started
-        self._supervised = m.Supervised(0, ())
+        self._supervised = m.SupervisorReport(0, ())
         self._gossip_counters: dict[str, int] = {}
         self._uplink: m.UplinkChanged | None = None
         self._unrouted: frozenset[IPv6Network] = frozenset()
@@ -73,7 +73,7 @@ class Dashboard:
                 self.meshes.setdefault(message.mesh, MeshView(message.mesh, message.name)).update(message, self.node)
             case m.MeshStopped():
                 self.meshes.pop(message.mesh, None)
-            case m.Supervised():
+            case m.SupervisorReport():
                 before, self._supervised = self._supervised, message
                 ended = {actor.name for actor in before.actors} - {actor.name for actor in message.actors}
                 self._forget_actors(ended)

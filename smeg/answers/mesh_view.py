@@ -15,7 +15,7 @@ from smeg import messages as m
 from smeg.answers.path_history import PathHistory
 from smeg.core import Message
 from smeg.device.relays import Relays
-from smeg.dns_labels import spelt
+from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.endpoints import Endpoint
@@ -33,7 +33,7 @@ from smeg.model.members import Members
 from smeg.model.static_clients import StaticClient, static_clients
 
 V = TypeVar("V")
-SHORT = 12
+SHORT_ID_LENGTH = 12
 """characters of an id that are shown if there is no name."""
 
 
@@ -123,7 +123,7 @@ class MeshView:
                 self.routes = message
             case m.RoleFound():
                 self.role_reason = message.why
-            case m.RootChanged():
+            case m.DigestChanged():
                 self.digest = message.root
             case m.ReplicasCompared():
                 self.agreed = message
@@ -261,12 +261,12 @@ class MeshView:
     def display_name(self, key: NodeKey) -> str:
         """The name of a member. For other nodes, the beginning of the id."""
         member = self.table.get(key)
-        return member.record.name if member is not None else node_id(key)[:SHORT]
+        return member.record.name if member is not None else node_id(key)[:SHORT_ID_LENGTH]
 
 
 def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
     """Find a mesh by its name, its id or a unique beginning of either. Raises `LocalError`."""
-    text = spelt(text)
+    text = label_or_text(text)
     exact = [mesh for mesh, name in names.items() if text in (mesh, name)]
     found = exact or [mesh for mesh, name in names.items() if text and (mesh.startswith(text) or name.startswith(text))]
     if not found:
@@ -275,9 +275,13 @@ def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
         hint = f"this node is in {known}" if known else how_to_join
         raise LocalError("unknown-mesh", f"this node is not in a mesh called {text!r}", hint)
     if len(found) > 1:
-        candidates = ", ".join(f"{names[mesh]} ({mesh[:SHORT]})" for mesh in sorted(found))
+        candidates = ", ".join(f"{names[mesh]} ({mesh[:SHORT_ID_LENGTH]})" for mesh in sorted(found))
         same_name = len({names[mesh] for mesh in found}) == 1
-        hint = f"give the id instead, such as {min(found)[:SHORT]}" if same_name else "type the whole name, or the id"
+        hint = (
+            f"give the id instead, such as {min(found)[:SHORT_ID_LENGTH]}"
+            if same_name
+            else "type the whole name, or the id"
+        )
         raise LocalError("ambiguous-mesh", f"{text!r} could be any of {candidates}", hint)
     return values[found[0]]
 

@@ -74,7 +74,7 @@ def _source_and_problems(message: Message) -> tuple[tuple[str, str], Sequence[Pr
             return (message.mesh, "traffic"), message.problems
         case m.RouteProblems():
             return (message.mesh, "routes"), message.problems
-        case m.Supervised():
+        case m.SupervisorReport():
             return ("", "actors"), [*message.problems, *_failed_actors(message)]
         case m.UplinkChanged():
             return ("", "prober"), [] if message.reached else [_UPLINK_LOST]
@@ -87,7 +87,7 @@ def _source_and_problems(message: Message) -> tuple[tuple[str, str], Sequence[Pr
     return None
 
 
-def _failed_actors(supervised: m.Supervised) -> list[Problem]:
+def _failed_actors(supervised: m.SupervisorReport) -> list[Problem]:
     hint = "smeg-node restarts it automatically"
     return [
         Problem("actor-down", f"{actor.name} is {actor.state}: {actor.last_error}", hint)

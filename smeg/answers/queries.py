@@ -13,7 +13,7 @@ from typing import Any
 from smeg.answers.convergence import convergence
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.exits import exits
-from smeg.answers.shares import shared
+from smeg.answers.shares import shares_answer
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
 
@@ -71,7 +71,9 @@ QUERIES: Mapping[str, Callable[[Dashboard, Query], dict[str, Any]]] = {
     "routes": _routes,
     "rules": lambda board, query: board.rules(query.mesh, query.wall).show(),
     "rules-check": lambda board, query: board.rules(query.mesh, query.wall).check(query.text("text")),
-    "shares": lambda board, query: shared(board.meshes.values(), board.node, board.policy, query.get("networks")),
+    "shares": lambda board, query: shares_answer(
+        board.meshes.values(), board.node, board.policy, query.get("networks")
+    ),
     "status": lambda board, query: board.status(query.mesh, query.now),
     "why": _why,
 }

@@ -12,7 +12,7 @@ from ipaddress import IPv6Network
 from typing import Any
 
 from smeg.answers.forecast import Forecast
-from smeg.answers.mesh_view import SHORT, MeshView
+from smeg.answers.mesh_view import SHORT_ID_LENGTH, MeshView
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
@@ -127,7 +127,7 @@ class RouteReports:
 
     def mesh_name(self, hop: Hop) -> str:
         view = self.views.get(hop.mesh)
-        return view.name if view is not None else hop.mesh_name or hop.mesh[:SHORT]
+        return view.name if view is not None else hop.mesh_name or hop.mesh[:SHORT_ID_LENGTH]
 
     def bridge_name(self, view: MeshView, hop: Hop) -> str:
         return view.display_name(hop.node) if hop.node in view.table else hop.name or view.display_name(hop.node)

@@ -13,7 +13,7 @@ from typing import Any
 from smeg.answers.mesh_view import MeshView, find_memberships
 from smeg.answers.path_reports import PathReport, no_relay_reason, pruned_reason
 from smeg.answers.route_reports import RouteReports, Views
-from smeg.dns_labels import spelt
+from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import host_prefix, overlay_prefix
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
@@ -43,7 +43,7 @@ class Tracer:
         to, name = self._destination(text)
         answer = self._why_ipv6(to, name)
         for view in self._views.values():
-            key = view.table.once_at(to)
+            key = view.table.at_current_or_former(to)
             if key is not None and key != self._own:
                 paths = PathReport(view, self._own, self._now, self._wall)
                 return {**answer, **paths.fields(key), "endpoints": paths.endpoints(key)}
@@ -110,7 +110,7 @@ class Tracer:
         """The meshes in which to look for a name, and the name without its zone. A name from DNS or /etc/hosts, such as
         web.home.smeg, names its mesh."""
         labels = text.rstrip(".").split(".")
-        for end, mesh in enumerate(map(spelt, labels[1:-1]), 1):
+        for end, mesh in enumerate(map(label_or_text, labels[1:-1]), 1):
             found = {view.id: view for view in self._views.values() if mesh in (view.name, view.id)}
             if found:
                 return found, ".".join(labels[:end])
@@ -128,14 +128,14 @@ class Tracer:
 
     def _name_at(self, to: IPv6Address) -> str:
         for view in self._views.values():
-            key = view.table.once_at(to)
+            key = view.table.at_current_or_former(to)
             if key is not None:
                 return f"{view.display_name(key)} in {view.name}"
         return ""
 
     def _steps_within(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
         """The steps to an address inside one of this node's meshes."""
-        key = view.table.once_at(to)
+        key = view.table.at_current_or_former(to)
         if key is None:
             return self._steps_to_static_client(view, to)
         if key == self._own:

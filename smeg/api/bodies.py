@@ -19,7 +19,7 @@ from smeg.api.notations import (
     choice,
 )
 from smeg.documents.certificates import MAX_USES
-from smeg.model.tags import MOST as MOST_TAGS
+from smeg.model.tags import MAX_TAGS as MOST_TAGS
 from smeg.requests import TOKEN_HOURS
 
 MAX_PREFIXES = 64

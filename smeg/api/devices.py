@@ -20,14 +20,14 @@ from smeg.api.qr import svg
 from smeg.api.responses import json
 from smeg.cli.exporting import add_static_client
 from smeg.device.wg_quick import wg_quick
-from smeg.model.static_clients import MOST
+from smeg.model.static_clients import MAX_STATIC_LIFETIME
 
 router = APIRouter()
 
 
 class NewDevice(Body):
     name: Label = Field(examples=["phone"])
-    expires: Annotated[int, Field(ge=1, le=MOST), DURATION] | None = Field(
+    expires: Annotated[int, Field(ge=1, le=MAX_STATIC_LIFETIME), DURATION] | None = Field(
         None, description="seconds, or a duration like `30d`; a year without it", examples=[2592000]
     )
     dns: list[Address] = Field([], max_length=8, description="DNS servers for the device.", examples=[["9.9.9.9"]])

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from smeg.allowance import Allowance
+from smeg.allowance import TokenBucket
 from smeg.api.responses import error_response
 from smeg.documents.keys import Secret
 from smeg.errors import Problem
@@ -117,8 +117,8 @@ class Guard:
     def __init__(self, app: ASGIApp, policy: AccessPolicy) -> None:
         self._app = app
         self._policy = policy
-        self._accepted = Allowance(RATE, BURST)
-        self._rejected = Allowance(REJECTED_RATE, REJECTED_BURST)
+        self._accepted = TokenBucket(RATE, BURST)
+        self._rejected = TokenBucket(REJECTED_RATE, REJECTED_BURST)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -131,7 +131,7 @@ class Guard:
         refused = check_request(self._policy, path, headers) or check_body(method, headers, declared)
         allowance = self._accepted if refused is None else self._rejected
         if not allowance.take(time.monotonic()):
-            retry_after = {"retry-after": str(max(1, round(allowance.wait())))}
+            retry_after = {"retry-after": str(max(1, round(allowance.seconds_until_token())))}
             refused = _refused(429, "too-many-requests", "too many requests at once", "wait a second", retry_after)
         body = b""
         if refused is None:

@@ -13,10 +13,10 @@ from smeg import __version__
 from smeg.cli.parameters import Whole, seconds
 from smeg.cli.program import report, report_error
 from smeg.cli.settings import default_socket
-from smeg.config.values import inside
+from smeg.config.values import private_address
 from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError, SmegError
-from smeg.folders import usual_folders
+from smeg.folders import default_folders
 
 PORT = 51880
 
@@ -54,7 +54,7 @@ def main(
         sys.exit(1)
     try:
         host = _address(address)
-        file = token_file or usual_folders(os.geteuid() == 0, os.environ)[0] / "api.token"
+        file = token_file or default_folders(os.geteuid() == 0, os.environ)[0] / "api.token"
         token = read_or_make_token(file)
         with listen(host, port) as listening:
             bound = int(listening.getsockname()[1])
@@ -84,7 +84,7 @@ def local_names(address: str) -> frozenset[str]:
 
 def _address(text: str) -> str:
     try:
-        return str(inside(text))
+        return str(private_address(text))
     except ValueError:
         message = f"will not listen on {text[:60]!r}: the token would be sent unencrypted"
         hint = "use a loopback address, an address of this node in a mesh, or a TLS proxy and --host-name"

@@ -8,10 +8,6 @@ from __future__ import annotations
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from smeg.moved import departed
-
-__getattr__ = departed(__name__)
-
 
 class Problem(BaseModel):
     code: str = Field(description="Stable, for programs.", examples=["unknown-mesh"])

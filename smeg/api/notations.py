@@ -16,7 +16,7 @@ from pydantic_core import CoreSchema, core_schema
 
 from smeg import notation
 from smeg.cli.joining import MAX_TOKEN
-from smeg.config.values import granted_prefix, label, tag, word
+from smeg.config.values import granted_prefix, label, normalised_text, tag
 from smeg.documents.pasted_tokens import bare_token
 from smeg.errors import LocalError
 from smeg.local.codes import is_code
@@ -52,7 +52,7 @@ class FromText:
 def choice(*words: str) -> FromText:
     """One of these words, in upper or lower case."""
     forms = "|".join(form(word) for word in words for form in (str.lower, str.upper, str.capitalize))
-    return FromText(lambda text: word(text).lower(), forms)
+    return FromText(lambda text: normalised_text(text).lower(), forms)
 
 
 def _whole_seconds(text: str) -> int:
@@ -61,7 +61,7 @@ def _whole_seconds(text: str) -> int:
 
 def _network(text: str) -> str:
     try:
-        return str(read_network(notation.ordinary(text)))
+        return str(read_network(notation.single_spaced(text)))
     except LocalError as error:
         raise ValueError(error.problem.message) from None
 
@@ -70,20 +70,20 @@ def _alias(text: str) -> str:
     return label(text) if text.strip() else ""
 
 
-WHOLE = FromText(notation.whole, "[0-9]{1,9}")
+WHOLE = FromText(notation.whole_number, "[0-9]{1,9}")
 SECONDS = FromText(notation.seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.DURATION_PATTERN}")
 DURATION = FromText(_whole_seconds, f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
 """Whole seconds."""
-Truth = Annotated[bool, FromText(notation.truth, notation.TRUTH_PATTERN)]
+Truth = Annotated[bool, FromText(notation.read_boolean, notation.BOOLEAN_PATTERN)]
 Label = Annotated[str, FromText(label)]
 """A name in any script, as a DNS label."""
 Tag = Annotated[str, FromText(tag)]
 Alias = Annotated[str, FromText(_alias)]
 """A label, or an empty string."""
-Prefix = Annotated[str, AfterValidator(lambda text: str(granted_prefix(notation.ordinary(text))))]
+Prefix = Annotated[str, AfterValidator(lambda text: str(granted_prefix(notation.single_spaced(text))))]
 Network = Annotated[str, AfterValidator(_network)]
 """An IPv4 or IPv6 network, or an address in it with the length of the network."""
-MeshRange = Annotated[str, AfterValidator(lambda text: str(read_range(notation.ordinary(text))))]
+MeshRange = Annotated[str, AfterValidator(lambda text: str(read_range(notation.single_spaced(text))))]
 """The IPv4 network of a mesh."""
 Name = Annotated[str, Field(min_length=1, max_length=128), AfterValidator(lambda text: text.strip() or text)]
 """A mesh or a node: its name, its id, or a unique prefix of its id."""

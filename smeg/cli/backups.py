@@ -133,7 +133,7 @@ def _archive_without_daemon(folder: Path) -> Iterator[tuple[bytes, Callable[[], 
             archive = path.read_bytes()
         finally:
             path.unlink()
-        yield archive, lambda: store.note_backup(store.only_here())
+        yield archive, lambda: store.mark_backed_up(store.only_here())
 
 
 def read_encrypted(file: Path, command: str) -> bytes:

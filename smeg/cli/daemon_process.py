@@ -14,7 +14,7 @@ from smeg.edges.system.service import Service
 from smeg.edges.system.service import service as service_manager
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
-from smeg.folders import control_socket, usual_folders
+from smeg.folders import control_socket, default_folders
 
 NOT_AT_BOOT = "smeg-node will not start at boot on this machine: run this command again after every boot"
 _START_TIMEOUT = 30.0
@@ -51,7 +51,7 @@ def ensure_running(settings: CliSettings) -> dict[str, Any]:
         manager.start()
         _await_daemon(settings.ask, manager)
     elif os.geteuid() == 0:
-        manager.keep()
+        manager.enable_at_boot()
     return {"started": started, "at_boot": manager.at_boot}
 
 
@@ -70,7 +70,7 @@ def restart_daemon(settings: CliSettings) -> None:
 
 def node_service() -> Service:
     """smeg-node as a service of systemd or, without systemd, as a background process."""
-    state, runtime = usual_folders(os.geteuid() == 0, os.environ)
+    state, runtime = default_folders(os.geteuid() == 0, os.environ)
     # In some containers only /run is writable.
     logs = (Path("/var/log/smeg-node.log"), Path("/run/smeg-node.log"))
     log = next(filter(can_write, logs), logs[0]) if os.geteuid() == 0 else state / "smeg-node.log"

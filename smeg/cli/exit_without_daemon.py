@@ -27,7 +27,7 @@ def stop_using_exit(config_file: Path | None) -> None:
     if os.geteuid() != 0:
         message = "smeg-node is not running, and only root can change this host"
         raise LocalError("needs-root", message, "run this as root")
-    write_switch(state_folder, read_switch(state_folder).turned({"use": False}))
+    write_switch(state_folder, read_switch(state_folder).after_request({"use": False}))
     lift_exit_guard(state_folder)
 
 

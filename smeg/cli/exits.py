@@ -13,7 +13,7 @@ from smeg.cli.parameters import NODE
 from smeg.cli.program import Ask, report, shared_options, show_done, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.cli.tables import ID_SHOWN
-from smeg.dns_labels import spelt
+from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
 
 
@@ -54,7 +54,7 @@ def _matching_exits(rows: list[Mapping[str, Any]], node: str | None) -> list[Map
         raise LocalError("no-exit", "no member offers to be an exit", hint)
     if node is None:
         return rows
-    label = spelt(node)
+    label = label_or_text(node)
     found = [row for row in rows if label == row["name"]] or [row for row in rows if row["node"].startswith(label)]
     if len({row["node"] for row in found}) == 1:
         return found

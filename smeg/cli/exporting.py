@@ -24,7 +24,7 @@ from smeg.cli.program import Ask, report, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings, only_set
 from smeg.device.wg_quick import static_client, wg_quick
-from smeg.dns_labels import spelt
+from smeg.dns_labels import label_or_text
 from smeg.documents.keys import new_secret, wireguard_text, x25519_public
 from smeg.edges.disk.keyfiles import read_secret
 from smeg.errors import LocalError, RemoteError
@@ -133,7 +133,7 @@ def add_static_client(
     copy of the private key."""
     key = new_secret(os.urandom)
     # The daemon gets only the public key.
-    arguments = {"mesh": mesh, "name": spelt(name), "wireguard": wireguard_text(x25519_public(key))}
+    arguments = {"mesh": mesh, "name": label_or_text(name), "wireguard": wireguard_text(x25519_public(key))}
     plan = ask("plan", {"mesh": mesh})
     added = ask("add-static", {**arguments, **only_set(expires=expires)})
     shared = _shared_networks(ask, plan, added.get("endpoints") or []) if plan.get("ipv4") else []
@@ -164,7 +164,7 @@ def _shared_networks(ask: Ask, plan: Mapping[str, Any], endpoints: Iterable[str]
 @with_settings
 def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
     """Remove a device that `export --static` has added."""
-    result = settings.ask("delete-static", {"mesh": mesh, "name": spelt(name)})
+    result = settings.ask("delete-static", {"mesh": mesh, "name": label_or_text(name)})
     show_done(settings, result, f"{name} is no longer in {mesh}")
 
 

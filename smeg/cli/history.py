@@ -70,8 +70,8 @@ def verify_history(source: Path, mesh: str | None) -> dict[str, Any]:
     ledger = Ledger(mesh_id, Verifier())
     wall = int(time.time())
     # A document waits if it came before the certificate of its signer, so those get a second pass.
-    waiting = ledger.take(documents, wall).waiting
-    invalid = len(ledger.take(waiting, wall).waiting) + sum(ledger.refused.values())
+    waiting = ledger.accept_documents(documents, wall).waiting
+    invalid = len(ledger.accept_documents(waiting, wall).waiting) + sum(ledger.refused.values())
     return {**history_as_json(ledger), "invalid": invalid}
 
 

@@ -21,7 +21,7 @@ import click
 from smeg.cli.meshes import show_membership
 from smeg.cli.program import Ask, report, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.clock import APART, difference, how_to_set
+from smeg.clock import TOLERATED_SKEW, how_to_set, skew_text
 from smeg.decoding import decode
 from smeg.documents.pasted_tokens import bare_token, token_length
 from smeg.documents.tokens import read_token
@@ -95,9 +95,9 @@ def report_clock(token: str) -> None:
         # The daemon has accepted the token. It does not matter if this program cannot read it.
         return
     wall = int(time.time())
-    if not invite.serial - APART <= wall <= invite.deadline + APART:
+    if not invite.serial - TOLERATED_SKEW <= wall <= invite.deadline + TOLERATED_SKEW:
         ahead = wall - invite.serial
-        report("note", f"this host's clock is about {difference(ahead)}")
+        report("note", f"this host's clock is about {skew_text(ahead)}")
         report("hint", how_to_set(ahead))
 
 

@@ -15,9 +15,6 @@ from click.shell_completion import CompletionItem
 
 from smeg import __version__
 from smeg.cli.program import Program, shared_options
-from smeg.moved import departed
-
-__getattr__ = departed(__name__)
 
 
 class Listed(NamedTuple):

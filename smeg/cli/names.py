@@ -7,7 +7,7 @@ import click
 from smeg.cli.parameters import Whole, mesh_argument, one_of
 from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings, only_set
-from smeg.dns_labels import spelt
+from smeg.dns_labels import label_or_text
 
 _PROTOCOL = one_of(["tcp", "udp"])
 
@@ -23,7 +23,7 @@ def put_alias(settings: CliSettings, mesh: str, alias: str) -> None:
     ALIAS.MESH.smeg.
     """
     message = (
-        f"this node is now also called {spelt(alias)} in {mesh}"
+        f"this node is now also called {label_or_text(alias)} in {mesh}"
         if alias
         else f"this node no longer has an alias in {mesh}"
     )

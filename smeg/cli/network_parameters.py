@@ -10,7 +10,7 @@ import click
 from smeg import notation
 from smeg.cli.parameters import parse_argument
 from smeg.config import values
-from smeg.dns_labels import WORDS
+from smeg.dns_labels import LABEL_RULE
 from smeg.errors import LocalError
 from smeg.model.ipv4 import read_range
 from smeg.model.shared_here import read_network
@@ -19,7 +19,7 @@ from smeg.model.shared_here import read_network
 def prefix(text: str) -> str:
     """An IPv4 or IPv6 prefix that a node may offer, in canonical form. No bit after its length may be set."""
     try:
-        return str(values.granted_prefix(notation.ordinary(text)))
+        return str(values.granted_prefix(notation.single_spaced(text)))
     except ValueError as error:
         raise click.BadParameter(f"it {error}; a prefix is needed, such as 2001:db8::/32 or 192.168.1.0/24") from None
 
@@ -27,7 +27,7 @@ def prefix(text: str) -> str:
 def network(text: str) -> str:
     """An IPv4 or IPv6 network. An address in it with the prefix length, as `ip address` prints it, is accepted too."""
     try:
-        return str(read_network(notation.ordinary(text)))
+        return str(read_network(notation.single_spaced(text)))
     except LocalError as error:
         raise click.BadParameter(str(error.problem)) from None
 
@@ -37,13 +37,13 @@ def tag(text: str) -> str:
     try:
         values.tag(text)
     except ValueError as error:
-        raise click.BadParameter(f"it {error}; a tag is {WORDS}") from None
+        raise click.BadParameter(f"it {error}; a tag is {LABEL_RULE}") from None
     return text
 
 
 def address(text: str) -> str:
     """An IP address without a zone, in canonical form."""
-    return str(parse_argument(values.address, notation.ordinary(text)))
+    return str(parse_argument(values.address, notation.single_spaced(text)))
 
 
 def mesh_range(text: str) -> str:

@@ -18,12 +18,9 @@ from click.shell_completion import CompletionItem
 from smeg import notation
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import ID_SHOWN, rows_of
-from smeg.dns_labels import WORDS, label
+from smeg.dns_labels import LABEL_RULE, label
 from smeg.errors import LocalError, SmegError
 from smeg.model.restored import REPLACED
-from smeg.moved import departed
-
-__getattr__ = departed(__name__)
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 _T = TypeVar("_T")
@@ -109,7 +106,7 @@ def name(text: str) -> str:
     try:
         label(text)
     except ValueError as error:
-        raise click.BadParameter(f"it {error}; a name is {WORDS}") from None
+        raise click.BadParameter(f"it {error}; a name is {LABEL_RULE}") from None
     return text
 
 

@@ -28,7 +28,6 @@ from smeg.cli.settings import FORMATS, MACHINES, CliSettings, write_json, write_
 from smeg.cli.tables import print_labelled
 from smeg.edges.system.standard_streams import drop_unwritten, open_closed, refuses_output
 from smeg.errors import Problem, SmegError
-from smeg.moved import departed
 
 FAILED = 1
 USAGE = 2
@@ -59,7 +58,6 @@ _COMMAND_BY_SYNONYM = {word: command for command, synonyms in _SYNONYMS.items() 
 """Words that other programs use for a command, with the equivalent here."""
 _TOKEN = re.compile(r"(smeg\d+\.)[\w-]+")
 
-__getattr__ = departed(__name__)
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 Ask = Callable[[str, Mapping[str, Any]], dict[str, Any]]

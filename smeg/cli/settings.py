@@ -12,7 +12,7 @@ import click
 import orjson
 
 from smeg.edges.serving.control import call
-from smeg.folders import control_socket, usual_folders
+from smeg.folders import control_socket, default_folders
 
 TABLE = "table"
 MACHINES = ("json", "yaml")
@@ -78,8 +78,8 @@ def only_set(**arguments: object) -> dict[str, Any]:
 
 def default_socket() -> Path:
     """The socket of this user's daemon, or of root's daemon if only that exists."""
-    own = control_socket(usual_folders(os.geteuid() == 0, os.environ)[1])
-    of_root = control_socket(usual_folders(True, {})[1])
+    own = control_socket(default_folders(os.geteuid() == 0, os.environ)[1])
+    of_root = control_socket(default_folders(True, {})[1])
     return of_root if not own.exists() and of_root.parent.exists() else own
 
 

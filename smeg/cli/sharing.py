@@ -14,7 +14,7 @@ from smeg.cli.polling import poll_for
 from smeg.cli.program import Ask, report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import ID_SHOWN, Cell, rows_of, show_rows
-from smeg.dns_labels import spelt
+from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
 
 PUBLISH_TIMEOUT = 3.0
@@ -55,7 +55,7 @@ def share_network(ask: Ask, net: str, site: str | None, translate: bool, also_as
     meshes = existing["meshes"]
     if not meshes:
         raise LocalError("no-mesh", "this node is not in a mesh", "join one with `smeg-cli up CODE`")
-    site_label = spelt(site or str(status["name"]))
+    site_label = label_or_text(site or str(status["name"]))
     for row in existing["shares"]:
         is_same_network = (row["network"], row["site"]) == (net, site_label)
         if is_same_network and row["node"] != own and site is None:

@@ -20,7 +20,7 @@ from typing import Any, TextIO
 import click
 
 from smeg.cli.sudo import with_sudo_in_text
-from smeg.decoding import legible
+from smeg.decoding import without_shaping
 from smeg.dns_labels import readable
 
 ID_SHOWN = 12
@@ -39,7 +39,9 @@ def clean(text: str) -> str:
     text = readable(text)
     if text.isprintable():
         return text
-    return "".join(c if c.isprintable() or not legible(c) else c.encode("unicode_escape").decode("ascii") for c in text)
+    return "".join(
+        c if c.isprintable() or not without_shaping(c) else c.encode("unicode_escape").decode("ascii") for c in text
+    )
 
 
 _STATE_COLOURS: Mapping[str, str] = {

@@ -33,7 +33,7 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
 from smeg.cli.tables import ID_SHOWN, clean, rows_of
-from smeg.dns_labels import spelt
+from smeg.dns_labels import label_or_text
 from smeg.documents.tokens import read_token
 from smeg.edges.serving.control_group import VIEWERS
 from smeg.edges.system.underlay import local_addresses, resolve
@@ -80,7 +80,7 @@ def up(settings: CliSettings, invitation: str | None, mesh: str | None, name: st
     values = {key: value for key, value in (("name", name), ("role", role)) if value is not None}
     service = _start_daemon(settings, values)
     if code_or_token is None:
-        membership = _find_or_create_mesh(settings, None if mesh is None else spelt(mesh))
+        membership = _find_or_create_mesh(settings, None if mesh is None else label_or_text(mesh))
     else:
         membership = _join(settings, code_or_token)
     mesh_id = str(membership["mesh"]["id"])

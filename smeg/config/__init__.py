@@ -15,7 +15,3 @@ The configuration, the rules and the scenarios share one reader of YAML:
     yaml_nodes.py      parses the text into nodes
     yaml_causes.py     explains common mistakes in YAML
 """
-
-from smeg.moved import departed
-
-__getattr__ = departed(__name__)

@@ -16,7 +16,7 @@ from smeg.config.keys import KEYS, FileConfig, Key
 from smeg.config.reading import read
 from smeg.config.values import PublicEndpoint
 from smeg.errors import LocalError
-from smeg.folders import control_socket, usual_folders
+from smeg.folders import control_socket, default_folders
 from smeg.model.exits import ExitSwitch
 from smeg.model.hooks import Hook, HookPolicy, Hooks
 from smeg.model.load_sharing import DEFAULT
@@ -105,7 +105,7 @@ def _mesh_policy(config: Config) -> MeshPolicy:
 def defaults(hostname: str, root: bool, environ: Mapping[str, str]) -> Config:
     """The configuration if there is no file. `hostname` becomes a DNS label. Raises `LocalError` (`no-home`)."""
     label = re.sub(r"[^a-z0-9-]+", "-", hostname.split(".")[0].lower())[:63].strip("-") or "node"
-    state_dir, runtime_dir = usual_folders(root, environ)
+    state_dir, runtime_dir = default_folders(root, environ)
     return Config(state_dir, runtime_dir, label)
 
 

@@ -27,23 +27,23 @@ from smeg.config.values import (
     folder,
     group,
     hook,
-    inside,
     label,
-    listen,
+    listening_endpoint,
     one_of,
-    path,
+    optional_file,
     power_of_two,
+    prefix_to_advertise,
+    private_address,
+    probe_target,
     program,
-    route,
-    rule,
+    read_prefix_rule,
     runtime_folder,
     seconds,
-    target,
     truth,
     whole,
     zone,
 )
-from smeg.dns_labels import WORDS as NAME_WORDS
+from smeg.dns_labels import LABEL_RULE as NAME_WORDS
 from smeg.model.hooks import MAX_COMMANDS, Command
 from smeg.model.load_sharing import MAX_WEIGHT
 from smeg.model.route_policy import PrefixRule
@@ -98,7 +98,7 @@ class Key:
         return self.max_values > 0 and self.type is not _RULES
 
 
-def _number(low: int, high: int, parse: Callable[[str], float] = notation.whole, unit: str = "") -> ValueType:
+def _number(low: int, high: int, parse: Callable[[str], float] = notation.whole_number, unit: str = "") -> ValueType:
     return ValueType(f"a whole number from {low} to {high}", whole(low, high, parse), unit)
 
 
@@ -112,7 +112,7 @@ def _choice(*words: str) -> ValueType:
 
 _BOOLEAN = ValueType("true or false", truth)
 _COMMANDS = ValueType("a command line that begins with a program's absolute path, or a list of them", hook)
-_RULES = ValueType("an IPv6 prefix, with ! before it to exclude it, or a list of them", rule)
+_RULES = ValueType("an IPv6 prefix, with ! before it to exclude it, or a list of them", read_prefix_rule)
 
 
 # fmt: off
@@ -216,7 +216,7 @@ class FileConfig:
         _BOOLEAN, "Whether this node is a bridge, which advertises the routes of each mesh to its other meshes.",
         each_mesh=True)] = False
     advertise: Annotated[tuple[IPv6Network, ...], Key(
-        ValueType("an IPv6 prefix, or a list of them", route),
+        ValueType("an IPv6 prefix, or a list of them", prefix_to_advertise),
         f"Networks behind this node to advertise to its meshes; at most {MAX_ADVERTISED}. Its token must allow them.",
         max_values=MAX_ADVERTISED)] = ()
     advertise_defaults: Annotated[bool, Key(
@@ -239,14 +239,14 @@ class FileConfig:
         "Into how many parts to split a prefix that several exits advertise, so that one host uses several of them.",
     )] = 1
     exit_probe: Annotated[tuple[PublicEndpoint, ...], Key(
-        ValueType("[IPv6 address]:port, or a list of them", target),
+        ValueType("[IPv6 address]:port, or a list of them", probe_target),
         f"Advertise what is behind this node only while one of these accepts TCP; at most {MAX_TARGETS}.",
         max_values=MAX_TARGETS)] = ()
 
     # Names.
 
     dns_address: Annotated[tuple[IPv4Address | IPv6Address, ...], Key(
-        ValueType("a loopback or unique local IP address, or a list of them", inside),
+        ValueType("a loopback or unique local IP address, or a list of them", private_address),
         f"Where this node answers DNS queries; at most {MAX_TARGETS}. ::1 serves this host.",
         max_values=MAX_TARGETS)] = ()
     dns_port: Annotated[int, Key(
@@ -258,7 +258,7 @@ class FileConfig:
         ValueType("a DNS name, such as internal", zone),
         "The zone of the names on this host. With internal, they look like NODE.MESH.internal.")] = "smeg"
     hosts_file: Annotated[str, Key(
-        ValueType("an absolute path, such as /etc/hosts", path),
+        ValueType("an absolute path, such as /etc/hosts", optional_file),
         "A file to keep the names of all members in, so that every program on this host can use them.",
         default="none")] = ""
 
@@ -280,7 +280,8 @@ class FileConfig:
     # Metrics and the log.
 
     metrics_listen: Annotated[tuple[PublicEndpoint, ...], Key(
-        ValueType("a port, or an IP address and a port ([address]:port for IPv6, *:port for every address)", listen),
+        ValueType("a port, or an IP address and a port ([address]:port for IPv6, *:port for every address)",
+                  listening_endpoint),
         "Where to serve metrics for Prometheus, at /metrics. A port alone means 127.0.0.1; 0 takes any free one.",
         max_values=1)] = ()
     log_level: Annotated[Literal["debug", "info", "warning", "error"], Key(

@@ -17,9 +17,9 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 from smeg.config.keys import KEYS, MAX_TEXT, MESHES, NO_LONGER_USED, Key
 from smeg.config.writing import value_text
 from smeg.config.yaml_causes import with_usual_blanks
-from smeg.config.yaml_nodes import compose, line_of, plain, scalar, shape
+from smeg.config.yaml_nodes import compose, line_of, scalar, shape, shown_key
 from smeg.errors import LocalError
-from smeg.notation import shown
+from smeg.notation import short_repr
 
 BASE = "baseConfiguration"
 
@@ -137,7 +137,7 @@ def _text(node: Node) -> str | None:
 
 
 def _shown(node: Node) -> str:
-    return shown(str(node.value))[1:-1] if isinstance(node, ScalarNode) else shape(node)
+    return short_repr(str(node.value))[1:-1] if isinstance(node, ScalarNode) else shape(node)
 
 
 def _root(text: str) -> MappingNode | None:
@@ -156,7 +156,7 @@ def _root(text: str) -> MappingNode | None:
 def _entries(mapping: MappingNode | None, nested: bool = False) -> Iterator[tuple[int, str, Node]]:
     """The line, name and value of every key, including those within `baseConfiguration`."""
     for name_node, node in mapping.value if mapping is not None else ():
-        name = plain(name_node.value) if isinstance(name_node, ScalarNode) else "?"
+        name = shown_key(name_node.value) if isinstance(name_node, ScalarNode) else "?"
         if name == BASE and isinstance(node, MappingNode) and not nested:
             yield line_of(name_node), BASE, ScalarNode("tag:yaml.org,2002:str", "")
             yield from _entries(node, nested=True)

@@ -11,7 +11,7 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from smeg.config.keys import FOR_ONE_MESH, KEYS, MAX_MESHES, MAX_TEXT, MESHES, NO_LONGER_USED, OF_OTHER_PROGRAMS, Key
 from smeg.config.values import label
-from smeg.config.yaml_nodes import is_empty, line_of, plain
+from smeg.config.yaml_nodes import is_empty, line_of, shown_key
 from smeg.config.yaml_reader import YamlReader, read_as_meant
 
 _MAX_SUGGESTIONS = 50
@@ -74,7 +74,7 @@ class ParsedFile(YamlReader):
             self.add_mistake(line_of(node), MESHES, f"has {len(node.value)} meshes", f"at most {MAX_MESHES}")
             return
         for written, (line, item) in self._entries(node, MESHES, _EXPECTED_MESHES).items():
-            path = f"{MESHES}.{plain(written)}"
+            path = f"{MESHES}.{shown_key(written)}"
             try:
                 name = label(written)
             except ValueError as error:
@@ -114,7 +114,7 @@ class ParsedFile(YamlReader):
         self._suggestions_left -= 1
         if self._suggestions_left >= 0 and (suggestion := _suggestion(name, value, allowed)):
             expected = f"a key of the configuration (did you mean {suggestion}?)"
-        self.add_mistake(line, prefix + plain(name), "is not a key", expected)
+        self.add_mistake(line, prefix + shown_key(name), "is not a key", expected)
 
 
 def _suggestion(name: str, value: Node, allowed: _AllowedKeys) -> str:

@@ -16,11 +16,11 @@ from typing import TypeVar
 from unicodedata import normalize
 
 from smeg import dns_labels, notation
-from smeg.decoding import odd
+from smeg.decoding import one_line_problem
 from smeg.folders import control_socket
 from smeg.model.hooks import Command, command
 from smeg.model.route_policy import PrefixRule
-from smeg.notation import shown
+from smeg.notation import short_repr
 
 _Number = TypeVar("_Number", int, float)
 MAX_SOCKET_PATH = 107
@@ -62,7 +62,7 @@ def public_endpoint(text: str) -> PublicEndpoint:
     if _is_address(found.host):
         address = ip_address(found.host)
         if address.is_unspecified or address.is_multicast or address.is_link_local:
-            raise ValueError(f"{shown(found.host)} is not an address that others can reach")
+            raise ValueError(f"{short_repr(found.host)} is not an address that others can reach")
     return found
 
 
@@ -74,13 +74,13 @@ def host_and_port(text: str) -> PublicEndpoint:
     if found is None:
         scheme, slashes, after_scheme = text.partition("://")
         suggestion = f" (write it without {scheme}://)" if slashes and after_scheme else ""
-        raise ValueError(f"{shown(text)} is not an endpoint{suggestion}")
+        raise ValueError(f"{short_repr(text)} is not an endpoint{suggestion}")
     port = found["port6"] or found["port"]
     if port is not None and not 1 <= int(port) <= 65535:
-        raise ValueError(f"{shown(text)} has a port out of range")
+        raise ValueError(f"{short_repr(text)} has a port out of range")
     if found["v6"] is not None:
         if ":" not in found["v6"]:
-            raise ValueError(f"{shown(text)} has brackets, but no IPv6 address in them")
+            raise ValueError(f"{short_repr(text)} has brackets, but no IPv6 address in them")
         return PublicEndpoint(str(address(found["v6"])), int(port) if port else None)
     host = found["host"]
     if _is_address(host):
@@ -89,7 +89,7 @@ def host_and_port(text: str) -> PublicEndpoint:
         # A dot at the end marks a complete name. The names here are complete anyway.
         host = host.lower().removesuffix(".")
         if len(host) > 253 or not all(_LABEL.fullmatch(part) for part in host.split(".")):
-            raise ValueError(f"{shown(text)} is neither an address nor a host name")
+            raise ValueError(f"{short_repr(text)} is neither an address nor a host name")
     return PublicEndpoint(host, int(port) if port else None)
 
 
@@ -103,9 +103,11 @@ def address(text: str) -> IPv4Address | IPv6Address:
     try:
         found = ip_address(bare)
     except ValueError:
-        raise ValueError(f"{shown(text)} is not an IP address{_address_suggestion(bare)}") from None
+        raise ValueError(f"{short_repr(text)} is not an IP address{_address_suggestion(bare)}") from None
     if isinstance(found, IPv6Address) and found.scope_id is not None and not found.is_link_local:
-        raise ValueError(f"{shown(text)} has the zone %{found.scope_id}, which only this host knows (leave it out)")
+        raise ValueError(
+            f"{short_repr(text)} has the zone %{found.scope_id}, which only this host knows (leave it out)"
+        )
     return found
 
 
@@ -129,26 +131,26 @@ def text_line(value: str | None) -> str:
     """Text that is not empty, and has no characters that would be hard to see."""
     if value is None or not value.strip():
         raise ValueError(_EMPTY)
-    if mistake := odd(value):
+    if mistake := one_line_problem(value):
         raise ValueError(mistake)
     return value
 
 
-def word(value: str | None) -> str:
+def normalised_text(value: str | None) -> str:
     """Text without blanks around it. Unusual forms of letters, such as wide ones, are replaced by the usual ones."""
     if value and not value.isascii():
         value = normalize("NFKC", value)
-    return text_line(notation.ordinary(value or ""))
+    return text_line(notation.single_spaced(value or ""))
 
 
 def folder(value: str | None) -> Path:
     text = text_line(value)
     if not text.startswith("/"):
-        raise ValueError(f"is {shown(text)}")
+        raise ValueError(f"is {short_repr(text)}")
     return Path(text)
 
 
-def path(value: str | None) -> str:
+def optional_file(value: str | None) -> str:
     """The absolute path of a file. Empty means none."""
     return "" if value in ("", "none") else str(folder(value))
 
@@ -163,14 +165,14 @@ def runtime_folder(value: str | None) -> Path:
 
 def label(value: str | None) -> str:
     """A name as a DNS label. It may be in any script."""
-    return dns_labels.label(text_line(notation.ordinary(value or "")))
+    return dns_labels.label(text_line(notation.single_spaced(value or "")))
 
 
 def tag(text: str) -> str:
     """A tag as a DNS label. Only rules write `tag:` before it."""
     prefix, colon, name = text.strip().partition(":")
-    if colon and prefix.lower() == "tag" and dns_labels.is_label(name := dns_labels.spelt(name)):
-        raise ValueError(f"is {shown(text)} (did you mean {dns_labels.readable(name)}?)")
+    if colon and prefix.lower() == "tag" and dns_labels.is_label(name := dns_labels.label_or_text(name)):
+        raise ValueError(f"is {short_repr(text)} (did you mean {dns_labels.readable(name)}?)")
     return label(text)
 
 
@@ -180,48 +182,48 @@ def zone(value: str | None) -> str:
     found = ".".join(dns_labels.label(each) for each in text.split("."))
     why = _RESERVED_ZONES.get(found.rpartition(".")[2])
     if why and not f".{found}".endswith(_HOME_ZONE):
-        raise ValueError(f"is {shown(text)}, {why}")
+        raise ValueError(f"is {short_repr(text)}, {why}")
     return found
 
 
 def group(value: str | None) -> str:
     """The name of a group of this host. It is not checked whether the group exists. Empty means none."""
-    text = word(value) if value != "" else ""
+    text = normalised_text(value) if value != "" else ""
     if text in ("", "none"):
         return ""
     if not _GROUP.fullmatch(text):
-        raise ValueError(f"is {shown(text)}")
+        raise ValueError(f"is {short_repr(text)}")
     return text
 
 
 def program(value: str | None) -> str:
     text = text_line(value)
     if "/" in text and not text.startswith("/"):
-        raise ValueError(f"is {shown(text)}")
+        raise ValueError(f"is {short_repr(text)}")
     return text
 
 
 def bind_address(value: str | None) -> str:
-    text = word(value)
+    text = normalised_text(value)
     return "*" if text == "*" else str(address(text))
 
 
-def inside(value: str | None) -> IPv4Address | IPv6Address:
+def private_address(value: str | None) -> IPv4Address | IPv6Address:
     """An address that only this host has (loopback, RFC 1122 and 4291), or one of a private network (RFC 4193)."""
-    text = word(value)
+    text = normalised_text(value)
     found = address(text)
     if not found.is_loopback and not (isinstance(found, IPv6Address) and found in _UNIQUE_LOCAL):
-        raise ValueError(f"is {shown(text)}, where other hosts could send queries")
+        raise ValueError(f"is {short_repr(text)}, where other hosts could send queries")
     return found
 
 
 def endpoint(value: str | None) -> PublicEndpoint:
-    return public_endpoint(word(value))
+    return public_endpoint(normalised_text(value))
 
 
-def route(value: str | None) -> IPv6Network:
+def prefix_to_advertise(value: str | None) -> IPv6Network:
     """An IPv6 prefix, except the default route."""
-    found = prefix(word(value))
+    found = prefix(normalised_text(value))
     if found.prefixlen == 0:
         raise ValueError("is the default route; use advertiseDefaults for that")
     return found
@@ -232,16 +234,18 @@ def prefix(text: str) -> IPv6Network:
     if "/" not in text:
         # An address alone would mean a prefix with a single address, which hardly anybody wants.
         raise ValueError(
-            f"is {shown(text)}, which has no length (2001:db8::/32 has one; a single address ends in /128)"
+            f"is {short_repr(text)}, which has no length (2001:db8::/32 has one; a single address ends in /128)"
         )
     if "%" in text:
-        raise ValueError(f"is {shown(text)}, which has a zone (leave out % and what follows it, up to the /)")
+        raise ValueError(f"is {short_repr(text)}, which has a zone (leave out % and what follows it, up to the /)")
     try:
         return IPv6Network(text)
     except ValueError:
         if _is_ipv4(text):
-            raise ValueError(f"is {shown(text)}, which is an IPv4 network (`smeg-cli share` offers these)") from None
-        raise ValueError(f"is {shown(text)}{_prefix_suggestion(text)}") from None
+            raise ValueError(
+                f"is {short_repr(text)}, which is an IPv4 network (`smeg-cli share` offers these)"
+            ) from None
+        raise ValueError(f"is {short_repr(text)}{_prefix_suggestion(text)}") from None
 
 
 def granted_prefix(text: str) -> IPv4Network | IPv6Network:
@@ -251,7 +255,7 @@ def granted_prefix(text: str) -> IPv4Network | IPv6Network:
     try:
         return IPv4Network(text)
     except ValueError:
-        raise ValueError(f"is {shown(text)}{_prefix_suggestion(text)}") from None
+        raise ValueError(f"is {short_repr(text)}{_prefix_suggestion(text)}") from None
 
 
 def _is_ipv4(text: str) -> bool:
@@ -266,36 +270,36 @@ def _prefix_suggestion(text: str) -> str:
         return ""
 
 
-def rule(value: str | None) -> PrefixRule:
+def read_prefix_rule(value: str | None) -> PrefixRule:
     """`2001:db8::/32` lets routes to this prefix, or within it, pass. `!2001:db8::/32` stops them."""
-    text = word(value)
+    text = normalised_text(value)
     if text.lower() == "none":
         raise ValueError("is 'none', which could mean no rules or no routes (leave the line out, or write \"!::/0\")")
     return PrefixRule(prefix(text.removeprefix("!").lstrip()), not text.startswith("!"))
 
 
-def target(value: str | None) -> PublicEndpoint:
+def probe_target(value: str | None) -> PublicEndpoint:
     """The endpoint that a probe dials: an IPv6 address and a port."""
-    found = _with_address_and_port(public_endpoint(word(value)), value)
+    found = _with_address_and_port(public_endpoint(normalised_text(value)), value)
     if ":" not in found.host:
-        raise ValueError(f"is {shown(value)}, which is not an IPv6 address")
+        raise ValueError(f"is {short_repr(value)}, which is not an IPv6 address")
     return found
 
 
-def listen(value: str | None) -> PublicEndpoint:
+def listening_endpoint(value: str | None) -> PublicEndpoint:
     """An endpoint to listen on: a port of 127.0.0.1, or a literal address and a port. `*` means every address."""
     if value and value.strip().isdecimal():
-        return PublicEndpoint("127.0.0.1", _within(notation.whole(value), 0, 65535))
-    text = word(value)
+        return PublicEndpoint("127.0.0.1", _within(notation.whole_number(value), 0, 65535))
+    text = normalised_text(value)
     return _with_address_and_port(host_and_port(re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)), value)
 
 
 def _with_address_and_port(found: PublicEndpoint, value: str | None) -> PublicEndpoint:
     """Check that an endpoint has a port, and an address instead of a name."""
     if not _is_address(found.host):
-        raise ValueError(f"is {shown(value)}, which is not an IP address")
+        raise ValueError(f"is {short_repr(value)}, which is not an IP address")
     if found.port is None:
-        raise ValueError(f"is {shown(value)}, which has no port")
+        raise ValueError(f"is {short_repr(value)}, which has no port")
     return found
 
 
@@ -316,16 +320,16 @@ def power_of_two(high: int) -> Check:
 
 
 def truth(value: str | None) -> bool:
-    return notation.truth(word(value))
+    return notation.read_boolean(normalised_text(value))
 
 
-def whole(low: int, high: int, read: Callable[[str], float] = notation.whole) -> Callable[[str | None], int]:
+def whole(low: int, high: int, read: Callable[[str], float] = notation.whole_number) -> Callable[[str | None], int]:
     """A check for a whole number. `read` turns text into a number."""
 
     def check(value: str | None) -> int:
-        number = read(word(value))
+        number = read(normalised_text(value))
         if number % 1 != 0:
-            raise ValueError(f"is a number, {shown(number)}")
+            raise ValueError(f"is a number, {short_repr(number)}")
         return _within(int(number), low, high)
 
     return check
@@ -333,21 +337,21 @@ def whole(low: int, high: int, read: Callable[[str], float] = notation.whole) ->
 
 def seconds(low: float, high: float) -> Check:
     """A check for a duration. A number alone is in seconds."""
-    return lambda value: float(_within(notation.seconds(word(value)), low, high))
+    return lambda value: float(_within(notation.seconds(normalised_text(value)), low, high))
 
 
 def _within(number: _Number, low: float, high: float) -> _Number:
     if not low <= number <= high:
-        raise ValueError(f"is out of range, {shown(number)}")
+        raise ValueError(f"is out of range, {short_repr(number)}")
     return number
 
 
 def one_of(*choices: str) -> Check:
     def check(value: str | None) -> str:
-        text = word(value)
+        text = normalised_text(value)
         if text.lower() not in choices:
             near = get_close_matches(text.lower(), choices, 1)
-            raise ValueError(f"is {shown(text)}" + (f" (did you mean {near[0]}?)" if near else ""))
+            raise ValueError(f"is {short_repr(text)}" + (f" (did you mean {near[0]}?)" if near else ""))
         return text.lower()
 
     return check

@@ -9,8 +9,8 @@ import yaml
 from yaml.nodes import Node, ScalarNode, SequenceNode
 
 from smeg.config.yaml_causes import BREAK, cause
-from smeg.decoding import UNDECODED, straight, undecoded
-from smeg.notation import shown
+from smeg.decoding import UNDECODED, encoding_problem, with_straight_quotes
+from smeg.notation import short_repr
 
 ONE_A_LINE = "one `key: value` per line"
 _MAX_DEPTH = 100
@@ -98,13 +98,13 @@ def scalar(node: ScalarNode) -> str | None:
         return None
     if node.tag not in _SCALARS:
         tagged = f"{node.tag.removeprefix('tag:yaml.org,2002:')} {node.value}".strip()
-        raise ValueError(f"is {shown(tagged)}, whose ! has a special meaning in YAML (put quotes around it)")
+        raise ValueError(f"is {short_repr(tagged)}, whose ! has a special meaning in YAML (put quotes around it)")
     text = str(node.value)
-    bare = straight(text)
+    bare = with_straight_quotes(text)
     if node.style is None and len(text) > 1 and bare != text and bare[0] == bare[-1] and bare[0] in "'\"":
         # The text is in typographic quotes, which mean nothing to YAML.
         text = text[1:-1]
-    if mistake := undecoded(text):
+    if mistake := encoding_problem(text):
         raise ValueError(mistake)
     return text
 
@@ -119,9 +119,9 @@ def last_line(text: str) -> int:
     return max(1, len(BREAK.split(text)) - (1 if BREAK.search(text[-1:]) else 0))
 
 
-def plain(name: str) -> str:
+def shown_key(name: str) -> str:
     """A name from the file, on one line. It is quoted only if necessary."""
-    return name if re.fullmatch(r"[A-Za-z0-9_.-]{1,60}", name) else shown(name)
+    return name if re.fullmatch(r"[A-Za-z0-9_.-]{1,60}", name) else short_repr(name)
 
 
 def shape(node: Node) -> str:

@@ -12,7 +12,7 @@ from typing import TypeVar
 from yaml.nodes import MappingNode, Node, ScalarNode
 
 from smeg.config.yaml_causes import with_usual_blanks
-from smeg.config.yaml_nodes import ONE_A_LINE, compose, last_line, line_of, no_mapping, plain, scalar, shape
+from smeg.config.yaml_nodes import ONE_A_LINE, compose, last_line, line_of, no_mapping, scalar, shape, shown_key
 
 DID_YOU_MEAN = "did you mean"
 Entries = dict[str, tuple[int, Node]]
@@ -61,7 +61,7 @@ class YamlReader:
             elif name.value in found:
                 first = found[name.value][0]
                 self.add_mistake(
-                    line, plain(name.value), f"is set twice; the first is on line {first}", "each key once"
+                    line, shown_key(name.value), f"is set twice; the first is on line {first}", "each key once"
                 )
             else:
                 found[name.value] = line, value

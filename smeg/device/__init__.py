@@ -20,7 +20,3 @@
 
 The folder `older` has the paths to members of older versions.
 """
-
-from smeg.moved import departed
-
-__getattr__ = departed(__name__)

@@ -10,7 +10,7 @@ from dataclasses import replace
 from ipaddress import IPv6Network
 
 from smeg.model.device import (
-    MARK,
+    DIRECT_MARK,
     AddAddress,
     AddRoute,
     DeviceState,
@@ -68,7 +68,7 @@ class InterfaceModel:
                         listen_port=port,
                         mtu=mtu,
                         up=True,
-                        fwmark=MARK,
+                        fwmark=DIRECT_MARK,
                         behind=behind,
                         has_policy_rules=True,
                     )

@@ -28,7 +28,6 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_VIA, Member
 from smeg.model.members import Members
-from smeg.moved import departed
 from smeg.schedule import Schedule
 from smeg.wire import END_TO_END_SINCE
 
@@ -40,8 +39,6 @@ MAX_TRIED = 8
 """The most relays that are tried in one search."""
 SEARCH_PAUSE = 600.0
 """Seconds between two searches."""
-
-__getattr__ = departed(__name__)
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,3 @@ this version does not know survive. `docs/tokens.md` and `docs/addresses.md` hav
 | `keys.py`, `exchange_proofs.py` | keys and secrets; the proof that a node holds its X25519 keys |
 | `addresses.py` | mesh ids, node ids and overlay addresses |
 """
-
-from smeg.moved import departed
-
-__getattr__ = departed(__name__)

@@ -33,9 +33,6 @@ from smeg.documents.removes import (
     lasting_key,
 )
 from smeg.documents.signing import Document, Kind, encode, seal
-from smeg.moved import departed
-
-__getattr__ = departed(__name__)
 
 
 def root_certificate(root: Secret) -> Document:
@@ -81,13 +78,13 @@ def seal_admin_removal(
 def seal_confirmation(
     mesh: str, by: Document, seed: Secret, part: int, serial: int, nodes: Iterable[NodeKey]
 ) -> Document:
-    """Confirm these nodes, which all have the same `part_of`. They are not quarantined, however many other nodes
-    use their invitations."""
+    """Confirm these nodes, which all have the same `confirmation_part`. They are not quarantined, however many other
+    nodes use their invitations."""
     fields = admin_fields(confirmation_key(node_key(seed), part), serial, by, key_prefixes(nodes))
     return seal(Kind.REMOVE, mesh, {"confirms": part, "at": serial, **fields}, seed)
 
 
-def part_of(node: NodeKey) -> int:
+def confirmation_part(node: NodeKey) -> int:
     """The number of the list in which an admin confirms a node. There are several lists, so a new member changes only a
     small one."""
     return 1 + node[0] % MAX_PARTS

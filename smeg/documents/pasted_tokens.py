@@ -10,7 +10,7 @@ from base64 import urlsafe_b64decode
 from itertools import accumulate
 from math import ceil
 
-from smeg.decoding import straight
+from smeg.decoding import with_straight_quotes
 
 HEAD = "smeg1."
 OVERHEAD = 8
@@ -24,15 +24,15 @@ _BETWEEN = re.compile(r"(?:\\[nrt]|[\s\"'`<>()\[\]{},;|\\]|=(?=\s|$))+")
 _ANY_HEAD = re.compile(r"smeg[0-9]+\.")
 
 
-def typed(text: str) -> str:
+def normalise_pasted(text: str) -> str:
     """`text` with the quotes and hyphens of a keyboard, and without invisible characters."""
-    return straight(_INVISIBLE.sub("", text)).translate(_DASHES)
+    return with_straight_quotes(_INVISIBLE.sub("", text)).translate(_DASHES)
 
 
 def bare_token(text: str) -> str:
     """The token in a text, without anything around it. If there is no whole one, the part that looks most like a
     token."""
-    words = _BETWEEN.split(typed(text))
+    words = _BETWEEN.split(normalise_pasted(text))
     joined = "".join(words)
     word_ends = set(accumulate(map(len, words)))
     for candidate in re.finditer(re.escape(HEAD), joined):

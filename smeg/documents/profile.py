@@ -14,8 +14,8 @@ from unicodedata import ucd_3_2_0
 
 import orjson
 
-from smeg.decoding import legible, odd, shows
-from smeg.dns_labels import WORDS, meant
+from smeg.decoding import is_visible, one_line_problem, without_shaping
+from smeg.dns_labels import LABEL_RULE, did_you_mean
 
 MAX_DESCRIPTION = 256
 """bytes."""
@@ -96,12 +96,12 @@ class NodeProfile:
 
     def __post_init__(self) -> None:
         if self.alias and not LABEL.fullmatch(self.alias):
-            raise ValueError(f"alias {self.alias[:80]!r} is not {WORDS}{meant(self.alias)}")
+            raise ValueError(f"alias {self.alias[:80]!r} is not {LABEL_RULE}{did_you_mean(self.alias)}")
         size = len(self.description.encode())
         if size > MAX_DESCRIPTION:
             raise ValueError(f"the description has {size} bytes; the limit is {MAX_DESCRIPTION}")
-        if not shows(self.description):
-            raise ValueError(f"the description {odd(legible(self.description))}")
+        if not is_visible(self.description):
+            raise ValueError(f"the description {one_line_problem(without_shaping(self.description))}")
         keys = [service.name_and_protocol for service in self.services]
         if len(keys) > MAX_SERVICES:
             raise ValueError(f"{len(keys)} services; the limit is {MAX_SERVICES}")
@@ -141,7 +141,7 @@ def _printable_everywhere(description: str) -> str:
         return description
     return "".join(
         character
-        for character in legible(description)
+        for character in without_shaping(description)
         if character.isprintable() and (ucd_3_2_0.category(character) != "Cn" or _OLD_EMOJI.match(character))
     )
 
@@ -160,7 +160,7 @@ def read_profile(fields: Mapping[str, object]) -> NodeProfile:
         raise ValueError("the alias is not text")
     if not isinstance(description, str):
         raise ValueError("the description is not text")
-    if legible(description) != description:
+    if without_shaping(description) != description:
         raise ValueError("the description holds characters that other releases refuse")
     full_text = fields.get("text")
     services = fields.get("services", [])

@@ -21,7 +21,6 @@ from smeg.documents.presence_reports import presence_report_in
 from smeg.documents.profile import BLANK, NodeProfile, read_profile
 from smeg.documents.signing import Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import RemoteError
-from smeg.moved import departed
 from smeg.wire import MAX_VERSION, VERSION
 
 MAX_COUNTER = 2**53 - 1
@@ -42,8 +41,6 @@ MAX_PARTS = 16
 PREFIX_BYTES = 8
 """bytes of a node's key that stand for it in a list that an admin signs."""
 NOBODY = NodeKey(b"")
-
-__getattr__ = departed(__name__)
 
 
 @dataclass(frozen=True, slots=True)

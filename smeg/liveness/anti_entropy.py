@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Container
 
 from smeg import messages as m
-from smeg.allowance import Allowances
+from smeg.allowance import TokenBuckets
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import Beat
@@ -66,8 +66,8 @@ class AntiEntropy:
         self._root_changed_at = 0.0
         self._root_mismatches = Mismatches()
         self._state_mismatches = Mismatches()
-        self._root_repairs = Allowances(1 / REPAIR_INTERVAL, 1.0, None, MAX_UNWATCHED)
-        self._state_repairs = Allowances(1 / LOST_CLIENT_INTERVAL, 1.0, None, MAX_UNWATCHED)
+        self._root_repairs = TokenBuckets(1 / REPAIR_INTERVAL, 1.0, None, MAX_UNWATCHED)
+        self._state_repairs = TokenBuckets(1 / LOST_CLIENT_INTERVAL, 1.0, None, MAX_UNWATCHED)
         self._reported: object = None
         self._version = 0
 
@@ -93,7 +93,7 @@ class AntiEntropy:
         else:
             return []
         out = self._dissemination.repair(sender) if repair_states else []
-        return [*out, m.RootDiffers(self._recipients.mesh, sender)] if repair_root else out
+        return [*out, m.DigestDiffers(self._recipients.mesh, sender)] if repair_root else out
 
     def report(self, now: float) -> list[Message]:
         """Report which of the live watched members have the same replica, if that has changed."""

@@ -34,7 +34,7 @@ from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
 from smeg.liveness.reports import LivenessReports
 from smeg.model.rings import NOBODY
 from smeg.schedule import Schedule, Scheduled
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 
 __all__ = ["EMPTY_ROOT", "Heartbeat"]
 
@@ -83,7 +83,7 @@ class Heartbeat(Scheduled):
                 self._set_members(message, now)
             case m.LinesMeasured():
                 self._probes.slack.learn(message.members, message.least)
-            case m.RootChanged():
+            case m.DigestChanged():
                 self._anti_entropy.set_root(message.root, now)
             case m.HostProbeAnswered():
                 self._probes.host_answered(message.member, now)
@@ -103,28 +103,28 @@ class Heartbeat(Scheduled):
 
     def _receive(self, sender: NodeKey, payload: bytes, now: float) -> list[Message]:
         """Raises `RemoteError`."""
-        if payload[:1] == Word.BEAT.value:
+        if payload[:1] == PayloadKind.BEAT.value:
             return self._receive_beat(sender, Beat.unpack(payload), now) if self._fast else []
-        word, items = unpack(payload)
-        match word:
-            case Word.REFRESH:
+        kind, items = unpack(payload)
+        match kind:
+            case PayloadKind.REFRESH:
                 return self._epochs.receive(sender, items, now)
-            case Word.STATE_UPDATES:
+            case PayloadKind.STATE_UPDATES:
                 return self._dissemination.receive(sender, items, now)
-            case Word.SUSPECT if self._fast:
+            case PayloadKind.SUSPECT if self._fast:
                 return self._detector.receive_suspicion(sender, items, now)
-            case Word.MISSED:
+            case PayloadKind.MISSED:
                 self._detector.receive_missed(sender, items, now)
                 return []
-            case Word.PING:
+            case PayloadKind.PING:
                 self._isolation.add_contact(sender)
-                return [self._recipients.send(sender, pack(Word.PONG, []))]
-            case Word.PONG:
+                return [self._recipients.send(sender, pack(PayloadKind.PONG, []))]
+            case PayloadKind.PONG:
                 self._local_health.pong_received(now)
                 self._detector.receive_pong(sender, now)
                 self._isolation.add_contact(sender)
                 return []
-        raise RemoteError("malformed", f"{word.name} is not a message about liveness")
+        raise RemoteError("malformed", f"{kind.name} is not a message about liveness")
 
     def _receive_beat(self, sender: NodeKey, beat: Beat, now: float) -> list[Message]:
         self._refresh.check(beat.epoch)
@@ -226,7 +226,7 @@ class Heartbeat(Scheduled):
 
     def _own_beat(self, now: float) -> bytes:
         beat = Beat(self._refresh.epoch, self._anti_entropy.root, self._states.digest, self._beats.longest_stall(now))
-        return beat.pack(Word.BEAT.value)
+        return beat.pack(PayloadKind.BEAT.value)
 
     def _send_beats(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
@@ -242,4 +242,4 @@ class Heartbeat(Scheduled):
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:
         pinged = self._isolation.to_ping(self._recipients.members.rings.peers, schedule)
         others = [key for key in pinged if key != self._own]
-        return self._recipients.send_all(others, pack(Word.PING, [])) if others else []
+        return self._recipients.send_all(others, pack(PayloadKind.PING, [])) if others else []

@@ -18,7 +18,7 @@ from smeg.liveness.probes import METERED_TIMEOUT
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import KEPT_EPOCHS, Refresh
 from smeg.schedule import Schedule
-from smeg.wire import Word, chunks
+from smeg.wire import PayloadKind, chunks
 
 FLOOD_EVERY = 0.05
 """seconds for which updates are collected into one message. The first is sent at once."""
@@ -181,5 +181,5 @@ class Dissemination:
         return [*self._send([to], list(self._states.death_reports.values())), self._epochs.send_history(to)]
 
     def _send(self, to: Sequence[NodeKey], updates: list[StateUpdate]) -> list[Message]:
-        payloads = chunks(Word.STATE_UPDATES, (update.raw for update in updates))
+        payloads = chunks(PayloadKind.STATE_UPDATES, (update.raw for update in updates))
         return [message for payload in payloads for message in self._recipients.send_all(to, payload)]

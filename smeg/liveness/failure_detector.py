@@ -26,7 +26,7 @@ from smeg.liveness.member_states import MemberState, MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
 from smeg.schedule import Schedule
-from smeg.wire import Word, expect, pack
+from smeg.wire import PayloadKind, expect, pack
 
 MIN_SUSPECTING = 2
 """observers that have to suspect a member, at least."""
@@ -147,12 +147,12 @@ class FailureDetector:
         if not silent:
             return []
         witnesses = self._probes.witnesses(silent, now) if self._recipients.is_peer else []
-        out = self._recipients.send_all([*silent, *witnesses], pack(Word.PING, []))
+        out = self._recipients.send_all([*silent, *witnesses], pack(PayloadKind.PING, []))
         out += [m.HostProbeNeeded(self._recipients.mesh, key) for key in silent if not members.rings.is_peer(key)]
         for key in silent:
             if self._probes.needs_alert(key, now) and not members.with_release_1:
                 milliseconds = round(1000 * self._probes.watched[key].silence(now)).to_bytes(4, "big")
-                out += self._send_to_observers(key, pack(Word.MISSED, [key, milliseconds]))
+                out += self._send_to_observers(key, pack(PayloadKind.MISSED, [key, milliseconds]))
         return out
 
     def connection_refused(self, key: NodeKey, now: float) -> list[Message]:
@@ -170,7 +170,7 @@ class FailureDetector:
 
     def announce_restart(self) -> list[Message]:
         """Tell the observers that this daemon goes down while its host stays up. They cannot dial a host behind NAT."""
-        payload = pack(Word.SUSPECT, [self._own, bytes([MemberState.DAEMON_DOWN])])
+        payload = pack(PayloadKind.SUSPECT, [self._own, bytes([MemberState.DAEMON_DOWN])])
         return self._recipients.send_all(self._recipients.for_heartbeats(), payload)
 
     def _suspect_once(self, suspicion: Suspicion, now: float) -> list[Message]:
@@ -178,7 +178,7 @@ class FailureDetector:
 
     def _suspect(self, suspicion: Suspicion, now: float) -> list[Message]:
         self._suspicions.add_own(suspicion, now)
-        payload = pack(Word.SUSPECT, [suspicion.member, bytes([suspicion.state])])
+        payload = pack(PayloadKind.SUSPECT, [suspicion.member, bytes([suspicion.state])])
         return [*self._send_to_observers(suspicion.member, payload), *self._decide(suspicion.member, now)]
 
     def _send_to_observers(self, member: NodeKey, payload: bytes) -> list[Message]:

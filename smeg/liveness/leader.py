@@ -91,7 +91,9 @@ class Leadership:
 
     def _is_calm(self, at: float) -> bool:
         # Members of older versions do not know calm times, and would prune the leader.
-        is_possible = self._has_heartbeats and self._recipients.members.know_calm and not self._isolation.is_active
+        is_possible = (
+            self._has_heartbeats and self._recipients.members.all_support_calm and not self._isolation.is_active
+        )
         return is_possible and at > self._last_change_at + CALM_AFTER_INTERVALS * self._interval
 
     def epoch_interval(self, now: float) -> float:

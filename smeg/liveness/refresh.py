@@ -12,11 +12,11 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterable
 
-from smeg.allowance import Allowance
+from smeg.allowance import TokenBucket
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.model.members import Ranks
-from smeg.wire import Word, expect, pack
+from smeg.wire import PayloadKind, expect, pack
 
 SILENT_EPOCHS = 3
 GRACE = 2.0
@@ -70,7 +70,7 @@ class Refresh:
         self._with_unknown_list: set[int] = set()
         self._with_known_list: set[int] = set()
         """The epochs for which answers came that refer to an unknown list of members, and to a known one."""
-        self._epoch_limit = Allowance(EPOCHS_AN_INTERVAL / interval, EPOCHS_AT_ONCE)
+        self._epoch_limit = TokenBucket(EPOCHS_AN_INTERVAL / interval, EPOCHS_AT_ONCE)
         """Limits how fast this node enters epochs that others have started."""
 
     @property
@@ -187,7 +187,7 @@ class Refresh:
         chosen = sorted(epoch for epoch in epochs if epoch in self._answers)
         items = [_EPOCH.pack(self.epoch) + self.ranks.tag]
         items += [self._packed(epoch) for epoch in chosen]
-        return pack(Word.REFRESH, items)
+        return pack(PayloadKind.REFRESH, items)
 
     def request(self) -> bytes:
         """The payload that asks for answers: it contains none."""

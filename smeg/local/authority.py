@@ -14,7 +14,7 @@ from ipaddress import IPv4Network
 from smeg import messages as m
 from smeg.clock import check_clock
 from smeg.core import Message
-from smeg.dns_labels import WORDS, meant
+from smeg.dns_labels import LABEL_RULE, did_you_mean
 from smeg.documents.addresses import mesh_id
 from smeg.documents.admin_documents import root_certificate
 from smeg.documents.certificates import (
@@ -61,7 +61,9 @@ def create_mesh(
     """Create a mesh with this node as its first member and admin. Its IPv4 network follows from its id, and avoids the
     `routed` networks if that is possible. Raises `LocalError`: `bad-name`, `clock-wrong`."""
     if not MESH_NAME.match(name):
-        raise LocalError("bad-name", f"{name!r} cannot be the name of a mesh{meant(name)}", f"a name is {WORDS}")
+        raise LocalError(
+            "bad-name", f"{name!r} cannot be the name of a mesh{did_you_mean(name)}", f"a name is {LABEL_RULE}"
+        )
     check_clock(wall)
     root, admin = _new_root(entropy, routed), new_secret(entropy)
     grant = Grant(Role.PEER, EVERYWHERE, True, wall + LIFETIME)

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 
 from smeg.documents.endpoints import Endpoint, is_dialable, is_private, parse_endpoint
-from smeg.documents.pasted_tokens import typed
+from smeg.documents.pasted_tokens import normalise_pasted
 from smeg.errors import LocalError, RemoteError
 from smeg.local.code_words import FIRST, SECOND
 from smeg.schedule import Schedule
@@ -80,7 +80,7 @@ def parse_code(text: str) -> Code:
 
 def _bare(text: str) -> str:
     """The code as it was meant, without what surrounds it in the typed or pasted text."""
-    return typed(text).strip(_AROUND).lower()
+    return normalise_pasted(text).strip(_AROUND).lower()
 
 
 def _parse_address(text: str) -> Endpoint:

@@ -11,7 +11,7 @@ from collections import defaultdict
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import node_id
-from smeg.documents.admin_documents import part_of, seal_confirmation
+from smeg.documents.admin_documents import confirmation_part, seal_confirmation
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_ADMITTED, PREFIX_BYTES
 from smeg.documents.removes import Confirmation, confirmation_key
@@ -79,7 +79,7 @@ class Confirming(Behaviour):
     def _confirm(self, nodes: set[NodeKey]) -> None:
         parts: defaultdict[int, set[NodeKey]] = defaultdict(set)
         for node in nodes:
-            parts[part_of(node)].add(node)
+            parts[confirmation_part(node)].add(node)
         for part, nodes_of_part in sorted(parts.items()):
             self._context.saving.commit(Change(documents=self._sign_list(part, nodes_of_part)))
 

@@ -18,7 +18,7 @@ from smeg.documents.records import Record
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
-from smeg.membership.introductions import presentation
+from smeg.membership.introductions import introduction_payload
 from smeg.membership.range_digest import EMPTY
 from smeg.model.members import Members
 from smeg.model.stored import StoredMesh
@@ -76,11 +76,11 @@ class StoredContacts(Behaviour):
 
 def introduce(stored: StoredMesh, own: Record, contacts: Iterable[Contact]) -> list[Message]:
     """Introduce this node to these contacts, and ask them for all documents."""
-    payload = presentation(EMPTY, list(stored.admission), own)
+    payload = introduction_payload(EMPTY, list(stored.admission), own)
     out: list[Message] = []
     for contact in contacts:
         out.append(m.Dial(stored.id, contact.curve, contact.dial_endpoints))
-        out.append(m.SendGuest(stored.id, m.Channel.JOIN, contact.curve, payload))
+        out.append(m.SendStranger(stored.id, m.Channel.JOIN, contact.curve, payload))
     return out
 
 

@@ -32,13 +32,10 @@ from smeg.local.saving import Change
 from smeg.local.settings import Keys, Origin
 from smeg.model.record_settings import MeshSettings
 from smeg.model.stored import StoredMesh
-from smeg.moved import departed
 from smeg.schedule import Schedule, Scheduled
 
 MEMBERS_TIMEOUT = 3.0
 """seconds after which a joiner becomes active even if no records of other members have arrived."""
-
-__getattr__ = departed(__name__)
 
 
 class Mesh(Scheduled):

@@ -2,8 +2,9 @@
 
 | Message | From | Items |
 |---|---|---|
-| `TRY` | the asking node (`Round`) | the round's number; a secret key that its interface accepts meanwhile |
-| `TRIED` | the tester (`DialBacks`) | the round's number; the result; whether a ping through the mesh got a reply |
+| `DIAL_BACK_REQUEST` | the asking node (`Round`) | the round's number; a secret key that its interface accepts
+meanwhile | | `DIAL_BACK_RESULT` | the tester (`DialBacks`) | the round's number; the result; whether a ping through the
+mesh got a reply |
 
 A node is dialled only at ports that it publishes, and only at the address from which it has connected itself or, with
 IPv6, on the same link (`edges/gossip/proven_endpoints.py`). The rate is limited. So no member can have others send
@@ -16,19 +17,19 @@ from collections.abc import Collection
 from ipaddress import ip_address
 
 from smeg import messages as m
-from smeg.allowance import Allowance, Allowances
+from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret, x25519_public
 from smeg.local.discovery import seen_address
 from smeg.model.members import Members
 from smeg.model.round_trip import RoundTrip
-from smeg.wire import Word, expect, pack, unpack
+from smeg.wire import PayloadKind, expect, pack, unpack
 
 DIALS_BACK_SINCE = 2
 """The first version of gossip with this protocol."""
 PINGS_SINCE = 6
-"""The first version of gossip in which `TRIED` has the result of a ping."""
+"""The first version of gossip in which `DIAL_BACK_RESULT` has the result of a ping."""
 NUMBER_BYTES = 8
 RESULT_BYTES = 3
 """A result has one byte each for whether TCP got through, whether UDP did, and whether the tester is on another
@@ -75,7 +76,7 @@ class Round:
             m.DialBacksExpected(self._mesh, self._number, tuple(map(x25519_public, secrets.values())))
         ]
         for tester, secret in secrets.items():
-            payload = pack(Word.TRY, [self._number.to_bytes(NUMBER_BYTES, "big"), secret.reveal()])
+            payload = pack(PayloadKind.DIAL_BACK_REQUEST, [self._number.to_bytes(NUMBER_BYTES, "big"), secret.reveal()])
             out.append(m.SendMember(self._mesh, m.Channel.DIAL_BACK, tester, payload))
         return out
 
@@ -127,7 +128,7 @@ class DialBacks:
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
         self._members = Members()
-        self._allowances = Allowances(RATE, BURST, Allowance(TOTAL_RATE, TOTAL_BURST), MAX_ASKERS)
+        self._allowances = TokenBuckets(RATE, BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_ASKERS)
 
     def update(self, message: m.MembersChanged) -> None:
         self._members = message.members
@@ -155,6 +156,6 @@ class DialBacks:
         items = [message.number.to_bytes(NUMBER_BYTES, "big"), octets]
         member = self._members.get(message.member)
         if member is not None and member.record.protocol >= PINGS_SINCE:
-            items.append(bytes((message.ponged,)))
-        payload = pack(Word.TRIED, items)
+            items.append(bytes((message.ping_answered,)))
+        payload = pack(PayloadKind.DIAL_BACK_RESULT, items)
         return [m.SendMember(self._mesh, m.Channel.DIAL_BACK, message.member, payload)]

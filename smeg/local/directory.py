@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.dns_labels import spelt
+from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import NODE_ID, ids_beginning, node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, Role
@@ -216,7 +216,7 @@ def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]
     """All members that a name, an alias, an id or its beginning could mean. Raises `LocalError` if there are none."""
     if not text:
         raise LocalError("bad-argument", "no node was named", "give its name or the start of its id")
-    text = spelt(text)
+    text = label_or_text(text)
     id_matches = ids_beginning(text)
     by_id = [member for key, member in members.items() if id_matches(key)]
     found = [member for member in members.values() if text in (member.record.name, member.record.profile.alias)]

@@ -33,7 +33,7 @@ from smeg.local.own_role import OwnRole
 from smeg.membership.chain import Chain, MissingDocuments
 from smeg.model.ipv4 import plain
 from smeg.schedule import Schedule
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 
 ASK_TIMEOUT = 4.0
 """seconds that one contact has to answer, or more on a slow line."""
@@ -42,7 +42,7 @@ ROUND_TRIPS = 6
 question."""
 REPEAT_AFTER = 1.0
 """seconds after which an unanswered question is repeated, because it may have been lost with a connection."""
-PATIENCE = 20.0
+JOIN_GIVE_UP_AFTER = 20.0
 """seconds until joining is given up."""
 LONGEST_JOIN = 50.0
 """seconds. On a slow line a contact gets more time to answer, up to this limit."""
@@ -87,7 +87,7 @@ class ContactAttempts:
         self._ask_at = now
         self._repeat_interval = REPEAT_AFTER
         self._next_contact_at = now + ASK_TIMEOUT
-        self._give_up_at = now + PATIENCE
+        self._give_up_at = now + JOIN_GIVE_UP_AFTER
         self._give_up_limit = now + LONGEST_JOIN
         self._failures: dict[Endpoint, str] = {}
         self._timed_out_once: set[Endpoint] = set()
@@ -140,7 +140,7 @@ class ContactAttempts:
 
     def link_failed(self, message: m.LinkFailed, now: float) -> None:
         """Remember the reason. If all endpoints of this contact have failed, go on to the next contact."""
-        if message.put_off:
+        if message.handshake_timed_out:
             self._was_put_off = True
         if message.silent and message.endpoint not in self._failures:
             self._timed_out_once.add(message.endpoint)
@@ -210,7 +210,7 @@ class Joining:
         items = [token.admin.document.raw, token.invite.document.raw, certificate, proof]
         return [
             m.Dial(token.mesh, contact.curve, contact.dial_endpoints),
-            m.SendGuest(token.mesh, m.Channel.JOIN, contact.curve, pack(Word.ASK, items)),
+            m.SendStranger(token.mesh, m.Channel.JOIN, contact.curve, pack(PayloadKind.JOIN_REQUEST, items)),
         ]
 
     def _is_waiting_for(self, curve: bytes) -> bool:
@@ -229,10 +229,10 @@ class Joining:
         """Handle the answer of a contact. Raises `RemoteError` if it is malformed."""
         if not self._is_waiting_for(message.curve):
             return
-        word, items = unpack(message.payload)
-        if word is Word.REFUSED and len(items) == 3:
+        kind, items = unpack(message.payload)
+        if kind is PayloadKind.REFUSED and len(items) == 3:
             self._refused(Problem(*map(_readable, items)), now)
-        elif word is Word.ADMITTED:
+        elif kind is PayloadKind.ADMITTED:
             for raw in items:
                 self._add_document(raw)
             self._finish_if_countersigned()
@@ -278,7 +278,7 @@ class Joining:
         for key, certificate in self._received_certificates.items():
             if isinstance(certificate, Countersignature) and certificate.certificate == self.certificate.hash:
                 with suppress(MissingDocuments):
-                    certified = chain.establish(key, self._received_certificates)
+                    certified = chain.verify_credential(key, self._received_certificates)
                     self.result = JoinResult(
                         certified,
                         admission=tuple(chain.ancestry([certified.credential])),

@@ -17,7 +17,7 @@ from smeg.local.directory import MemberDirectory
 from smeg.local.progress import State
 from smeg.local.saving import Change
 from smeg.schedule import Schedule
-from smeg.wire import Word, chunks
+from smeg.wire import PayloadKind, chunks
 
 LINGER_AFTER_LEAVE = 1.0
 """seconds in which the news of a leave can spread before the mesh is taken down."""
@@ -40,7 +40,7 @@ class Leaving:
         def saved(now: float) -> list[Message]:
             self._over_at = now + LINGER_AFTER_LEAVE
             peers = context.directory.random_peers(EXTRA_RECIPIENTS, context.random)
-            payloads = chunks(Word.DOCUMENTS, documents) if peers else ()
+            payloads = chunks(PayloadKind.DOCUMENTS, documents) if peers else ()
             return [m.Spread(context.mesh, m.Channel.MEMBERSHIP, peers, payload) for payload in payloads]
 
         def failed(problem: Problem, now: float) -> list[Message]:

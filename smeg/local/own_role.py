@@ -29,7 +29,7 @@ from smeg.local.dial_backs import DialBacks
 from smeg.local.reachability import Outcome, Reachability
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.schedule import Schedule
-from smeg.wire import Word
+from smeg.wire import PayloadKind
 
 
 class OwnRole(Behaviour):
@@ -160,7 +160,7 @@ class OwnRole(Behaviour):
         if isinstance(message, m.DialledBack):
             return self._dial_backs.report_result(message)
         try:
-            if message.payload[:1] == Word.TRY.value:
+            if message.payload[:1] == PayloadKind.DIAL_BACK_REQUEST.value:
                 return self._dial_backs.start_test(message, now)
             self._reachability.add_answer(message, now)
         except RemoteError:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from smeg.core import Message
-from smeg.dns_labels import spelt
+from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.profile import PROTOCOLS, NodeProfile, read_service
 from smeg.errors import LocalError, Problem
@@ -17,7 +17,7 @@ from smeg.local.arguments import Arguments
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
-from smeg.notation import ordinary
+from smeg.notation import single_spaced
 
 
 def change_profile(context: MeshContext, command: str, arguments: Arguments) -> Change:
@@ -61,10 +61,10 @@ def revised(profile: NodeProfile, command: str, arguments: Arguments) -> NodePro
     try:
         match command, arguments:
             case "put-alias", {"alias": str(alias)}:
-                return replace(profile, alias=spelt(alias))
+                return replace(profile, alias=label_or_text(alias))
             case "put-description", {"description": str(description)}:
                 # Replace any kind of whitespace by single spaces, and drop the line break at the end of a file.
-                return replace(profile, description=ordinary(description))
+                return replace(profile, description=single_spaced(description))
             case "set-service", {"service": service}:
                 return profile.with_service(read_service(service))
             case "delete-service", {"name": str(name)}:

@@ -25,7 +25,7 @@ from smeg.errors import LocalError
 from smeg.local.arguments import Arguments, integer_argument
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
-from smeg.model.new_keys import LABEL, MAX_OVERLAP, SPEAKS, KeptKey, KeyRequest, PlannedKey
+from smeg.model.new_keys import LABEL, MAX_OVERLAP, NEW_KEYS_VERSION, KeptKey, KeyRequest, PlannedKey
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
@@ -122,14 +122,18 @@ class Rekeying(Behaviour):
             names = ", ".join(everybody[node].record.name for node in admin_nodes if node in everybody)
             hint = f"start smeg-node on {names}" if names else "make a member an admin: see `smeg-cli admin add --help`"
             raise LocalError("no-admin-up", "an admin has to sign this, and none can be reached", hint)
-        if signer.record.protocol < SPEAKS:
+        if signer.record.protocol < NEW_KEYS_VERSION:
             hint = "upgrade smeg-node there"
             raise LocalError("old-version", f"{signer.record.name} has to sign this, but runs an older version", hint)
         return signer.record.name
 
     def _answer(self, planned: PlannedKey) -> dict[str, Any]:
         stored = self._saving.stored
-        old = [member.record.name for member in self._directory.members.values() if member.record.protocol < SPEAKS]
+        old = [
+            member.record.name
+            for member in self._directory.members.values()
+            if member.record.protocol < NEW_KEYS_VERSION
+        ]
         return {
             "mesh": stored.name,
             "address": str(overlay_address(stored.id, x25519_public(planned.secret))),

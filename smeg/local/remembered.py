@@ -64,4 +64,4 @@ def verify_admission(mesh: str, admission: Iterable[bytes], verifier: Verifier) 
             raise RemoteError("malformed", "an admission must hold only certificates")
         certificates[statement.document.hash] = statement
         last = statement.document.hash
-    return Chain(mesh, verifier).establish(last, certificates)
+    return Chain(mesh, verifier).verify_credential(last, certificates)

@@ -25,7 +25,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.model.new_keys import LABEL as KEY_REQUEST
 from smeg.model.new_keys import KeyRequest, read_request
 from smeg.schedule import Schedule
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 
 LABEL = "renewed"
 """The label of the annex."""
@@ -126,7 +126,7 @@ class Renewing(Behaviour):
             self._pending = {}
             self._check_at = schedule.now + MAX_INTERVAL
         offered = [certificate.document.raw for certificate in self._pending.values()]
-        self._context.publishing.annexes.set(LABEL, pack(Word.DOCUMENTS, offered) if offered else b"")
+        self._context.publishing.annexes.set(LABEL, pack(PayloadKind.DOCUMENTS, offered) if offered else b"")
         return []
 
     def _sign_due(self, now: float, renews_from: float) -> None:

@@ -23,7 +23,7 @@ from smeg.membership.device_names import find_device
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.device_evictions import MAX_EVICTED, evicted, evictions, read_evictions
 from smeg.model.ipv4 import static_client_address
-from smeg.model.static_clients import LABEL, StaticClient, body, revised, static_clients
+from smeg.model.static_clients import LABEL, StaticClient, body, clients_after_command, static_clients
 from smeg.schedule import Schedule
 
 
@@ -76,7 +76,7 @@ class StaticClientHost(Behaviour):
             raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
         # A member may stay after its certificate has ended.
         until = certified.expires if certified.expires > wall else wall + TERM
-        return revised(self._saving.stored.statics, command, arguments, wall, until)
+        return clients_after_command(self._saving.stored.statics, command, arguments, wall, until)
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Remove the static clients of this node that an admin has evicted."""

@@ -26,7 +26,3 @@ as users see them.
 | `history.py` | what `smeg-cli history` lists |
 | `clocks.py` | whether this host's clock agrees with the others |
 """
-
-from smeg.moved import departed
-
-__getattr__ = departed(__name__)

@@ -29,7 +29,7 @@ from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster
 from smeg.model.enforced_rules import SETTING
-from smeg.wire import Word, chunks, pack
+from smeg.wire import PayloadKind, chunks, pack
 
 MAX_CLOCK_LAG = 600
 """seconds by which a peer's clock may be behind the clock of an admin whose tokens it accepts."""
@@ -69,7 +69,7 @@ class Admission:
         """The hash of this node's own credential, once it is a member."""
 
     def admit(self, request: list[bytes], curve: bytes) -> CertifiedNode:
-        """Answer the items of an `ASK` message: certificates, and the proof of the WireGuard key. Raises
+        """Answer the items of an `JOIN_REQUEST` message: certificates, and the proof of the WireGuard key. Raises
         `RemoteError`."""
         if len(request) < 2:
             raise RemoteError("malformed", "the request to join has no certificates or no proof")
@@ -87,7 +87,7 @@ class Admission:
                 rules.update(dict.fromkeys(self._chain.with_issuers(document)))
         earlier = (*self._replica.statements(certified.node), *self._replica.sorted_annexes(certified.node)[-1:])
         certificates = self._chain.ancestry([certified.credential])
-        return chunks(Word.ADMITTED, [*rules, *(each.raw for each in earlier), *certificates])
+        return chunks(PayloadKind.ADMITTED, [*rules, *(each.raw for each in earlier), *certificates])
 
     def countersign(self, documents: list[bytes], proof: bytes, curve: bytes) -> CertifiedNode:
         """Admit the holder of the CURVE key `curve` if the certificates in `documents` allow it. Raises
@@ -115,7 +115,7 @@ class Admission:
         signed = new_countersignature(certificate.document, own.credential, self._wall(), self._identity)
         countersignature = self._verifier.read(signed.raw)
         assert isinstance(countersignature, Countersignature)
-        return self._chain.establish(signed.hash, {**attached, signed.hash: countersignature})
+        return self._chain.verify_credential(signed.hash, {**attached, signed.hash: countersignature})
 
     def _own_certified(self) -> CertifiedNode:
         certified = self._chain.certified(self.credential) if self.credential else None
@@ -181,5 +181,8 @@ def refusal_payloads(error: RemoteError) -> list[bytes]:
     """The payloads for a node that was refused. From the document that ended an earlier membership, the node sees which
     serial number its certificate needs."""
     problem = error.problem
-    ended = [pack(Word.ADMITTED, [error.remove.raw])] if isinstance(error, MembershipEnded) else []
-    return [*ended, pack(Word.REFUSED, [text.encode() for text in (problem.code, problem.message, problem.hint)])]
+    ended = [pack(PayloadKind.ADMITTED, [error.remove.raw])] if isinstance(error, MembershipEnded) else []
+    return [
+        *ended,
+        pack(PayloadKind.REFUSED, [text.encode() for text in (problem.code, problem.message, problem.hint)]),
+    ]

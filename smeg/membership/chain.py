@@ -64,7 +64,7 @@ class Chain(CertificateStore):
         displaced, self._displaced = self._displaced, []
         return displaced
 
-    def establish(self, credential: bytes, attached: Mapping[bytes, Certificate]) -> CertifiedNode:
+    def verify_credential(self, credential: bytes, attached: Mapping[bytes, Certificate]) -> CertifiedNode:
         """Verify a credential, and store it with all its ancestors.
 
         Raises `MissingDocuments`, or another `RemoteError` if a certificate in the chain is invalid.

@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from statistics import median_high, median_low
 
 from smeg import messages as m
-from smeg.clock import APART, KEEP_RIGHT, difference, how_to_set
+from smeg.clock import NTP_ADVICE, TOLERATED_SKEW, how_to_set, skew_text
 from smeg.core import Message
 from smeg.documents.certificates import MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem, RemoteError
-from smeg.wire import Word, expect, pack
+from smeg.wire import PayloadKind, expect, pack
 
 CODE = "clock-differs"
 MAX_SAMPLES = 16
@@ -27,7 +27,7 @@ _BYTES = 8
 
 def time_payload(wall: int) -> bytes:
     """The payload with the time on this host, in seconds since 1970."""
-    return pack(Word.CLOCK, [wall.to_bytes(_BYTES, "big")])
+    return pack(PayloadKind.CLOCK, [wall.to_bytes(_BYTES, "big")])
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class Clocks:
         theirs = int.from_bytes(encoded, "big")
         if theirs > MAX_TIME:
             raise RemoteError("malformed", "the time is out of range")
-        if abs(wall - now - self._wall_at_zero) > APART:
+        if abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW:
             # This host's clock was set, so earlier comparisons with it are void.
             self._wall_at_zero = wall - now
             self._samples.clear()
@@ -73,7 +73,7 @@ class Clocks:
         ahead = max(median_low(differences), min(median_high(differences), 0))
         was_on = self._alarm_is_on
         had_several_samples = self._has_several_samples
-        self._alarm_is_on = abs(ahead) > APART
+        self._alarm_is_on = abs(ahead) > TOLERATED_SKEW
         self._has_several_samples = len(differences) > 1
         if not self._alarm_is_on:
             return [m.AlarmOver(self._mesh, CODE)] if was_on else []
@@ -83,7 +83,7 @@ class Clocks:
 
     def _problem(self, ahead: int) -> Problem:
         if not self._has_several_samples:
-            message = f"this host's clock is {difference(ahead)}, compared with that of another member"
-            return Problem(CODE, message, f"see which of the two is wrong, and set that one; {KEEP_RIGHT}")
-        message = f"this host's clock is {difference(ahead)}, compared with those of most other members"
+            message = f"this host's clock is {skew_text(ahead)}, compared with that of another member"
+            return Problem(CODE, message, f"see which of the two is wrong, and set that one; {NTP_ADVICE}")
+        message = f"this host's clock is {skew_text(ahead)}, compared with those of most other members"
         return Problem(CODE, message, how_to_set(ahead))

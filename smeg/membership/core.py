@@ -9,8 +9,8 @@
    as a stranger. On the evicted node itself, `own_verdict` in that message makes the Mesh actor drop the mesh.
 
 A rumour can get lost, so replicas are also compared: at intervals (`repair_rounds.py`), and when heartbeats show that
-they differ (`RootDiffers`). `repair.py` exchanges the differences. A node that is not known as a member may ask to join
-(`admission.py`) or introduce itself (`introductions.py`).
+they differ (`DigestDiffers`). `repair.py` exchanges the differences. A node that is not known as a member may ask to
+join (`admission.py`) or introduce itself (`introductions.py`).
 
 This core does not decide who is alive, and sends no document that it has not verified.
 """
@@ -23,7 +23,7 @@ from random import Random
 from immutables import Map
 
 from smeg import messages as m
-from smeg.allowance import Allowances
+from smeg.allowance import TokenBuckets
 from smeg.core import Message
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, Secret, base64
@@ -40,7 +40,7 @@ from smeg.membership.repair_rounds import RepairRounds
 from smeg.membership.rumours import Rumours
 from smeg.model.members import Members
 from smeg.schedule import Schedule, Scheduled
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 
 HISTORY = "history"
 """The only command that this core answers."""
@@ -78,7 +78,7 @@ class Membership(Scheduled):
         self.ledger = ledger
         self._admission = Admission(ledger.chain, ledger.replica, ledger.roster, ledger.verifier, identity, curve, wall)
         self._clocks = Clocks(mesh)
-        self._answer_rates = Allowances(ANSWER_RATE, ANSWER_BURST, None, MAX_ASKERS)
+        self._answer_rates = TokenBuckets(ANSWER_RATE, ANSWER_BURST, None, MAX_ASKERS)
         self._rumours = Rumours(ledger)
         self._rounds = RepairRounds(own, ledger, random, repair_interval)
         self._offline: frozenset[NodeKey] = frozenset()
@@ -101,7 +101,7 @@ class Membership(Scheduled):
         while self._from_disk:
             batch = self._from_disk[:LOAD_BATCH]
             del self._from_disk[:LOAD_BATCH]
-            waiting = self.ledger.take([*waiting, *batch], self._wall()).waiting
+            waiting = self.ledger.accept_documents([*waiting, *batch], self._wall()).waiting
         # A member with an expired certificate stays if others have seen it. Only now are all their records known.
         self.ledger.roster.expire(self._wall())
         self._rounds.start(now)
@@ -116,7 +116,7 @@ class Membership(Scheduled):
                     self.ledger.refused[error.problem.code] += 1
             case m.Publish():
                 return self._publish(message, now)
-            case m.RootDiffers(_, member) if member in self._announced_members:
+            case m.DigestDiffers(_, member) if member in self._announced_members:
                 return self._send(member, [self.ledger.repair.opening()])
             case m.Countersign(_, credential):
                 self._admission.credential = credential
@@ -166,7 +166,7 @@ class Membership(Scheduled):
     def _publish(self, message: m.Publish, now: float) -> list[Message]:
         if message.answer is not None:
             self._replies.append(message.answer)
-        changes = self.ledger.take(message.documents, self._wall())
+        changes = self.ledger.accept_documents(message.documents, self._wall())
         if self._have_admins_signed():
             documents = self.ledger.replica.admin_documents.values()
             revoked = {document.invite for document in documents if isinstance(document, Revocation)}
@@ -175,28 +175,30 @@ class Membership(Scheduled):
 
     def _receive(self, message: m.Received, now: float) -> list[Message]:
         """Raises `RemoteError`."""
-        word, items = unpack(message.payload)
+        kind, items = unpack(message.payload)
         if message.channel is m.Channel.JOIN:
-            if word is Word.ASK:
+            if kind is PayloadKind.JOIN_REQUEST:
                 return self._answer_join_request(message.curve, items)
-            if word is Word.PRESENT and items:
+            if kind is PayloadKind.INTRODUCTION and items:
                 return self._answer_introduction(message, items[0], items[1:MAX_INTRODUCTION_ITEMS], now)
-            raise RemoteError("malformed", f"strangers may not send {word.name}")
-        if word in (Word.DOCUMENTS, Word.STATE):
-            return self._receive_documents(word, items, message.sender, now)
+            raise RemoteError("malformed", f"strangers may not send {kind.name}")
+        if kind in (PayloadKind.DOCUMENTS, PayloadKind.FULL_STATE):
+            return self._receive_documents(kind, items, message.sender, now)
         if message.sender is None:
             raise RemoteError("not-a-member", "the node that asks for a repair is not a member")
-        if word is Word.CLOCK:
+        if kind is PayloadKind.CLOCK:
             return self._clocks.compare(message.sender, items, self._wall(), now)
-        answer = self.ledger.repair.answer(word, items)
+        answer = self.ledger.repair.answer(kind, items)
         return self._send(message.sender, answer) if self._may_answer(message.sender, answer, now) else []
 
-    def _receive_documents(self, word: Word, items: list[bytes], sender: NodeKey | None, now: float) -> list[Message]:
+    def _receive_documents(
+        self, kind: PayloadKind, items: list[bytes], sender: NodeKey | None, now: float
+    ) -> list[Message]:
         """Any sender will do: documents are signed, and a joining node does not know the members yet."""
-        changes = self.ledger.take(items, self._wall(), now)
+        changes = self.ledger.accept_documents(items, self._wall(), now)
         out = self._react(changes, sender, now)
-        # `STATE` has all documents of the mesh for a new node. Its neighbours have these already.
-        if word is Word.DOCUMENTS:
+        # `FULL_STATE` has all documents of the mesh for a new node. Its neighbours have these already.
+        if kind is PayloadKind.DOCUMENTS:
             out += self._spread(changes, sender, now)
         if len(self._announced_members) < 2 <= len(self.ledger.roster.members):
             # This node was alone until now. If it waited until thousands of documents are read, it would ask for all of
@@ -225,7 +227,7 @@ class Membership(Scheduled):
         certified = self.ledger.roster.certified(eviction.node)
         if certified is None or eviction.node == self._own:
             return []
-        payload = pack(Word.DOCUMENTS, self.ledger.chain.with_issuers(eviction))
+        payload = pack(PayloadKind.DOCUMENTS, self.ledger.chain.with_issuers(eviction))
         return self._send_to_curve(certified.curve, m.Channel.MEMBERSHIP, [payload])
 
     def _spread(self, changes: LedgerChanges, sender: NodeKey | None, now: float) -> list[Message]:
@@ -252,7 +254,7 @@ class Membership(Scheduled):
     def _answer_introduction(
         self, message: m.Received, digest: bytes, documents: list[bytes], now: float
     ) -> list[Message]:
-        changes = self.ledger.take(documents, self._wall(), now)
+        changes = self.ledger.accept_documents(documents, self._wall(), now)
         out = self._react(changes, message.sender, now) + self._spread(changes, message.sender, now)
         records = current_records(self.ledger, documents)
         answer = proof_of_removal(self.ledger, records, message.curve, self._wall())
@@ -273,7 +275,7 @@ class Membership(Scheduled):
 
     def _send_to_curve(self, curve: bytes, channel: m.Channel, payloads: Iterable[bytes]) -> list[Message]:
         """Send to the holder of a CURVE key, whether it is a member or not."""
-        return [m.SendGuest(self._mesh, channel, curve, payload) for payload in payloads]
+        return [m.SendStranger(self._mesh, channel, curve, payload) for payload in payloads]
 
     # Snapshots for the other actors of this node.
 
@@ -334,4 +336,4 @@ class Membership(Scheduled):
         if digest == self._announced_digest:
             return []
         self._announced_digest = digest
-        return [m.RootChanged(self._mesh, digest)]
+        return [m.DigestChanged(self._mesh, digest)]

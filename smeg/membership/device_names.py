@@ -67,7 +67,7 @@ class DeviceNames:
     def labels(self) -> Collection[str]:
         return self._by_name.keys()
 
-    def called(self, label: str) -> Mapping[NodeKey, IPv6Address]:
+    def addresses_named(self, label: str) -> Mapping[NodeKey, IPv6Address]:
         """The addresses of all devices with this name, by the keys of their peers."""
         return self._by_name.get(label, {})
 

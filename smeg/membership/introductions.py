@@ -1,4 +1,4 @@
-"""Introductions: a node sends its certificates and its record (`PRESENT`) to a member that may not know it.
+"""Introductions: a node sends its certificates and its record (`INTRODUCTION`) to a member that may not know it.
 
 A node does that after it has joined or restarted (`smeg/local/contacts.py`), and in some repair rounds. If the node is
 a member and its replica differs, it gets all documents of the mesh. If it is no longer a member, it gets the documents
@@ -14,15 +14,15 @@ from smeg.documents.records import Record
 from smeg.errors import RemoteError
 from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
-from smeg.wire import MAX_PAYLOAD, Word, chunks, pack
+from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack
 
 MAX_INTRODUCTION_ITEMS = 256
 """The most items that are read of an introduction."""
 
 
-def presentation(digest: bytes, certificates: list[bytes], own: Record) -> bytes:
-    """A `PRESENT` payload. If the chain of countersigners is very long, only its end is sent, and the receiver asks for
-    the rest."""
+def introduction_payload(digest: bytes, certificates: list[bytes], own: Record) -> bytes:
+    """A `INTRODUCTION` payload. If the chain of countersigners is very long, only its end is sent, and the receiver
+    asks for the rest."""
     size = len(own.raw) + DIGEST_BYTES
     fitting: list[bytes] = []
     for raw in reversed(certificates):
@@ -30,7 +30,7 @@ def presentation(digest: bytes, certificates: list[bytes], own: Record) -> bytes
         if size > MAX_PAYLOAD:
             break
         fitting.append(raw)
-    return pack(Word.PRESENT, [digest, *reversed(fitting), own.raw])
+    return pack(PayloadKind.INTRODUCTION, [digest, *reversed(fitting), own.raw])
 
 
 def current_records(ledger: Ledger, documents: Iterable[bytes]) -> list[Record]:
@@ -52,7 +52,7 @@ def proof_of_removal(ledger: Ledger, records: Iterable[Record], curve: bytes, wa
             documents += ledger.chain.with_issuers(document)
         for witness in ledger.roster.proof_of_absence(record.node, wall):
             documents += [*ledger.chain.ancestry([witness.credential]), witness.raw]
-    return list(chunks(Word.DOCUMENTS, dict.fromkeys(documents)))
+    return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
 
 
 def state_for_member(ledger: Ledger, records: Iterable[Record], curve: bytes, digest: bytes) -> list[bytes]:

@@ -22,7 +22,7 @@ from typing import TypeVar
 
 from immutables import Map
 
-from smeg.allowance import Allowances
+from smeg.allowance import TokenBuckets
 from smeg.documents.admin_documents import is_valid_admin_change
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import (
@@ -111,9 +111,9 @@ class Ledger:
         """The number of refused documents, by error code."""
         self._reported_counters: Map[NodeKey, int] = Map()
         """By node: the highest counter for which `DOUBLE_COUNTER` was raised."""
-        self._record_rates = Allowances(RECORDS_RATE, RECORDS_BURST, None, MAX_AUTHORS)
-        self._annex_rates = Allowances(ANNEXES_RATE, ANNEXES_BURST, None, MAX_AUTHORS)
-        self._annex_byte_rates = Allowances(ANNEX_BYTES_RATE, ANNEX_BYTES_BURST, None, MAX_AUTHORS)
+        self._record_rates = TokenBuckets(RECORDS_RATE, RECORDS_BURST, None, MAX_AUTHORS)
+        self._annex_rates = TokenBuckets(ANNEXES_RATE, ANNEXES_BURST, None, MAX_AUTHORS)
+        self._annex_byte_rates = TokenBuckets(ANNEX_BYTES_RATE, ANNEX_BYTES_BURST, None, MAX_AUTHORS)
 
     def fork(self) -> Ledger:
         """Make an independent ledger with the same documents. The two share all memory that neither changes, so
@@ -132,7 +132,9 @@ class Ledger:
         others = (*statements, *self.replica.fallbacks.values(), *annexes)
         return [*self.chain.documents(), *(document.raw for document in others)]
 
-    def take(self, documents: Iterable[bytes], wall: int, received_at: float | None = None) -> LedgerChanges:
+    def accept_documents(
+        self, documents: Iterable[bytes], wall: int, received_at: float | None = None
+    ) -> LedgerChanges:
         """Accept the documents that pass all checks, and update the members. `wall` is in seconds since 1970.
 
         Documents from other nodes have `received_at`, in monotonic seconds, and the rate of each author is limited. A
@@ -209,7 +211,7 @@ class Ledger:
                 case InviteCertificate():
                     self.chain.verify_invite(certificate, batch.certificates)
                 case _:
-                    self.chain.establish(certificate.document.hash, batch.certificates)
+                    self.chain.verify_credential(certificate.document.hash, batch.certificates)
         except RemoteError as error:
             if error.problem.code in RETRYABLE:
                 batch.changes.waiting.append(certificate.document.raw)
@@ -234,14 +236,14 @@ class Ledger:
             return
         # The first record of a node is not limited.
         limited_at = batch.received_at if previous is not None else None
-        if limited_at is not None and not self._record_rates.holds(record.node, limited_at):
+        if limited_at is not None and not self._record_rates.has(record.node, limited_at):
             raise RemoteError("author-rate", "this author writes too many records")
         if not self.verifier.signed(record, record.node):
             raise RemoteError("bad-signature", "the record is not signed by its node")
-        certified = self.chain.establish(record.credential, batch.certificates)
+        certified = self.chain.verify_credential(record.credential, batch.certificates)
         if certified.node != record.node:
             raise RemoteError("wrong-credential", "the record uses the credential of another node")
-        outcome = self.replica.add(record)
+        outcome = self.replica.add_record(record)
         if limited_at is not None:
             # The author is charged only now. Otherwise others could use up its allowance with forged records.
             self._record_rates.take(record.node, limited_at)
@@ -279,13 +281,13 @@ class Ledger:
             return
         now = batch.received_at
         charges = ((self._annex_rates, 1), (self._annex_byte_rates, len(annex.raw)))
-        if now is not None and not all(rate.holds(annex.node, now, amount) for rate, amount in charges):
+        if now is not None and not all(rate.has(annex.node, now, amount) for rate, amount in charges):
             raise RemoteError("author-rate", "this author writes too many annexes")
         if not self.verifier.signed(annex, annex.node):
             raise RemoteError("bad-signature", "the annex is not signed by its node")
         if self.roster.is_removed(annex.node):
             raise RemoteError("removed", "the annex is from a node that is no longer a member")
-        outcome = self.replica.attach(annex)
+        outcome = self.replica.add_annex(annex)
         if now is not None:
             for rate, amount in charges:
                 rate.take(annex.node, now, amount)

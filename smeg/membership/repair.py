@@ -1,12 +1,12 @@
 """Repairs (anti-entropy): two replicas compare digests, find the ranges of keys that differ, and exchange documents.
 
-1. `ROOT` opens a repair with the digest of the whole replica. If the receiver has the same, the repair is over.
-2. `PARTS` has the digests of the sixteen parts of a large range that differs. The receiver does the same for the
-   parts that differ, until a range is small (`range_digest.py`).
-3. `LISTING` has the nodes in a small range, each with a digest. The receiver sends its `DOCUMENTS` about the nodes that
-   differ, and asks for those of the sender: by `WANT`, or by `NEED` if it also lacks their certificates.
-4. A node may have many annexes, of which only one differs. So the receiver of a listing names the annexes that it has
-   (`HELD`), and gets the others. `LACK` does the same in the other direction.
+1. `ROOT_DIGEST` opens a repair with the digest of the whole replica. If the receiver has the same, the repair is over.
+2. `RANGE_DIGESTS` has the digests of the sixteen parts of a large range that differs. The receiver does the same for
+   the parts that differ, until a range is small (`range_digest.py`).
+3. `KEY_DIGESTS` lists the nodes in a small range, each with a digest. The receiver sends its `DOCUMENTS` about the
+   nodes that differ. It asks for the sender's by `GET_DOCUMENTS`, or by `GET_WITH_CERTIFICATES` if it lacks these, too.
+4. A node may have many annexes, of which only one differs. So the receiver of such a list names the annexes that it has
+   (`GET_OTHER_DOCUMENTS`), and gets the others. `GET_OTHER_ANNEXES` does the same in the other direction.
 
 `Repair` computes each answer from the current replica, and keeps no state. So a repair that breaks off costs nothing.
 `repair_rounds.py` decides when to open one, and the Membership core accepts the documents that arrive.
@@ -24,7 +24,7 @@ from smeg.errors import RemoteError
 from smeg.membership.chain import Chain
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY, FAN_OUT, LEAF, MAX_DEPTH
 from smeg.membership.replica import Replica
-from smeg.wire import MAX_ITEMS, MAX_PAYLOAD, Word, expect, pack
+from smeg.wire import MAX_ITEMS, MAX_PAYLOAD, PayloadKind, expect, pack
 
 MAX_NODES = 64
 """nodes that one message may ask for."""
@@ -50,43 +50,43 @@ class Repair:
         self._chain = chain
 
     def opening(self) -> bytes:
-        return pack(Word.ROOT, [self._replica.digest.of()])
+        return pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of()])
 
-    def answer(self, word: Word, items: list[bytes]) -> list[bytes]:
+    def answer(self, kind: PayloadKind, items: list[bytes]) -> list[bytes]:
         """The answer to a message of a repair. Raises `RemoteError`."""
-        match word:
-            case Word.ROOT:
+        match kind:
+            case PayloadKind.ROOT_DIGEST:
                 (digest,) = expect(items, DIGEST_BYTES)
                 return [] if digest == self._replica.digest.of() else self._describe_ranges([""])
-            case Word.PARTS:
+            case PayloadKind.RANGE_DIGESTS:
                 return self._compare_parts(_read_ranges(items))
-            case Word.LISTING:
+            case PayloadKind.KEY_DIGESTS:
                 return self._compare_listings(_read_ranges(items))
-            case Word.NEED:
+            case PayloadKind.GET_WITH_CERTIFICATES:
                 return self.documents(self._requested_nodes(items))
-            case Word.WANT:
+            case PayloadKind.GET_DOCUMENTS:
                 return self._documents_without_certificates(self._requested_nodes(items))
-            case Word.HELD:
+            case PayloadKind.GET_OTHER_DOCUMENTS:
                 return self._compare_annexes(*_read_annex_ids(items))
-            case Word.LACK:
+            case PayloadKind.GET_OTHER_ANNEXES:
                 node, names = _read_annex_ids(items)
-                return _payloads(Word.DOCUMENTS, self._annexes(node, names))
+                return _payloads(PayloadKind.DOCUMENTS, self._annexes(node, names))
             case _:
-                raise RemoteError("malformed", f"{word.name} is not a message of membership gossip")
+                raise RemoteError("malformed", f"{kind.name} is not a message of membership gossip")
 
     def need(self, nodes: Iterable[NodeKey]) -> bytes:
         """A request for all documents of some nodes, certificates included. Only the first `MAX_NODES` are asked
         for."""
-        return pack(Word.NEED, list(nodes)[:MAX_NODES])
+        return pack(PayloadKind.GET_WITH_CERTIFICATES, list(nodes)[:MAX_NODES])
 
     def documents(self, nodes: Iterable[NodeKey]) -> list[bytes]:
         """All documents of some nodes: certificates, each followed by the records that rest on it, then removes, then
         annexes."""
-        return _payloads(Word.DOCUMENTS, self._bundles(nodes))
+        return _payloads(PayloadKind.DOCUMENTS, self._bundles(nodes))
 
     def everything(self) -> list[bytes]:
         """All documents of the mesh, for a node that knows nothing."""
-        return _payloads(Word.STATE, self._bundles(self._replica))
+        return _payloads(PayloadKind.FULL_STATE, self._bundles(self._replica))
 
     def _bundles(self, nodes: Iterable[NodeKey]) -> Iterator[list[bytes]]:
         """The documents of some nodes in the order of sending, in groups that have to be in one payload."""
@@ -115,7 +115,7 @@ class Repair:
 
     def _documents_without_certificates(self, nodes: Iterable[NodeKey]) -> list[bytes]:
         """All documents of some nodes without certificates. The other side has these, or else asks for them."""
-        return _payloads(Word.DOCUMENTS, (bundle for node in nodes for bundle in self._documents_of(node)))
+        return _payloads(PayloadKind.DOCUMENTS, (bundle for node in nodes for bundle in self._documents_of(node)))
 
     def _documents_of(self, node: NodeKey, held: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
         """All documents about a node and by it, except certificates and the annexes whose ids are in `held`."""
@@ -131,8 +131,8 @@ class Repair:
         """The answer to a member that holds these annexes of a node: the documents that it lacks and, if it has annexes
         that are unknown here, a request for them."""
         ids = self._annex_ids(node)
-        lack = [] if held.issubset(ids) else [pack(Word.LACK, [node, b"".join(ids)])]
-        return [*_payloads(Word.DOCUMENTS, self._documents_of(node, held)), *lack]
+        lack = [] if held.issubset(ids) else [pack(PayloadKind.GET_OTHER_ANNEXES, [node, b"".join(ids)])]
+        return [*_payloads(PayloadKind.DOCUMENTS, self._documents_of(node, held)), *lack]
 
     def _describe_ranges(self, ranges: Iterable[str]) -> list[bytes]:
         """The answer about ranges that differ: listings of the small ones, and the digests of the parts of the
@@ -147,8 +147,8 @@ class Repair:
                 entries = (key[:_KEY_PREFIX] + node_digest for key, node_digest in digest.listing(digits).items())
                 listings.append([digits.encode(), b"".join(entries)])
         return [
-            *_payloads(Word.PARTS, parts, 2 * MAX_RANGES),
-            *_payloads(Word.LISTING, listings, 2 * MAX_RANGES),
+            *_payloads(PayloadKind.RANGE_DIGESTS, parts, 2 * MAX_RANGES),
+            *_payloads(PayloadKind.KEY_DIGESTS, listings, 2 * MAX_RANGES),
         ]
 
     def _compare_parts(self, ranges: list[tuple[str, bytes]]) -> list[bytes]:
@@ -192,7 +192,7 @@ class Repair:
             *self._describe_ranges(large),
             *self.documents(they_lack),
             *self._exchange(differ),
-            *_payloads(Word.NEED, ([prefix] for prefix in we_lack), MAX_NODES),
+            *_payloads(PayloadKind.GET_WITH_CERTIFICATES, ([prefix] for prefix in we_lack), MAX_NODES),
         ]
 
     def _exchange(self, nodes: list[NodeKey]) -> list[bytes]:
@@ -201,9 +201,9 @@ class Repair:
         with_annexes = [node for node in nodes if node in self._replica.annexes]
         without_annexes = [node for node in nodes if node not in self._replica.annexes]
         return [
-            *_payloads(Word.DOCUMENTS, statements),
-            *(pack(Word.HELD, [node, b"".join(self._annex_ids(node))]) for node in with_annexes),
-            *_payloads(Word.WANT, ([node[:_KEY_PREFIX]] for node in without_annexes), MAX_NODES),
+            *_payloads(PayloadKind.DOCUMENTS, statements),
+            *(pack(PayloadKind.GET_OTHER_DOCUMENTS, [node, b"".join(self._annex_ids(node))]) for node in with_annexes),
+            *_payloads(PayloadKind.GET_DOCUMENTS, ([node[:_KEY_PREFIX]] for node in without_annexes), MAX_NODES),
         ]
 
     def _requested_nodes(self, items: list[bytes]) -> list[NodeKey]:
@@ -212,7 +212,7 @@ class Repair:
         return list(dict.fromkeys(key for prefix in prefixes for key in self._replica.digest.listing(prefix.hex())))
 
 
-def _payloads(word: Word, bundles: Iterable[list[bytes]], max_items: int = MAX_ITEMS) -> list[bytes]:
+def _payloads(kind: PayloadKind, bundles: Iterable[list[bytes]], max_items: int = MAX_ITEMS) -> list[bytes]:
     """Pack documents into as many payloads as are needed. None is larger than `MAX_PAYLOAD` or has more than
     `max_items` items. A bundle is never divided: the receiver could not use the first half, and would have to ask for
     all its ancestors."""
@@ -222,12 +222,12 @@ def _payloads(word: Word, bundles: Iterable[list[bytes]], max_items: int = MAX_I
     for bundle in bundles:
         more = sum(len(item) + _ITEM_OVERHEAD for item in bundle)
         if waiting and (size + more > MAX_PAYLOAD or len(waiting) + len(bundle) > max_items):
-            payloads.append(pack(word, waiting))
+            payloads.append(pack(kind, waiting))
             waiting = []
             size = 1
         waiting += bundle
         size += more
-    return [*payloads, pack(word, waiting)] if waiting else payloads
+    return [*payloads, pack(kind, waiting)] if waiting else payloads
 
 
 def _read_ranges(items: list[bytes]) -> list[tuple[str, bytes]]:

@@ -13,7 +13,7 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.membership.clocks import time_payload
-from smeg.membership.introductions import presentation
+from smeg.membership.introductions import introduction_payload
 from smeg.membership.ledger import Ledger
 from smeg.model.members import Members
 
@@ -65,7 +65,7 @@ class RepairRounds:
             # If the partner has lost its database, or has missed this node's record, it treats this node as a stranger
             # and ignores the messages above.
             certificates = ledger.chain.ancestry([own.record.credential])
-            payload = presentation(ledger.replica.digest.of(), certificates, own.record)
+            payload = introduction_payload(ledger.replica.digest.of(), certificates, own.record)
             out.append(m.SendMember(ledger.mesh, m.Channel.JOIN, partner, payload))
         return out
 

@@ -92,7 +92,7 @@ class Replica:
 
     # Records.
 
-    def add(self, record: Record) -> Outcome:
+    def add_record(self, record: Record) -> Outcome:
         """Offer a record. Raises `RemoteError` (`counter-step`) if its counter jumps farther than that of any honest
         node."""
         stored = self.records.get(record.node)
@@ -194,7 +194,7 @@ class Replica:
         is_full = len(by_label) >= MAX_ANNEXES
         return Outcome.OLDER if is_full and annex.order < oldest(by_label).order else Outcome.NEWER
 
-    def attach(self, annex: Annex) -> Outcome:
+    def add_annex(self, annex: Annex) -> Outcome:
         """Offer an annex. Raises the same error as `compare_annex`."""
         outcome = self.compare_annex(annex)
         if outcome.is_stored:

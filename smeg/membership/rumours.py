@@ -14,7 +14,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record
 from smeg.documents.removes import Remove
 from smeg.membership.ledger import Ledger, LedgerChanges
-from smeg.wire import Word, chunks
+from smeg.wire import PayloadKind, chunks
 
 RUMOUR_WINDOW = 0.05
 """The shortest time between two rumours, in seconds. Documents that arrive within it are sent together."""
@@ -53,7 +53,7 @@ class Rumours:
     def send(self, neighbours: Iterable[NodeKey], now: float) -> list[Message]:
         """Empty the queue. A neighbour from which all queued documents came is skipped."""
         to = tuple(key for key in neighbours if self._senders != {key})
-        payloads = chunks(Word.DOCUMENTS, [*self._certificates, *self._statements.values()])
+        payloads = chunks(PayloadKind.DOCUMENTS, [*self._certificates, *self._statements.values()])
         self._certificates.clear()
         self._statements.clear()
         self._senders.clear()

@@ -136,9 +136,9 @@ class Switchboard:
             endpoints = tuple(each for each in endpoints if self.is_near(each.host))
         return ConnectionTarget(member.certified.curve, endpoints)
 
-    def line(self, message: m.SendMember | m.SendGuest) -> ConnectionTarget:
+    def target_of(self, message: m.SendMember | m.SendStranger) -> ConnectionTarget:
         """How to reach the receiver of a message. Raises `RemoteError` (`unknown-member`)."""
-        if isinstance(message, m.SendGuest):
+        if isinstance(message, m.SendStranger):
             return ConnectionTarget(message.to, self._dialled.get((message.mesh, message.to), ()))
         return self.member(message.mesh, message.to)
 

@@ -67,7 +67,7 @@ class Spread:
 
 
 @dataclass(frozen=True, slots=True)
-class SendGuest:
+class SendStranger:
     """Send a message to a CURVE key that is not a member, or not yet. Both ends use this while a node joins."""
 
     mesh: str
@@ -134,7 +134,7 @@ class DialledBack:
     number: int
     found: DialBackResult | None
     """None if the test was not possible, because the member has not proven that it is where its record says."""
-    ponged: bool = False
+    ping_answered: bool = False
     """Whether the member has answered a ping through the mesh."""
 
 
@@ -171,7 +171,7 @@ class LinkFailed:
     reason: str
     silent: bool = False
     """Whether there was no answer in time. The endpoint is tried again with more time, because the line may be slow."""
-    put_off: bool = False
+    handshake_timed_out: bool = False
     """Whether a node listens there, but did not let this node in."""
 
 

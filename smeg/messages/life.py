@@ -67,7 +67,7 @@ class ActorState:
 
 
 @dataclass(frozen=True, slots=True)
-class Supervised:
+class SupervisorReport:
     """The states of all actors of the daemon, and the problems that Node has found."""
 
     version: int

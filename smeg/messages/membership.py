@@ -85,7 +85,7 @@ class RoleFound:
 
 
 @dataclass(frozen=True, slots=True)
-class RootChanged:
+class DigestChanged:
     """The digest of this replica, 8 bytes. Equal replicas have equal digests."""
 
     mesh: str
@@ -93,7 +93,7 @@ class RootChanged:
 
 
 @dataclass(frozen=True, slots=True)
-class RootDiffers:
+class DigestDiffers:
     """A member's replica has differed from this one for longer than news needs to arrive."""
 
     mesh: str

@@ -54,7 +54,7 @@ class ForgetMesh:
 
 @dataclass(frozen=True, slots=True)
 class LoadMesh:
-    """Read one mesh again, so that its actors can be restarted. The answer is `MeshLoaded` or `StoreFailed`."""
+    """Read one mesh again, so that its actors can be restarted. The answer is `MeshLoaded` or `DiskFailed`."""
 
     mesh: str
 
@@ -72,7 +72,7 @@ class MeshForgotten:
 
 
 @dataclass(frozen=True, slots=True)
-class StoreFailed:
+class DiskFailed:
     """Reading or writing the data of a mesh has failed. The Store actor goes on."""
 
     mesh: str

@@ -20,9 +20,9 @@ from smeg.model.forwarding import Forwarding, Need, Setting
 
 MAX_INTERFACE_NAME = 15
 """bytes: Linux's IFNAMSIZ without the terminating zero."""
-MARK = 0x53 << 24
+DIRECT_MARK = 0x53 << 24
 """The mark (`fwmark`) on WireGuard's own packets. No route of any mesh applies to packets with this mark."""
-EXIT_MARK = MARK + 1
+EXIT_MARK = DIRECT_MARK + 1
 """The mark on packets that have to go through an exit, whatever other routes this host has."""
 
 
@@ -72,7 +72,7 @@ class DeviceState:
     """Sorted. The same in `Table.UNMARKED`."""
     own_routes: tuple[IPv6Network, ...] = ()
     """Sorted. The same in `Table.OWN`."""
-    fwmark: int = MARK
+    fwmark: int = DIRECT_MARK
     """The mark on the packets that WireGuard sends."""
     behind: tuple[IPv6Network, ...] = ()
     """Sorted. The prefixes outside the meshes that members reach through this host."""

@@ -25,7 +25,7 @@ class ExitSwitch:
     offer: bool | None = None
     """Whether this node is an exit for others."""
 
-    def turned(self, asked: Mapping[str, object]) -> ExitSwitch:
+    def after_request(self, asked: Mapping[str, object]) -> ExitSwitch:
         """The switch after a request with some of these fields. Raises `LocalError` (`bad-argument`)."""
         match asked:
             case {"use": bool(use), "node": str(node), "or_direct": bool(or_direct)}:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from smeg.dns_labels import spelt
+from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import ids_beginning
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
@@ -40,7 +40,7 @@ class FormerMembers:
         the mesh."""
         begins = ids_beginning(text)
         for node, (name, reason) in reversed(self._former.items()):
-            if name == spelt(text) or (len(text) >= MIN_ID_LENGTH and begins(node)):
+            if name == label_or_text(text) or (len(text) >= MIN_ID_LENGTH and begins(node)):
                 hint = "it can join again with a new token: `smeg-cli invite`"
                 return LocalError("unknown-node", f"{name} {reason} {mesh}", hint)
         return None

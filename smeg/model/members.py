@@ -27,7 +27,7 @@ from smeg.wire import CALM_SINCE, END_TO_END_SINCE
 V = TypeVar("V")
 
 
-class Moves:
+class RankChanges:
     """The difference between two lists of keys. It translates bitmaps of one list into bitmaps of the other."""
 
     def __init__(self, before: Ranks, after: Ranks) -> None:
@@ -65,7 +65,7 @@ class Ranks:
         """bytes of a bitmap of the list."""
         self.everybody = (1 << len(keys)) - 1
         """The bitmap with the bits of all keys."""
-        self._moves: tuple[bytes, Moves] | None = None
+        self._moves: tuple[bytes, RankChanges] | None = None
         """The last answer of `since`, and the tag of the list that it was about."""
 
     @classmethod
@@ -86,10 +86,10 @@ class Ranks:
             del keys[bisect_left(keys, key)]
         return Ranks.of(tuple(sorted([*keys, *added])))
 
-    def since(self, before: Ranks) -> Moves:
+    def since(self, before: Ranks) -> RankChanges:
         """The difference from an earlier list."""
         if self._moves is None or self._moves[0] != before.tag:
-            self._moves = (before.tag, Moves(before, self))
+            self._moves = (before.tag, RankChanges(before, self))
         return self._moves[1]
 
     def rank(self, key: NodeKey) -> int | None:
@@ -159,8 +159,8 @@ class Members(Mapping[NodeKey, Member]):
         result.ranks = self.ranks.change(added, removed)
         result._by_curve = _reindex(self._by_curve, _curve, changed, self._table, result._table)
         result._by_address = _reindex(self._by_address, _address, changed, self._table, result._table)
-        if result.know_calm:
-            result.metered = _subset(self.metered, changed if self.know_calm else result._table, _is_metered)
+        if result.all_support_calm:
+            result.metered = _subset(self.metered, changed if self.all_support_calm else result._table, _is_metered)
 
         result._rings = self._rings
         if self._rings_are_current and result.ranks is self.ranks:
@@ -195,7 +195,7 @@ class Members(Mapping[NodeKey, Member]):
         """The member with this overlay address. If two members have it, the one with the lower node key."""
         return self._by_address.get(address)
 
-    def once_at(self, address: IPv6Address) -> NodeKey | None:
+    def at_current_or_former(self, address: IPv6Address) -> NodeKey | None:
         """The member that has this overlay address, or had it before it replaced its WireGuard key."""
         if address in self._by_address:
             return self._by_address[address]
@@ -217,7 +217,7 @@ class Members(Mapping[NodeKey, Member]):
         return self._release_1 > 0
 
     @property
-    def know_calm(self) -> bool:
+    def all_support_calm(self) -> bool:
         """Whether all members accept that epochs, and the heartbeats of metered clients, may be further apart."""
         return self._without_calm == 0
 

@@ -20,7 +20,7 @@ LABEL = "new-key"
 """The label of the annex."""
 MAX_OVERLAP = 30 * 24 * 3600
 """seconds for which a former key may stay valid."""
-SPEAKS = 5
+NEW_KEYS_VERSION = 5
 """The first gossip version in which admins sign for another key, and members can still be reached by the former one."""
 
 

@@ -77,7 +77,7 @@ class RoutePolicy:
         return of_mesh(self.meshes, mesh, name) or self.general
 
     @property
-    def leads_on(self) -> bool:
+    def forwards_for_others(self) -> bool:
         """Whether others use this node to reach something else."""
         policies = self.general, *self.meshes.values()
         return bool(self.behind or self.shares) or any(policy.bridge for policy in policies)

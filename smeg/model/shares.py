@@ -19,7 +19,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 import orjson
 
-from smeg.dns_labels import WORDS, is_label, meant
+from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
@@ -117,7 +117,9 @@ def check(network: IPv4Network | IPv6Network, site: str) -> None:
         hint = "to carry the internet traffic of others, run `smeg-cli exit offer`"
         raise LocalError("bad-argument", f"{network} is too wide; the widest shared network is a /{WIDEST}", hint)
     if not is_label(site):
-        raise LocalError("bad-argument", f"the site {site[:60]!r} is not {WORDS}{meant(site)}", "choose another name")
+        raise LocalError(
+            "bad-argument", f"the site {site[:60]!r} is not {LABEL_RULE}{did_you_mean(site)}", "choose another name"
+        )
 
 
 def may_share(grant: Grant, share: Share) -> bool:

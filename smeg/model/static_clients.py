@@ -23,7 +23,7 @@ from typing import Any
 import orjson
 
 from smeg.clock import check_clock
-from smeg.dns_labels import WORDS, meant
+from smeg.dns_labels import LABEL_RULE, did_you_mean
 from smeg.documents.addresses import overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import MAX_TIME, Role
@@ -38,7 +38,7 @@ MAX_STATIC = 64
 """static clients of one peer."""
 LIFETIME = 365 * 24 * 3600
 """seconds for which a static client is valid by default."""
-MOST = 10 * 365 * 24 * 3600
+MAX_STATIC_LIFETIME = 10 * 365 * 24 * 3600
 """seconds for which a static client can be valid."""
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
@@ -55,7 +55,7 @@ class StaticClient:
     def __post_init__(self) -> None:
         """Raises `ValueError`."""
         if not _NAME.fullmatch(self.name):
-            raise ValueError(f"{self.name[:80]!r} is not {WORDS}{meant(self.name)}")
+            raise ValueError(f"{self.name[:80]!r} is not {LABEL_RULE}{did_you_mean(self.name)}")
         if len(self.wireguard) != KEY_BYTES or self.wireguard == bytes(KEY_BYTES):
             raise ValueError("its WireGuard key is none")
         if type(self.expires) is not int or not 0 <= self.expires <= MAX_TIME:
@@ -120,7 +120,7 @@ def static_clients(
     return found
 
 
-def revised(
+def clients_after_command(
     clients: tuple[StaticClient, ...], command: str, arguments: Mapping[str, Any], wall: int, until: int
 ) -> tuple[StaticClient, ...]:
     """The static clients of this node after a command. `until` is when the node's own membership ends. Raises
@@ -131,9 +131,11 @@ def revised(
     check_clock(wall)
     clients = still_valid(clients, wall)
     lifetime = arguments.get("expires", LIFETIME)
-    if type(lifetime) is not int or not 0 < lifetime <= MOST:
+    if type(lifetime) is not int or not 0 < lifetime <= MAX_STATIC_LIFETIME:
         raise LocalError(
-            "bad-argument", f"a device can be valid for 1 to {MOST} seconds", "give --expires, such as 30d"
+            "bad-argument",
+            f"a device can be valid for 1 to {MAX_STATIC_LIFETIME} seconds",
+            "give --expires, such as 30d",
         )
     try:
         client = StaticClient(

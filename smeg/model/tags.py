@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 
 import orjson
 
-from smeg.dns_labels import WORDS, is_label, meant
+from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, base32
 from smeg.documents.records import Member
@@ -19,7 +19,7 @@ from smeg.documents.signed_settings import Setting
 from smeg.errors import LocalError
 
 _PREFIX = "tags:"
-MOST = 32
+MAX_TAGS = 32
 """tags of one member."""
 NONE: frozenset[str] = frozenset()
 
@@ -46,10 +46,12 @@ def checked(tags: Iterable[object]) -> frozenset[str]:
         if not is_label(tag):
             # Only rules write `tag:` before a tag.
             name = tag.removeprefix("tag:")
-            suggestion = f" (did you mean {name}?)" if is_label(name) else meant(name)
-            raise LocalError("bad-argument", f"the tag {tag[:60]!r} is not {WORDS}{suggestion}", "choose another word")
-    if len(found) > MOST:
-        raise LocalError("bad-argument", f"a member can have {MOST} tags, not {len(found)}", "leave some out")
+            suggestion = f" (did you mean {name}?)" if is_label(name) else did_you_mean(name)
+            raise LocalError(
+                "bad-argument", f"the tag {tag[:60]!r} is not {LABEL_RULE}{suggestion}", "choose another word"
+            )
+    if len(found) > MAX_TAGS:
+        raise LocalError("bad-argument", f"a member can have {MAX_TAGS} tags, not {len(found)}", "leave some out")
     return found
 
 

@@ -31,7 +31,7 @@ from dns.rdtypes.IN.A import A
 from dns.rdtypes.IN.AAAA import AAAA
 from dns.rdtypes.IN.SRV import SRV
 
-from smeg.allowance import Allowance
+from smeg.allowance import TokenBucket
 from smeg.names.zone import Data, LookupResult, Name, ServiceLocation, Target, Texts, Zone
 
 CONTACT: Name = ("nobody", "invalid")
@@ -67,7 +67,7 @@ class Responder:
         self._version = zone.version
         self._cache: dict[tuple[bool, bytes], bytes] = {}
         """The answers, by whether the query came by TCP and by its bytes. Both lack the id: the first two bytes."""
-        self._allowance = Allowance(RATE, BURST)
+        self._allowance = TokenBucket(RATE, BURST)
         self.asked = 0
         self.dropped = 0
         """Queries that got no answer, because there were too many."""

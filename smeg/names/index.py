@@ -46,7 +46,7 @@ class MeshNames:
         self._names: dict[str, set[NodeKey]] = {}
         self._services: dict[ServiceKey, set[NodeKey]] = {}
 
-    def take(self, members: Members) -> bool:
+    def set_members(self, members: Members) -> bool:
         """Set the members, and index the changed ones again. Returns whether anything has changed."""
         old, new = self.members.table, members.table
         removed = [member for key, member in old.items() if new.get(key) is not member]
@@ -58,7 +58,7 @@ class MeshNames:
         self.members = members
         return bool(removed or added)
 
-    def prune(self, pruned: frozenset[NodeKey]) -> bool:
+    def set_pruned(self, pruned: frozenset[NodeKey]) -> bool:
         """Set the members that count as dead. Returns whether anything has changed."""
         before, self._pruned = self._pruned, pruned
         return pruned != before
@@ -98,12 +98,12 @@ class MeshNames:
         """The static clients to which a label leads, if it leads to no member."""
         if self.called(label):
             return ()
-        found = self.static_clients.called(label)
+        found = self.static_clients.addresses_named(label)
         return tuple(found[peer] for peer in self._prefer_alive(found))
 
     def static_clients_of(self, label: str, peers: Collection[NodeKey]) -> tuple[IPv6Address, ...]:
         """The static clients with this name that belong to these peers."""
-        found = self.static_clients.called(label)
+        found = self.static_clients.addresses_named(label)
         return tuple(found[peer] for peer in peers if peer in found)
 
     def static_client_labels(self, address: IPv6Address) -> tuple[str, ...]:
@@ -113,7 +113,7 @@ class MeshNames:
         if found is None:
             return ()
         peer, name = found
-        is_unique = len(self.static_clients.called(name)) == 1 and not self.called(name)
+        is_unique = len(self.static_clients.addresses_named(name)) == 1 and not self.called(name)
         return (name,) if is_unique else (name, self.canonical(peer))
 
     def services(self, key: NodeKey) -> tuple[Service, ...]:

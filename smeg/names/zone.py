@@ -150,7 +150,7 @@ class Zone:
         match message:
             case m.MembersChanged(mesh_id, members=members):
                 mesh = self._mesh(mesh_id)
-                changed = mesh.index.take(members)
+                changed = mesh.index.set_members(members)
                 changed |= mesh.read_annexes(self._wall())
             case m.AnnexesChanged(mesh_id, annexes=annexes):
                 mesh = self._mesh(mesh_id)
@@ -161,7 +161,7 @@ class Zone:
                 mesh.ipv4.mesh = network_of(mesh_id, admin_documents.values())
                 changed = mesh.read_annexes(self._wall())
             case m.LivenessChanged(mesh_id, pruned=pruned):
-                changed = self._mesh(mesh_id).index.prune(pruned)
+                changed = self._mesh(mesh_id).index.set_pruned(pruned)
             case m.MeshStarted(mesh_id, name):
                 mesh = self._mesh(mesh_id)
                 changed = mesh_id not in self._started or mesh.name != name
@@ -189,7 +189,7 @@ class Zone:
     def has_static_clients(self) -> bool:
         return any(mesh.index.static_clients.labels() for mesh in self._meshes.values())
 
-    def serves(self, address: IPv4Address | IPv6Address) -> bool:
+    def allows_client(self, address: IPv4Address | IPv6Address) -> bool:
         """Whether a client with this address may send queries. Only this host itself and members may."""
         networks = (network for mesh in self._started.values() for network in mesh.networks)
         return address.is_loopback or any(address in network for network in networks)

@@ -18,7 +18,7 @@ from dataclasses import replace
 from random import Random
 
 from smeg import messages as m
-from smeg.allowance import Allowances
+from smeg.allowance import TokenBuckets
 from smeg.core import Message
 from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.errors import LocalError, RemoteError
@@ -69,7 +69,7 @@ class Paths(Scheduled):
         self._preshared = KeyNegotiator(self._context, entropy, preshared, ml_kem)
         self._last_numbers: dict[NodeKey, int] = {}
         """The highest number of a message in which each member asked for something."""
-        self._allowances = Allowances(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
+        self._allowances = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
         self._waiting: list[tuple[PathMessage, bytes]] = []
         """Messages that wait until it is known where their authors' packets come from."""
         self._move_requests: dict[tuple[NodeKey, NodeKey], int] = {}

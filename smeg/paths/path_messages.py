@@ -14,7 +14,7 @@ from enum import Enum
 from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.documents.keys import KEY_BYTES, SIGNATURE_BYTES, NodeKey, Secret, sign, verify
 from smeg.errors import RemoteError
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 
 MAX_ENDPOINTS = 8
 """The most endpoints in a message."""
@@ -101,13 +101,13 @@ def _payload(message: PathMessage, signature: bytes) -> bytes:
     texts = (" ".join(map(str, endpoints)).encode() for endpoints in (message.endpoints, message.observed))
     head = (message.kind.value, message.author, message.to, _NUMBER.pack(message.number))
     body = (message.body,) if message.body else ()
-    return pack(Word.LETTER, (*head, *texts, bytes([message.hops]), *body, signature))
+    return pack(PayloadKind.PATH_MESSAGE, (*head, *texts, bytes([message.hops]), *body, signature))
 
 
 def read(mesh: str, payload: bytes) -> PathMessage:
     """The message in a payload. Checks the signature. Raises `RemoteError`."""
-    word, items = unpack(payload)
-    if word is not Word.LETTER or len(items) not in (8, 9):
+    payload_kind, items = unpack(payload)
+    if payload_kind is not PayloadKind.PATH_MESSAGE or len(items) not in (8, 9):
         raise RemoteError("malformed", "this is not a message about a path")
     kind, author, to, number, endpoints, observed, hops, *body, signature = items
     sizes = len(author), len(to), len(number), len(hops), len(signature)

@@ -22,7 +22,7 @@ from dataclasses import replace
 from itertools import islice
 
 from smeg import messages as m
-from smeg.allowance import Allowance
+from smeg.allowance import TokenBucket
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Entropy, NodeKey, Secret
@@ -79,7 +79,7 @@ class KeyNegotiator:
         self._in_use = TunnelsInUse()
         self._polled_at = 0.0
         """When the state of WireGuard was last read."""
-        self._rate_limit = Allowance(REQUEST_RATE, REQUEST_BURST)
+        self._rate_limit = TokenBucket(REQUEST_RATE, REQUEST_BURST)
         self._applied: m.PresharedApplied | None = None
         self._inherited: Mapping[bytes, Secret] = {}
         """The keys that an earlier daemon has left on the interface. Kept until the members are known."""

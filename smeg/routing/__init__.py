@@ -13,7 +13,3 @@ host_planner               what the host needs for IPv4, exits and shared networ
 probing                    when the uplink of an exit, or a network behind this node, counts as lost
 problems                   the texts of the problems that all of these report
 """
-
-from smeg.moved import departed
-
-__getattr__ = departed(__name__)

@@ -33,7 +33,7 @@ class _Proof:
 
     def _verify_chain(self, key: bytes, published: Mapping[bytes, Certificate]) -> None:
         try:
-            certified = self.chain.establish(key, published)
+            certified = self.chain.verify_credential(key, published)
         except RemoteError:
             # This certificate alone proves nothing, or an issuer is missing. The other certificates may still prove
             # something.

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from ipaddress import IPv6Network
 from weakref import WeakValueDictionary
 
-from smeg.allowance import Allowance
+from smeg.allowance import TokenBucket
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
@@ -67,7 +67,7 @@ class MemberAdvertisements:
         """The reasons why the others are not valid, by label."""
         self.problem: Problem | None = None
         """The problem to show while some of the advertisements are rejected."""
-        self._allowance = Allowance(CHECK_RATE, CHECK_BURST)
+        self._allowance = TokenBucket(CHECK_RATE, CHECK_BURST)
         self.foreign_proofs = ForeignMembers((), verifier)
         """The members of other meshes that the member's certificates prove."""
         self.advertisements: Mapping[IPv6Network, Advertisement] = {}
@@ -90,8 +90,8 @@ class MemberAdvertisements:
         Each problem is returned only once."""
         self.check_at = None
         has_new_annexes = annexes is not self._annexes
-        if has_new_annexes and not self._allowance.holds(now):
-            self.check_at = now + self._allowance.wait()
+        if has_new_annexes and not self._allowance.has(now):
+            self.check_at = now + self._allowance.seconds_until_token()
             has_new_annexes = False
         if not has_new_annexes and self._is_current(member.certified, overlays, wall):
             return None

@@ -22,10 +22,10 @@ from ipaddress import ip_network
 from yaml.nodes import MappingNode, Node, SequenceNode
 
 from smeg.config.yaml_causes import BREAK
-from smeg.config.yaml_nodes import is_empty, line_of, plain
+from smeg.config.yaml_nodes import is_empty, line_of, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_as_meant
 from smeg.dns_labels import label
-from smeg.notation import shown, truth
+from smeg.notation import read_boolean, short_repr
 from smeg.rules.services import EVERYTHING, Service, Services, read_service, united
 
 MAX_TEXT = 256 * 1024
@@ -120,7 +120,7 @@ class Reading(YamlReader):
             try:
                 group = label(name)
             except ValueError as error:
-                self.add_mistake(line, f"groups.{plain(name)}", str(error), "letters, digits and -")
+                self.add_mistake(line, f"groups.{shown_key(name)}", str(error), "letters, digits and -")
                 continue
             if group in (ALL, INTERNET):
                 self.add_mistake(line, f"groups.{group}", "has a meaning of its own", "another name")
@@ -167,7 +167,7 @@ class Reading(YamlReader):
             for name in self._optional_value(entries, key, _NAMES, self._name_reader(line))
         ]
         ports = list(self._optional_value(entries, "port", _PORTS, read_service))
-        reach = list(self._optional_value(entries, "reach", "yes or no", truth))
+        reach = list(self._optional_value(entries, "reach", "yes or no", read_boolean))
         if len(ends) == 2 and reach:
             services = ports[0] if ports else EVERYTHING
             assert isinstance(services, tuple)
@@ -200,7 +200,7 @@ class Reading(YamlReader):
             expected = f"{DID_YOU_MEAN} {near[0]}?" if near else f"one of {', '.join(keys)}"
             if name == "deny":
                 expected = "only `allow`, because everything else is refused"
-            self.add_mistake(entries.pop(name)[0], where, f"has the unknown key {plain(name)}", expected)
+            self.add_mistake(entries.pop(name)[0], where, f"has the unknown key {shown_key(name)}", expected)
         return entries
 
     def _list(self, entries: Entries, name: str) -> list[Node]:
@@ -269,7 +269,7 @@ def canonical_name(text: str) -> str:
             return prefix + label(name[len(prefix) :])
     for pattern, advice in _FOREIGN_FORMS:
         if found := re.fullmatch(pattern, name):
-            raise ValueError(f"is {shown(name)} ({found.expand(advice)})")
+            raise ValueError(f"is {short_repr(name)} ({found.expand(advice)})")
     # The name of a phone may be followed by the name of its peer.
     return ".".join(map(label, name.split(".", 1)))
 

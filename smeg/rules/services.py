@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from typing import Literal
 
-from smeg.notation import shown
+from smeg.notation import short_repr
 
 LAST_PORT = 65535
 Protocol = Literal["icmp", "tcp", "udp"]
@@ -58,11 +58,11 @@ def read_service(text: str) -> Services:
         return (Service("tcp" if word == "tcp" else "udp"),)
     found = _NUMBERS.fullmatch(_PORTS.get(word, word))
     if found is None:
-        raise ValueError(f"is {shown(text)}{_suggestion(word)}")
+        raise ValueError(f"is {short_repr(text)}{_suggestion(word)}")
     first = int(found[1])
     last = int(found[2] or first)
     if not 0 < first <= last <= LAST_PORT:
-        raise ValueError(f"is {shown(text)}; ports are 1 to {LAST_PORT}, the lower one first")
+        raise ValueError(f"is {short_repr(text)}; ports are 1 to {LAST_PORT}, the lower one first")
     protocols: tuple[Protocol, ...] = ("tcp", "udp")
     return tuple(Service(protocol, first, last) for protocol in protocols if found[3] in (None, protocol))
 

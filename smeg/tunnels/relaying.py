@@ -17,7 +17,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from hashlib import blake2s
 
-from smeg.allowance import Allowances
+from smeg.allowance import TokenBuckets
 from smeg.documents.endpoints import Endpoint
 from smeg.model.device import INITIATION_BYTES, SESSION_LIFETIME, PeerStats
 
@@ -97,7 +97,7 @@ class RelayTable:
         number."""
         self._sessions: dict[tuple[bytes, bytes], _Session] = {}
         """By the neighbour that sends, and the session number."""
-        self._allowances = Allowances(HANDSHAKE_RATE, HANDSHAKE_BURST, None, MAX_SENDERS)
+        self._allowances = TokenBuckets(HANDSHAKE_RATE, HANDSHAKE_BURST, None, MAX_SENDERS)
 
     def set_endpoints(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes], now: float) -> None:
         """Update the endpoints of all peers of the interface. The endpoint of a `relayed` peer is that of another

@@ -118,7 +118,7 @@ class Names(LiteralUnderlay):
 class Recipient(Actor):
     """Receives everything that the Device actor sends, in place of the real recipients."""
 
-    role = ActorKind.CONTROL
+    kind = ActorKind.CONTROL
 
     def __init__(self, runtime: Runtime) -> None:
         super().__init__(runtime)

@@ -7,7 +7,7 @@ from typing import Any
 
 from actors.address import ActorKind
 from actors.base import Actor
-from actors.wiring import OF_A_MESH
+from actors.wiring import MESH_ACTORS
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.core import Message
@@ -73,9 +73,9 @@ def actors(host: Host) -> dict[str, Actor]:
     return named
 
 
-def actor_of(host: Host, role: ActorKind, mesh: str = "") -> Actor:
+def actor_of(host: Host, kind: ActorKind, mesh: str = "") -> Actor:
     full = host.dashboard.find(mesh).id if mesh else ""
-    return actors(host)[f"{role.value}@{full}" if full else role.value]
+    return actors(host)[f"{kind.value}@{full}" if full else kind.value]
 
 
 def raising(message: Message, now: float) -> Iterable[Message]:
@@ -94,15 +94,15 @@ def is_working(host: Host, mesh: str) -> bool:
     views = [row for row in host.dashboard.list_meshes()["meshes"] if row["name"] == mesh]
     if [view["state"] for view in views] != ["active"]:
         return False
-    return {f"{role.value}@{views[0]['id']}" for role in OF_A_MESH} <= actors(host).keys()
+    return {f"{kind.value}@{views[0]['id']}" for kind in MESH_ACTORS} <= actors(host).keys()
 
 
 def codes(host: Host) -> set[str]:
     return {problem["code"] for problem in host.dashboard.status(None, 0.0)["problems"]}
 
 
-def row_of(host: Host, role: ActorKind, mesh: str = "") -> dict[str, Any]:
-    name = f"{role.value}@{host.dashboard.find(mesh).id[:8]}" if mesh else role.value
+def row_of(host: Host, kind: ActorKind, mesh: str = "") -> dict[str, Any]:
+    name = f"{kind.value}@{host.dashboard.find(mesh).id[:8]}" if mesh else kind.value
     (row,) = (row for row in host.dashboard.status(None, 0.0)["actors"] if row["name"] == name)
     return dict(row)
 

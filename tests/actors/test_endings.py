@@ -9,7 +9,7 @@ import pytest
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.stop_order import STAGES
-from actors.wiring import OF_A_MESH
+from actors.wiring import MESH_ACTORS
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.stand_ins import Console
 from smeg import messages as m
@@ -57,12 +57,12 @@ def test_a_daemon_that_cannot_begin_ends_and_says_why() -> None:
 
 
 def record_ends(host: Host) -> list[str]:
-    """Returns a list that gets the role of each actor of this host when the actor ends."""
+    """Returns a list that gets the kind of each actor of this host when the actor ends."""
     ended: list[str] = []
 
     def noting(actor: Actor, close: Callable[[], None]) -> Callable[[], None]:
         def closing() -> None:
-            ended.append(actor.role.value)
+            ended.append(actor.kind.value)
             close()
 
         return closing
@@ -89,16 +89,16 @@ def test_the_order_of_ending_is_the_stated_one_and_no_device_stays() -> None:
     assert len(devices[1].existing) == 1, "another machine's"
     made.run(1.0)
     assert actors(host) == {}
-    stage_of = {role.value: number for number, (roles, _) in enumerate(STAGES) for role in roles}
+    stage_of = {kind.value: number for number, (kinds, _) in enumerate(STAGES) for kind in kinds}
     assert ended[-1] == "node"
-    numbers = [stage_of[role] for role in ended[:-1]]
+    numbers = [stage_of[kind] for kind in ended[:-1]]
     assert numbers == sorted(numbers)
     assert set(numbers) == set(range(len(STAGES)))
-    assert len(numbers) == 4 + 2 * len(OF_A_MESH)
+    assert len(numbers) == 4 + 2 * len(MESH_ACTORS)
 
 
 def test_a_receiver_is_stopped_after_its_senders() -> None:
-    order = [role for roles, _ in STAGES for role in roles]
+    order = [kind for kinds, _ in STAGES for kind in kinds]
     assert order[0] is ActorKind.CONTROL, "no more commands arrive"
     assert (
         order.index(ActorKind.MESH)
@@ -107,7 +107,7 @@ def test_a_receiver_is_stopped_after_its_senders() -> None:
         < order.index(ActorKind.GOSSIP)
     )
     assert order[-1] is ActorKind.STORE, "the last messages of the others are saved"
-    assert sorted(order) == sorted(role for role in ActorKind if role is not ActorKind.NODE)
+    assert sorted(order) == sorted(kind for kind in ActorKind if kind is not ActorKind.NODE)
 
 
 def test_a_daemon_that_was_ended_comes_back_as_the_same_member() -> None:
@@ -124,13 +124,13 @@ def test_a_daemon_that_was_ended_comes_back_as_the_same_member() -> None:
     assert host.dashboard.list_meshes()["meshes"][0]["address"] == address
 
 
-@pytest.mark.parametrize(("roles", "limit"), STAGES)
+@pytest.mark.parametrize(("kinds", "limit"), STAGES)
 def test_each_stage_ends_within_its_limit_although_an_actor_never_does(
-    world: World, roles: tuple[ActorKind, ...], limit: float
+    world: World, kinds: tuple[ActorKind, ...], limit: float
 ) -> None:
     host = world.hosts[1]
     for actor in actors(host).values():
-        if actor.role in roles:
+        if actor.kind in kinds:
             freeze(actor)
     began = world.runtime.time
     host.shut_down()
@@ -149,10 +149,10 @@ def test_everybody_stuck_takes_the_sum_of_the_limits_and_no_more(world: World) -
     assert world.runtime.time - began == pytest.approx(sum(limit for _, limit in STAGES), abs=0.5)
 
 
-@pytest.mark.parametrize("role", [*OF_A_MESH, ActorKind.GOSSIP, ActorKind.STORE])
-def test_an_actor_that_fails_during_the_end_neither_delays_it_nor_comes_back(world: World, role: ActorKind) -> None:
+@pytest.mark.parametrize("kind", [*MESH_ACTORS, ActorKind.GOSSIP, ActorKind.STORE])
+def test_an_actor_that_fails_during_the_end_neither_delays_it_nor_comes_back(world: World, kind: ActorKind) -> None:
     host = world.hosts[1]
-    broken = actor_of(host, role, "one" if role in OF_A_MESH else "")
+    broken = actor_of(host, kind, "one" if kind in MESH_ACTORS else "")
     host.shut_down()
     fail(broken)
     began = world.runtime.time

@@ -33,7 +33,7 @@ def test_a_failed_write_is_reported_and_retried() -> None:
     actor, disk = started()
     disk.is_full = True
     actor.handle(m.Learned(ID, (b"first",)), 0.0)
-    assert [type(message) for message in actor.settle(0.0)] == [m.StoreFailed]
+    assert [type(message) for message in actor.settle(0.0)] == [m.DiskFailed]
     disk.is_full = False
     actor.handle(m.Learned(ID, (b"second",)), 1.0)
     actor.settle(1.0)

@@ -15,10 +15,10 @@ from actors.environment import ActorEnvironment, OptionalActor
 from actors.meshes import LOAD_RETRY
 from actors.node import Node
 from actors.supervision import DAY, STOP_TIMEOUT, NodeProblems
-from actors.wiring import OF_A_MESH
+from actors.wiring import MESH_ACTORS
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
-from smeg.backoff import FORGIVEN_AFTER
+from smeg.backoff import RESET_AFTER
 from smeg.config.configuration import Config, defaults
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
@@ -49,25 +49,25 @@ def peers_of_device(host: Host, mesh: str) -> int:
     return len(interface.backend.read().peers)
 
 
-@pytest.mark.parametrize("role", OF_A_MESH)
+@pytest.mark.parametrize("kind", MESH_ACTORS)
 def test_an_actor_that_fails_is_started_again_with_its_mesh_and_no_other_mesh_is_touched(
-    world: World, role: ActorKind
+    world: World, kind: ActorKind
 ) -> None:
     host = world.hosts[1]
     before = actors(host)
     one, two = host.dashboard.find("one").id, host.dashboard.find("two").id
     epoch = host.dashboard.find("one").epoch
-    fail(actor_of(host, role, "one"))
+    fail(actor_of(host, kind, "one"))
     world.run(0.2)
     assert "actor-down" in codes(host), "it shows in `status` while it is down"
-    assert row_of(host, role, "one")["state"] == "restarting"
+    assert row_of(host, kind, "one")["state"] == "restarting"
     assert world.run(10.0, lambda: is_working(host, "one"))
     world.run(0.1)
     after = actors(host)
     replaced = {name for name in after if after[name] is not before.get(name)}
-    assert replaced == {f"{kind.value}@{one}" for kind in OF_A_MESH}
-    assert all(after[f"{kind.value}@{two}"] is before[f"{kind.value}@{two}"] for kind in OF_A_MESH)
-    row = row_of(host, role, "one")
+    assert replaced == {f"{kind.value}@{one}" for kind in MESH_ACTORS}
+    assert all(after[f"{kind.value}@{two}"] is before[f"{kind.value}@{two}"] for kind in MESH_ACTORS)
+    row = row_of(host, kind, "one")
     assert (row["state"], row["restarts"]) == ("running", 1)
     assert "somebody broke this actor" in row["last_error"]
     # The mesh works again: it has its members, its interface and its heartbeats, and news travels in both directions.
@@ -107,7 +107,7 @@ def test_each_failure_waits_longer_than_the_one_before(world: World) -> None:
     assert waits == sorted(waits)
     assert waits[0] < 1.0
     assert waits[-1] > 8.0
-    world.run(FORGIVEN_AFTER)
+    world.run(RESET_AFTER)
     fail(actor_of(host, ActorKind.HEARTBEAT, "one"))
     assert world.run(1.0, lambda: not is_working(host, "one"))
     assert world.run(1.0, lambda: is_working(host, "one")), "a long time without a failure is forgiven"
@@ -116,7 +116,7 @@ def test_each_failure_waits_longer_than_the_one_before(world: World) -> None:
 
 def test_actors_of_one_mesh_that_fail_together_are_started_once(world: World) -> None:
     host = world.hosts[1]
-    fail(*(actor_of(host, role, "one") for role in OF_A_MESH))
+    fail(*(actor_of(host, kind, "one") for kind in MESH_ACTORS))
     world.run(0.2)
     assert not is_working(host, "one")
     assert world.run(10.0, lambda: is_working(host, "one"))
@@ -172,17 +172,17 @@ def test_a_problem_is_shown_until_it_expires_or_is_cleared() -> None:
     assert problems.all() == ()
 
 
-@pytest.mark.parametrize("role", [ActorKind.ROUTING, ActorKind.STORE, ActorKind.GOSSIP, ActorKind.CONTROL])
-def test_an_actor_of_the_daemon_is_replaced_alone_and_everything_goes_on(world: World, role: ActorKind) -> None:
+@pytest.mark.parametrize("kind", [ActorKind.ROUTING, ActorKind.STORE, ActorKind.GOSSIP, ActorKind.CONTROL])
+def test_an_actor_of_the_daemon_is_replaced_alone_and_everything_goes_on(world: World, kind: ActorKind) -> None:
     host = world.hosts[0]
     before = actors(host)
     shown = host.dashboard.list_meshes()["meshes"]
-    fail(before[role.value])
-    assert world.run(5.0, lambda: actors(host).get(role.value, before[role.value]) is not before[role.value])
+    fail(before[kind.value])
+    assert world.run(5.0, lambda: actors(host).get(kind.value, before[kind.value]) is not before[kind.value])
     world.run(0.5)
     after = actors(host)
-    assert {name for name in after if after[name] is not before.get(name)} == {role.value}
-    assert row_of(host, role)["restarts"] == 1
+    assert {name for name in after if after[name] is not before.get(name)} == {kind.value}
+    assert row_of(host, kind)["restarts"] == 1
     again = host.dashboard.list_meshes()["meshes"]
     steady = ("id", "name", "interface", "backend", "address", "members", "alive", "leader", "state")
     assert [[row[key] for key in steady] for row in again] == [[row[key] for key in steady] for row in shown]
@@ -250,8 +250,8 @@ def test_a_leave_is_finished_although_the_store_failed_in_its_middle(world: Worl
     assert not host.disk._meshes
 
 
-@pytest.mark.parametrize("role", OF_A_MESH)
-def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world: World, role: ActorKind) -> None:
+@pytest.mark.parametrize("kind", MESH_ACTORS)
+def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world: World, kind: ActorKind) -> None:
     host = Host(world, 30)
     devices = give_devices(host)
     host.start()
@@ -260,8 +260,8 @@ def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world
     assert host.console is not None
     host.console.tell(m.Request(900, "join-mesh", {"token": token}))
     mesh = world.hosts[0].dashboard.find("one").id
-    assert world.run(1.0, lambda: f"{role.value}@{mesh}" in actors(host))
-    fail(actors(host)[f"{role.value}@{mesh}"])
+    assert world.run(1.0, lambda: f"{kind.value}@{mesh}" in actors(host))
+    fail(actors(host)[f"{kind.value}@{mesh}"])
     assert world.run(20.0, lambda: 900 in host.replies)
     problem = host.replies[900].problem
     assert problem is not None
@@ -274,11 +274,11 @@ def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world
     assert not [row for row in host.dashboard.status(None, 0.0)["actors"] if "@" in row["name"]]
 
 
-@pytest.mark.parametrize("role", OF_A_MESH)
-def test_a_failure_while_leaving_neither_stops_the_leave_nor_restarts_the_mesh(world: World, role: ActorKind) -> None:
+@pytest.mark.parametrize("kind", MESH_ACTORS)
+def test_a_failure_while_leaving_neither_stops_the_leave_nor_restarts_the_mesh(world: World, kind: ActorKind) -> None:
     host = world.hosts[1]
     mesh = host.dashboard.find("one").id
-    broken = actor_of(host, role, "one")
+    broken = actor_of(host, kind, "one")
     assert host.console is not None
     host.console.tell(m.Request(900, "leave-mesh", {"mesh": "one"}))
 
@@ -380,7 +380,7 @@ def test_a_mesh_that_cannot_be_read_is_read_again_later(world: World) -> None:
 class ConfirmingExit(Actor):
     """Plays the Exit actor, and answers every command."""
 
-    role = ActorKind.EXIT
+    kind = ActorKind.EXIT
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         return [m.Reply(message.ticket, {"by": self.address.actor_id})] if isinstance(message, m.Request) else []

@@ -12,7 +12,7 @@ import pytest
 
 from actors.address import ActorKind, Address
 from actors.base import Actor
-from actors.runtime import INBOX_BOUND, Runtime
+from actors.runtime import MAX_INBOX_MESSAGES, Runtime
 from actors.threads import ThreadedRuntime
 from actors.wiring import Directory
 from smeg import messages as m
@@ -26,7 +26,7 @@ TIMEOUT = 60.0
 class Probe(Actor):
     """Handles messages as the test says. `got` grows in the actor's own thread, which notifies `news` each time."""
 
-    role = ActorKind.ROUTING
+    kind = ActorKind.ROUTING
 
     def __init__(self, runtime: Runtime) -> None:
         super().__init__(runtime)
@@ -310,13 +310,13 @@ def test_a_full_inbox_drops_counts_and_still_accepts_a_stop(start: Start) -> Non
     address.tell(m.ForgetMesh("first"))
     assert held.wait(TIMEOUT)
     message = m.Resolved()
-    for _ in range(INBOX_BOUND + 30):
+    for _ in range(MAX_INBOX_MESSAGES + 30):
         address.tell(message)
     assert address.dropped == 30
     address.tell(m.Stop())
     hold.set()
     assert probe.closed.wait(TIMEOUT)
-    assert probe.count(m.Resolved) == INBOX_BOUND
+    assert probe.count(m.Resolved) == MAX_INBOX_MESSAGES
 
 
 def test_a_failing_actor_is_closed_logged_and_reported_to_its_supervisor(

@@ -14,7 +14,7 @@ import pytest
 
 from actors.address import ActorKind, Address
 from actors.base import Actor
-from actors.runtime import INBOX_BOUND, Runtime
+from actors.runtime import MAX_INBOX_MESSAGES, Runtime
 from actors.virtual import VirtualHost, VirtualRuntime, describe
 from actors.wiring import Directory
 from scenarios.simulated.simulation import World
@@ -36,7 +36,7 @@ ROOT = Path(__file__).parents[2]
 class Probe(Actor):
     """An actor that handles messages as the test says, and records them."""
 
-    role = ActorKind.ROUTING
+    kind = ActorKind.ROUTING
 
     def __init__(
         self, runtime: Runtime, does: Callable[[Message, float], Iterable[Message]] | None = None, mesh: str = ""
@@ -291,13 +291,13 @@ def test_a_full_inbox_drops_and_counts_but_never_the_order_to_end() -> None:
     runtime = VirtualRuntime(1)
     runtime.tracing = False
     probe, address = started(runtime.host("a"))
-    for _ in range(INBOX_BOUND + 50):
+    for _ in range(MAX_INBOX_MESSAGES + 50):
         address.tell(m.Resolved())
     # One place in the inbox is taken by the directory, which came first.
     assert address.dropped == 51
     address.tell(m.Stop())
     runtime.run(1.0)
-    assert len(probe.got) == INBOX_BOUND - 1
+    assert len(probe.got) == MAX_INBOX_MESSAGES - 1
     assert not address.alive
 
 

@@ -100,7 +100,7 @@ def test_dropped_events_are_counted_and_a_new_run_is_read_from_its_start() -> No
 def test_a_problem_of_an_actor_has_an_event_when_it_begins_and_when_it_is_solved() -> None:
     journal, down = Journal("run"), m.ActorState("device", "failed", 1, "gone")
     for actors in ((down,), (down,), (m.ActorState("device", "running", 1, "gone"),)):
-        journal.update(m.Supervised(1, actors), None, 0)
+        journal.update(m.SupervisorReport(1, actors), None, 0)
     assert [row["kind"] for row in journal.since("", None, 9, "")["events"]] == ["problem", "solved"]
 
 

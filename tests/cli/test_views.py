@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from smeg.cli import members, meshes, routes, status
 from smeg.cli.tables import clean
-from smeg.decoding import legible
+from smeg.decoding import without_shaping
 from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import LONG, MADE, MEMBER, ROUTE, STATUS, STEP, WHY, process, read_terminal, run
 
@@ -137,7 +137,7 @@ def test_a_terminal_that_lacks_a_letter_shows_its_code(daemon: CannedDaemon) -> 
 
 @given(st.text())
 def test_clean_escapes_only_unprintable_text(text: str) -> None:
-    assert legible(clean(text)).isprintable()
+    assert without_shaping(clean(text)).isprintable()
     assert clean(clean(text)) == clean(text)
     assert not text.isprintable() or clean(text) == text
 

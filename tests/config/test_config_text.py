@@ -20,7 +20,7 @@ from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
 from smeg.config.keys import KEYS, NO_LONGER_USED
 from smeg.config.predecessor import RENAMED, is_predecessor_file, translate
-from smeg.config.values import endpoint, listen, route, rule
+from smeg.config.values import endpoint, listening_endpoint, prefix_to_advertise, read_prefix_rule
 from smeg.config.writing import commented, value_text
 from smeg.errors import LocalError
 from smeg.model.hooks import command
@@ -84,11 +84,15 @@ values: dict[str, st.SearchStrategy[Any]] = {
     "public_endpoint": st.sampled_from([(), ("[2001:db8::1]:5",), ("a.example", "192.0.2.1:7")]).map(
         lambda them: tuple(map(endpoint, them))
     ),
-    "metrics_listen": st.sampled_from([(), ("9478",), ("[::1]:1",)]).map(lambda them: tuple(map(listen, them))),
+    "metrics_listen": st.sampled_from([(), ("9478",), ("[::1]:1",)]).map(
+        lambda them: tuple(map(listening_endpoint, them))
+    ),
     "post_up": st.lists(lines, max_size=3, unique=True).map(lambda items: tuple(map(command, items))),
-    "advertise": st.sampled_from([(), ("2001:db8::/32", "fd00::/8")]).map(lambda them: tuple(map(route, them))),
+    "advertise": st.sampled_from([(), ("2001:db8::/32", "fd00::/8")]).map(
+        lambda them: tuple(map(prefix_to_advertise, them))
+    ),
     "import_routes": st.sampled_from([(), ("!2001:db8::/32",), ("fd00::/8", "!::/0")]).map(
-        lambda them: tuple(map(rule, them))
+        lambda them: tuple(map(read_prefix_rule, them))
     ),
 }
 

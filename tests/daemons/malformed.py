@@ -12,7 +12,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.gossip.routers import Limits
 from smeg.messages import Channel
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.edges.transports import Outside, until
 from tests.loopback import Daemon
 
@@ -20,15 +20,15 @@ from tests.loopback import Daemon
 def payloads(rng: random.Random) -> Iterator[bytes]:
     """Malformed payloads for each kind of message: without items, with too few or too many, and with items of wrong
     sizes."""
-    for word in Word:
-        yield word.value
-        yield pack(word, [b""])
-        yield pack(word, [b"", b""])
-        yield pack(word, [rng.randbytes(8)])
-        yield pack(word, [b"f" * 64, rng.randbytes(128)])
-        yield pack(word, [rng.randbytes(32)] * 300)
-        yield pack(word, [b"\xff" * 16, *(rng.randbytes(12) for _ in range(50))])
-        yield word.value + b"\xff\xff"
+    for kind in PayloadKind:
+        yield kind.value
+        yield pack(kind, [b""])
+        yield pack(kind, [b"", b""])
+        yield pack(kind, [rng.randbytes(8)])
+        yield pack(kind, [b"f" * 64, rng.randbytes(128)])
+        yield pack(kind, [rng.randbytes(32)] * 300)
+        yield pack(kind, [b"\xff" * 16, *(rng.randbytes(12) for _ in range(50))])
+        yield kind.value + b"\xff\xff"
     yield b""
     yield rng.randbytes(60_000)
 
@@ -55,5 +55,5 @@ def send_malformed(to: Daemon, mesh: str, key: Secret) -> None:
                 send(mesh, channel, payload)
                 send("a" * 32, channel, payload)
         sender.messages.clear()
-        send(mesh, Channel.MEMBERSHIP, pack(Word.ROOT, [bytes(8)]))
+        send(mesh, Channel.MEMBERSHIP, pack(PayloadKind.ROOT_DIGEST, [bytes(8)]))
         assert until(lambda: sender.messages, sender)

@@ -8,7 +8,7 @@ from ipaddress import IPv6Network
 import pytest
 
 from actors.address import ActorKind
-from actors.wiring import OF_A_MESH
+from actors.wiring import MESH_ACTORS
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
@@ -164,15 +164,15 @@ def test_a_bridge_that_lost_its_database_keeps_or_withdraws_its_advertisements(b
         assert made.world.run(30.0, lambda: not annexes(member, bridge))
 
 
-@pytest.mark.parametrize("role", [ActorKind.ROUTING, ActorKind.MEMBERSHIP])
-def test_an_actor_of_the_bridge_that_fails_costs_nobody_a_route(role: ActorKind) -> None:
+@pytest.mark.parametrize("kind", [ActorKind.ROUTING, ActorKind.MEMBERSHIP])
+def test_an_actor_of_the_bridge_that_fails_costs_nobody_a_route(kind: ActorKind) -> None:
     made = Chain("left", "middle", "right")
     assert made.settles()
     made.world.run(2.0)
     bridge, member = made.bridges[0], made.members[0]
     before = annexes(member, bridge)
     made.world.runtime.tolerant = True
-    fail(actor_of(bridge, role, "left" if role in OF_A_MESH else ""))
+    fail(actor_of(bridge, kind, "left" if kind in MESH_ACTORS else ""))
     lost = made.world.run(SETTLES, lambda: len(routes(member, "left")) < 2)
     assert not lost
     assert annexes(member, bridge).keys() == before.keys()

@@ -19,7 +19,7 @@ import pytest
 
 from scenarios.real.hosts import Host, World
 from smeg.documents.keys import Secret, x25519_public
-from smeg.model.device import MARK
+from smeg.model.device import DIRECT_MARK
 from tests.daemons.device_on_host import GOSSIP_PORT
 from tests.nodes import make_world, wait_for
 
@@ -128,7 +128,7 @@ def test_a_default_route_leads_through_the_exit_and_what_carries_it_does_not(hos
     hosts.set(near, near_wants(unmarked=["::/0"]))
     assert interface_to(near, WEB) == "smeg-test"
     assert interface_to(near, FAR) == "smeg-test"
-    assert interface_to(near, FAR, "mark", hex(MARK)) == "eth0"
+    assert interface_to(near, FAR, "mark", hex(DIRECT_MARK)) == "eth0"
     assert interface_to(near, str(hosts.gate.address(6))) == "eth0", "the link is nearer than the default"
     wait_for("somebody outside is pinged through the exit", lambda: pings(near, WEB), SOON)
     before = hosts.sent()
@@ -175,7 +175,7 @@ def test_a_prefix_that_holds_the_exit_itself_takes_all_but_what_carries_it(hosts
     ip(hosts.far, "address", "replace", "2001:db8:7::8/128", "dev", "lo")
     assert interface_to(near, "2001:db8:7::8") == "smeg-test"
     assert interface_to(near, WEB) == "eth0"
-    assert interface_to(near, FAR, "mark", hex(MARK)) == "eth0"
+    assert interface_to(near, FAR, "mark", hex(DIRECT_MARK)) == "eth0"
     wait_for("a host of the site answers", lambda: pings(near, "2001:db8:7::8"), SOON)
     before = hosts.sent()
     ping_once(near, "2001:db8:7::8")

@@ -11,7 +11,7 @@ from ipaddress import IPv6Address, IPv6Network
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.model.device import MARK
+from smeg.model.device import DIRECT_MARK
 from smeg.model.load_sharing import rendezvous, shards
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT
 from tests.daemons.real_meshes import SETTLES, SOON
@@ -60,7 +60,7 @@ def test_tunnel_packets_bypass_the_exit_and_cross_the_gateway_once(network: TwoU
     for name in EXITS:
         underlay = str(network.meshes.nodes[name].host.address(6))
         assert "dev smeg-" in near.run(["ip", "-6", "route", "get", underlay]).stdout
-        marked = near.run(["ip", "-6", "route", "get", underlay, "mark", hex(MARK)]).stdout
+        marked = near.run(["ip", "-6", "route", "get", underlay, "mark", hex(DIRECT_MARK)]).stdout
         assert "dev eth0" in marked, marked
     costs = []
     for _ in range(10):

@@ -17,7 +17,7 @@ from smeg.device.plan import batches, difference, plan
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import LocalError
 from smeg.model.device import (
-    MARK,
+    DIRECT_MARK,
     AddAddress,
     AddRoute,
     DeviceState,
@@ -68,7 +68,7 @@ def states(draw: st.DrawFn) -> DeviceState:
         peers=peers,
         unmarked_routes=draw(routes),
         own_routes=draw(routes),
-        fwmark=draw(st.sampled_from([0, MARK])),
+        fwmark=draw(st.sampled_from([0, DIRECT_MARK])),
     )
 
 
@@ -98,7 +98,7 @@ def expected_endpoint(now: WgPeer | None, wanted: WgPeer, last: Endpoint | None)
 def test_applying_the_difference_gives_what_is_wanted(
     now: DeviceState, wanted: DeviceState, configured: Mapping[bytes, Endpoint]
 ) -> None:
-    wanted = replace(wanted, up=True, fwmark=MARK)
+    wanted = replace(wanted, up=True, fwmark=DIRECT_MARK)
     peers = {
         key: replace(goal, endpoint=expected_endpoint(now.peers.get(key), goal, configured.get(key)))
         for key, goal in wanted.peers.items()
@@ -131,7 +131,7 @@ def test_nothing_is_done_when_nothing_differs(now: DeviceState, configured: Mapp
 def test_a_second_difference_finds_nothing_left(
     now: DeviceState, wanted: DeviceState, configured: Mapping[bytes, Endpoint]
 ) -> None:
-    wanted = replace(wanted, fwmark=MARK)
+    wanted = replace(wanted, fwmark=DIRECT_MARK)
     after = simulate(now, difference(now, wanted, configured))
     configured = {key: goal.endpoint for key, goal in wanted.peers.items() if goal.endpoint is not None}
     assert difference(after, wanted, configured) == ()

@@ -35,7 +35,7 @@ CLIENT = MESH.joined("client", INVITE, PEER, given=grant(Role.CLIENT))
 
 
 def verified(documents: list[bytes], credential: bytes) -> CertifiedNode:
-    return Chain(MESH.id, VERIFIER).establish(credential, advertised(documents))
+    return Chain(MESH.id, VERIFIER).verify_credential(credential, advertised(documents))
 
 
 def refusal(*documents: Document) -> str:
@@ -43,7 +43,7 @@ def refusal(*documents: Document) -> str:
     chain = Chain(MESH.id, VERIFIER)
     raws = [document.raw for document in (*FOUNDER.credentials, *documents)]
     with pytest.raises(RemoteError) as refused:
-        chain.establish(documents[-1].hash, advertised(raws))
+        chain.verify_credential(documents[-1].hash, advertised(raws))
     assert chain.certified(documents[-1].hash) is None
     return refused.value.problem.code
 
@@ -69,10 +69,10 @@ def test_a_chain_with_any_link_missing_names_it_and_stores_no_credential(absent:
     chain = Chain(MESH.id, VERIFIER)
     credentials = [each for at, each in enumerate(CLIENT.credentials) if at != absent]
     with pytest.raises(MissingDocuments) as missing:
-        chain.establish(CLIENT.credential, advertised([each.raw for each in credentials]))
+        chain.verify_credential(CLIENT.credential, advertised([each.raw for each in credentials]))
     assert missing.value.hashes == {CLIENT.credentials[absent].hash}
     assert chain.certified(CLIENT.credential) is None
-    assert chain.establish(CLIENT.credential, advertised(CLIENT.certificates)).node == CLIENT.key
+    assert chain.verify_credential(CLIENT.credential, advertised(CLIENT.certificates)).node == CLIENT.key
 
 
 @QUICK
@@ -167,13 +167,15 @@ def test_a_node_certificate_that_nobody_countersigned_is_not_kept() -> None:
         certificate = MESH.certificate("flood", INVITE, serial)
         credentials = advertised([MESH.admin.raw, INVITE.document.raw, certificate.raw])
         with pytest.raises(RemoteError):
-            chain.establish(certificate.hash, credentials)
+            chain.verify_credential(certificate.hash, credentials)
         forged = new_countersignature(certificate, FOUNDER.credential, WALL, secret("nobody"))
         with pytest.raises(RemoteError):
-            chain.establish(forged.hash, advertised([*FOUNDER.certificates, forged.raw, certificate.raw]) | credentials)
+            chain.verify_credential(
+                forged.hash, advertised([*FOUNDER.certificates, forged.raw, certificate.raw]) | credentials
+            )
         genuine = new_countersignature(certificate, FOUNDER.credential, WALL, FOUNDER.identity)
         with pytest.raises(MissingDocuments):
-            chain.establish(genuine.hash, advertised([genuine.raw]))
+            chain.verify_credential(genuine.hash, advertised([genuine.raw]))
     assert len(chain.documents()) == 3
 
 
@@ -254,13 +256,13 @@ def test_an_invite_cannot_be_countersigned_without_end() -> None:
     """The number of countersignatures is limited, whether they are for one node with new serials or for new nodes."""
     chain = Chain(MESH.id, VERIFIER)
     invite = MESH.invite("flood", uses=1)
-    chain.establish(FOUNDER.credential, advertised(FOUNDER.certificates))
+    chain.verify_credential(FOUNDER.credential, advertised(FOUNDER.certificates))
     codes: list[str] = []
     for serial in range(2 + USES_SLACK + 5):
         node = MESH.joined("same" if serial % 2 else f"other {serial}", invite, FOUNDER, serial)
         credentials: dict[bytes, Certificate] = advertised(node.certificates)
         try:
-            chain.establish(node.credential, credentials)
+            chain.verify_credential(node.credential, credentials)
         except RemoteError as error:
             codes.append(error.problem.code)
     assert codes == ["invite-flooded"] * 5
@@ -269,25 +271,25 @@ def test_an_invite_cannot_be_countersigned_without_end() -> None:
 
 def test_the_documents_of_a_chain_let_another_chain_verify_it() -> None:
     chain = Chain(MESH.id, VERIFIER)
-    chain.establish(CLIENT.credential, advertised(CLIENT.certificates))
+    chain.verify_credential(CLIENT.credential, advertised(CLIENT.certificates))
     for documents in (chain.documents(), chain.ancestry([CLIENT.credential])):
         assert verified(documents, CLIENT.credential).node == CLIENT.key
     receiver = Chain(MESH.id, VERIFIER)
-    receiver.establish(PEER.credential, advertised(PEER.certificates))
+    receiver.verify_credential(PEER.credential, advertised(PEER.certificates))
     assert (
-        receiver.establish(CLIENT.credential, advertised(chain.credential_with_issuers(CLIENT.credential))).node
+        receiver.verify_credential(CLIENT.credential, advertised(chain.credential_with_issuers(CLIENT.credential))).node
         == CLIENT.key
     )
 
 
 def test_stored_certificates_are_reported_once_and_ancestors_first() -> None:
     chain = Chain(MESH.id, VERIFIER)
-    chain.establish(PEER.credential, advertised(PEER.certificates))
+    chain.verify_credential(PEER.credential, advertised(PEER.certificates))
     assert verified(chain.pop_new(), PEER.credential).node == PEER.key
     credentials = advertised([*CLIENT.certificates, MESH.certificate("nobody", INVITE).raw])
     for credential in (CLIENT.credential, MESH.certificate("nobody", INVITE).hash):
         with suppress(RemoteError):
-            chain.establish(credential, credentials)
+            chain.verify_credential(credential, credentials)
     assert chain.pop_new() == CLIENT.certificates[-2:]
     assert chain.pop_new() == []
 

@@ -9,7 +9,16 @@ from pathlib import Path
 
 from smeg.device.plan import difference
 from smeg.edges.wireguard.routes import PROTOCOL
-from smeg.model.device import EXIT_MARK, MARK, AddAddress, AddRoute, RemoveAddress, RemoveRoute, SetInterface, Table
+from smeg.model.device import (
+    DIRECT_MARK,
+    EXIT_MARK,
+    AddAddress,
+    AddRoute,
+    RemoveAddress,
+    RemoveRoute,
+    SetInterface,
+    Table,
+)
 from smeg.model.forwarding import Forwarding, Setting
 from tests.edges.devices import (
     GOSSIP_PORT,
@@ -31,7 +40,11 @@ def packets_to_some_addresses_can_be_smaller_and_nobody_takes_that_for_a_route(k
     backend.apply((AddRoute(PREFIXES[1], Table.UNMARKED), AddRoute(IPv6Network("::/0"), Table.OWN)))
     here, there = (Table.MAIN, IPv6Network("fd00::7")), (Table.MAIN, IPv6Network("fd00::8"))
     beyond, all_else = (Table.UNMARKED, PREFIXES[1]), (Table.OWN, IPv6Network("::/0"))
-    tables = {Table.MAIN: "main", Table.UNMARKED: str(MARK), Table.OWN: str(MARK + socket.if_nametoindex(NAME))}
+    tables = {
+        Table.MAIN: "main",
+        Table.UNMARKED: str(DIRECT_MARK),
+        Table.OWN: str(DIRECT_MARK + socket.if_nametoindex(NAME)),
+    }
 
     def sizes() -> dict[tuple[Table, IPv6Network], int]:
         found = {}
@@ -62,16 +75,16 @@ def rules_lead_to_the_tables_that_hold_routes_in_the_order_that_counts(kind: str
     assert rules() == []
     backend.apply((AddRoute(IPv6Network("::/0"), Table.UNMARKED), AddRoute(PREFIXES[1], Table.OWN)))
     shared = [
-        f"21244: from all fwmark {EXIT_MARK:#x} lookup {MARK} proto 83",
+        f"21244: from all fwmark {EXIT_MARK:#x} lookup {DIRECT_MARK} proto 83",
         "21248: from all lookup main suppress_prefixlength 0 proto 83",
         "21249: from all tos 0x0c lookup main proto 83",
         f"21249: from all ipproto tcp sport {GOSSIP_PORT} lookup main proto 83",
         f"21249: from all ipproto tcp dport {GOSSIP_PORT} lookup main proto 83",
-        f"21252: not from all fwmark {MARK:#x} lookup {MARK} proto 83",
+        f"21252: not from all fwmark {DIRECT_MARK:#x} lookup {DIRECT_MARK} proto 83",
     ]
-    assert sorted(rules()) == sorted([f"21246: from fd00::1 lookup {MARK + index} proto 83", *shared])
+    assert sorted(rules()) == sorted([f"21246: from fd00::1 lookup {DIRECT_MARK + index} proto 83", *shared])
     backend.apply((RemoveAddress(IPv6Interface("fd00::1/64")), AddAddress(IPv6Interface("fd00::2/64"))))
-    assert f"21246: from fd00::2 lookup {MARK + index} proto 83" in rules()
+    assert f"21246: from fd00::2 lookup {DIRECT_MARK + index} proto 83" in rules()
     assert len(rules()) == 7
     backend.apply((RemoveRoute(PREFIXES[1], Table.OWN),))
     assert sorted(rules()) == sorted(shared)
@@ -106,7 +119,7 @@ def addresses_outside_meshes_pass_by_the_tables_of_meshes(kind: str) -> None:
     around = [rule for rule in rules() if rule.partition(":")[0] in ("21245", "21250", "21251", "21253")]
     assert around == [
         "21245: from 2001:db8::/64 goto 21253 proto 83",
-        f"21250: not from all fwmark {MARK:#x} lookup {MARK} suppress_prefixlength 0 proto 83",
+        f"21250: not from all fwmark {DIRECT_MARK:#x} lookup {DIRECT_MARK} suppress_prefixlength 0 proto 83",
         "21251: from 2001:db8:b::/64 goto 21253 proto 83",
         "21253: from all nop proto 83",
     ]
@@ -175,7 +188,7 @@ def a_rule_that_somebody_removed_is_missed_and_comes_back(kind: str) -> None:
         backend.apply(difference(backend.read(), wish, {}))
         assert backend.read() == wish
         assert sorted(rules()) == sorted(whole)
-    run("ip", "-6", "route", "del", "default", "table", str(MARK))
+    run("ip", "-6", "route", "del", "default", "table", str(DIRECT_MARK))
     assert backend.read().unmarked_routes == (PREFIXES[2],)
     backend.close()
     assert_nothing_left()
@@ -183,17 +196,17 @@ def a_rule_that_somebody_removed_is_missed_and_comes_back(kind: str) -> None:
 
 def wireguards_packets_bear_the_mark_also_after_somebody_took_it(kind: str) -> None:
     backend = opened(kind)
-    assert run("wg", "show", NAME, "fwmark").strip() == f"{MARK:#x}"
+    assert run("wg", "show", NAME, "fwmark").strip() == f"{DIRECT_MARK:#x}"
     run("wg", "set", NAME, "fwmark", "7")
     state = backend.read()
     assert state.fwmark == 7
-    backend.apply(difference(state, replace(state, fwmark=MARK), {}))
-    assert backend.read().fwmark == MARK
+    backend.apply(difference(state, replace(state, fwmark=DIRECT_MARK), {}))
+    assert backend.read().fwmark == DIRECT_MARK
     backend.close()
 
 
 def rules_that_a_killed_daemon_left_go_when_the_next_begins(kind: str) -> None:
-    for priority, table in ((21246, MARK + 4711), (21250, MARK), (21252, MARK)):
+    for priority, table in ((21246, DIRECT_MARK + 4711), (21250, DIRECT_MARK), (21252, DIRECT_MARK)):
         place = ["table", str(table), "priority", str(priority), "protocol", str(PROTOCOL)]
         run("ip", "-6", "rule", "add", "from", "fd00::77", *place)
     run("ip", "-6", "rule", "add", "from", "fd00::78", "table", "4711", "priority", "21249")

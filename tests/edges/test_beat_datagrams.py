@@ -26,14 +26,14 @@ from smeg.edges.gossip.beat_datagrams import (
 from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, NUMBER, name_of, seal, unseal
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY
-from smeg.model.device import MARK
-from smeg.wire import Word, unpack
+from smeg.model.device import DIRECT_MARK
+from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
 from tests.nodes import make_world
 
 SENDER, RECEIVER = b"s" * 32, b"h" * 32
-BEAT = Word.BEAT.value + bytes(BEAT_BYTES - 1)
-OTHER = Word.BEAT.value + b"x" * (BEAT_BYTES - 1)
+BEAT = PayloadKind.BEAT.value + bytes(BEAT_BYTES - 1)
+OTHER = PayloadKind.BEAT.value + b"x" * (BEAT_BYTES - 1)
 PATIENCE = 10.0
 FULL = len(seal(bytes(NUMBER), bytes(KEY), 0, [(name_of("home"), BEAT)]))
 BRIEF = len(seal(bytes(NUMBER), bytes(KEY), 0, [(name_of("home"), BEAT)], brief=True))
@@ -58,9 +58,9 @@ class Pair:
         if self.sender.send(RECEIVER, mesh, beat, lambda: self.endpoints, self.now):
             return True
         for offer in self.receiver.offer(SENDER, (HOST, self.port), self.now):
-            word, items = unpack(offer)
-            if self.understands_brief_ones or word is not Word.BEAT_BRIEF:
-                self.sender.negotiate(RECEIVER, word, items)
+            kind, items = unpack(offer)
+            if self.understands_brief_ones or kind is not PayloadKind.UDP_BEAT_SHORT:
+                self.sender.negotiate(RECEIVER, kind, items)
         return False
 
     def heard(self) -> list[tuple[bytes, bytes]]:
@@ -95,7 +95,7 @@ def test_beats_go_by_datagram_once_one_has_arrived(pair: Pair) -> None:
 
 def test_beats_have_the_mark_that_keeps_them_out_of_an_exit() -> None:
     agree = f"from contextlib import ExitStack; from {__name__} import Pair; Pair(ExitStack()).agree()"
-    only_marked = (f"add priority 1 not fwmark {MARK} prohibit", "add priority 2 lookup local", "del priority 0")
+    only_marked = (f"add priority 1 not fwmark {DIRECT_MARK} prohibit", "add priority 2 lookup local", "del priority 0")
     with make_world() as world:
         host = world.host("laptop")
         for rule in only_marked:
@@ -201,7 +201,7 @@ beats = st.lists(
     st.tuples(st.binary(min_size=4, max_size=4), st.binary(min_size=BEAT_BYTES - 1, max_size=BEAT_BYTES - 1)),
     min_size=1,
     max_size=MAX_BEATS,
-).map(lambda items: [(name, Word.BEAT.value + beat) for name, beat in items])
+).map(lambda items: [(name, PayloadKind.BEAT.value + beat) for name, beat in items])
 keys = st.binary(min_size=KEY, max_size=KEY)
 
 

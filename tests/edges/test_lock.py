@@ -12,7 +12,7 @@ from threading import Timer
 
 import pytest
 
-from smeg.edges.disk.lock import StateLock, await_end
+from smeg.edges.disk.lock import StateLock, wait_until_unlocked
 from smeg.errors import LocalError
 
 ROOT = Path(__file__).parents[2]
@@ -162,7 +162,7 @@ def test_never_do_two_hold_it_however_they_race_to_take_and_remove_it(tmp_path: 
 def test_only_a_holder_that_removes_what_was_left_is_waited_for_to_its_end(tmp_path: Path) -> None:
     with start(HOLD, tmp_path) as daemon:
         assert daemon.stdout.readline() == "held\n"
-        await_end(tmp_path, 0.0, 60.0)
+        wait_until_unlocked(tmp_path, 0.0, 60.0)
         assert daemon.poll() is None
         refusal(tmp_path)
         daemon.communicate("end\n")
@@ -170,5 +170,5 @@ def test_only_a_holder_that_removes_what_was_left_is_waited_for_to_its_end(tmp_p
         assert removes.stdout.readline() == "held\n"
         Timer(0.25, print, ["exit"], {"file": removes.stdin, "flush": True}).start()
         Timer(0.5, removes.stdin.close).start()
-        await_end(tmp_path, 0.0, 60.0)
+        wait_until_unlocked(tmp_path, 0.0, 60.0)
         StateLock(tmp_path).close()

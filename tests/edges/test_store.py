@@ -288,7 +288,7 @@ def test_where_wireguard_answered_is_remembered_and_only_ignored_when_it_is_dama
     keep(tmp_path / "state", mesh())
     with opened(tmp_path / "state") as store:
         store.load()
-        store.save_worked(ID, endpoints)
+        store.save_endpoints(ID, endpoints)
         # The mesh is saved for another reason, without these endpoints. They must stay.
         store.save_mesh(mesh())
     (loaded,) = load(tmp_path / "state").meshes

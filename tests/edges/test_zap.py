@@ -13,7 +13,7 @@ import zmq
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.allowance import Allowance, Allowances
+from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.documents.keys import Secret, new_secret, x25519_public
 from smeg.edges.gossip import frames
 from smeg.edges.gossip.routers import ZAP_DOMAIN, Limits, make_server
@@ -77,7 +77,7 @@ def test_a_policy_that_raises_denies() -> None:
 
 
 def make_policy(rate: float = 1.0, burst: float = 2.0, room: int = 100, guest_room: int = 50) -> AccessPolicy:
-    return AccessPolicy(Allowance(rate, burst), room, guest_room)
+    return AccessPolicy(TokenBucket(rate, burst), room, guest_room)
 
 
 def test_members_are_let_in_without_a_rate_limit() -> None:
@@ -105,7 +105,7 @@ def test_too_many_connections_keep_guests_out_before_members() -> None:
 
 @given(st.floats(0.1, 100), st.floats(1, 50), st.lists(st.floats(0, 10), max_size=60))
 def test_an_allowance_never_gives_more_than_its_burst_and_rate(rate: float, burst: float, gaps: list[float]) -> None:
-    allowance = Allowance(rate, burst)
+    allowance = TokenBucket(rate, burst)
     now, taken = 1000.0, 0
     for gap in gaps:
         now += gap
@@ -115,7 +115,7 @@ def test_an_allowance_never_gives_more_than_its_burst_and_rate(rate: float, burs
 
 
 def test_granted_tokens_are_kept_until_they_are_taken_and_are_bounded() -> None:
-    allowance = Allowance(1.0, 3.0)
+    allowance = TokenBucket(1.0, 3.0)
     for _ in range(5):
         allowance.grant(4.0, 10.0)
     assert sum(allowance.take(now) for now in (100.0, *[200.0] * 20)) == 10
@@ -125,7 +125,7 @@ def test_granted_tokens_are_kept_until_they_are_taken_and_are_bounded() -> None:
 
 
 def test_one_key_cannot_use_up_the_allowance_of_others_and_few_keys_are_remembered() -> None:
-    allowances = Allowances(rate=1.0, burst=1.0, total=Allowance(1.0, 3.0), most=2)
+    allowances = TokenBuckets(rate=1.0, burst=1.0, total=TokenBucket(1.0, 3.0), most=2)
 
     assert [allowances.take(b"a", 0.0) for _ in range(9)] == [True] + [False] * 8
     assert allowances.take(b"b", 0.0)
@@ -134,10 +134,10 @@ def test_one_key_cannot_use_up_the_allowance_of_others_and_few_keys_are_remember
 
 
 def test_a_key_that_rested_until_its_allowance_was_full_again_is_forgotten_when_others_come() -> None:
-    allowances = Allowances(rate=1.0, burst=5.0, total=None, most=99)
+    allowances = TokenBuckets(rate=1.0, burst=5.0, total=None, most=99)
     for key in (b"a", b"b"):
         assert allowances.take(key, 0.0, 5.0)
-        assert not allowances.holds(key, 0.0)
+        assert not allowances.has(key, 0.0)
     assert allowances.take(b"c", 4.0)
     assert len(allowances) == 3
     assert allowances.take(b"d", 5.0)

@@ -24,7 +24,7 @@ from smeg.liveness.core import UPDATE_EVERY, Heartbeat
 from smeg.liveness.detection import Detection
 from smeg.liveness.refresh import Refresh
 from smeg.model.members import Members, Ranks
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.builders import MadeMesh, NodeLedger, grant
 
 MESH = MadeMesh("heartbeat")
@@ -78,7 +78,7 @@ def refresh(epoch: int, answers: Mapping[int, Iterable[NodeKey]], keys: Iterable
     for answered, who in answers.items():
         bits = sum(1 << ranked.index(key) for key in who)
         items.append(struct.pack(">QB", answered, 0) + bits.to_bytes(size, "little"))
-    return pack(Word.REFRESH, items)
+    return pack(PayloadKind.REFRESH, items)
 
 
 def ranks(size: int) -> Ranks:
@@ -165,9 +165,9 @@ class OneCore:
     def epochs(self) -> list[int]:
         return [message.epoch for message in self.emitted if isinstance(message, m.EpochSeen)]
 
-    def sent(self, word: Word | None = None) -> list[tuple[NodeKey, bytes]]:
+    def sent(self, kind: PayloadKind | None = None) -> list[tuple[NodeKey, bytes]]:
         """Pairs of receiver and payload."""
-        return [(to, payload) for to, payload in sent(self.emitted) if word is None or payload[:1] == word.value]
+        return [(to, payload) for to, payload in sent(self.emitted) if kind is None or payload[:1] == kind.value]
 
     def sent_to(self) -> set[NodeKey]:
         return {to for to, _ in self.sent()}
@@ -218,7 +218,7 @@ class Bench:
         self.thought_dead: dict[tuple[NodeKey, NodeKey], float] = {}
         """Pairs of observer and subject, and when the observer first thought the subject dead."""
         self.sent: dict[bytes, int] = {}
-        """The number of messages sent, by their word."""
+        """The number of messages sent, by their kind."""
         self.sent_to: Counter[NodeKey] = Counter()
         """The number of messages sent to each member, whether they arrive or not."""
         self.delivered: list[tuple[float, NodeKey, bytes]] = []
@@ -227,8 +227,8 @@ class Bench:
             MESH.id, key, detection or Detection(), Random(self.random.random())
         )
         self._cut: Callable[[NodeKey, NodeKey], bool] = lambda one, other: False
-        self.lost: dict[tuple[NodeKey, NodeKey], tuple[Word, ...]] = {}
-        """The words that never arrive, by sender and receiver."""
+        self.lost: dict[tuple[NodeKey, NodeKey], tuple[PayloadKind, ...]] = {}
+        """The kinds that never arrive, by sender and receiver."""
         self._asleep: dict[NodeKey, float] = {}
         self._dialled: set[tuple[NodeKey, NodeKey]] = set()
         """Pairs of members of which the first has sent the second a message. A client can be reached only by members
@@ -318,7 +318,7 @@ class Bench:
                 continue
             if isinstance(message, m.Tick) and (self._armed.get(key) or at) > at:
                 continue
-            if isinstance(message, m.Received) and message.payload[:1] != Word.BEAT.value:
+            if isinstance(message, m.Received) and message.payload[:1] != PayloadKind.BEAT.value:
                 self.delivered.append((self.now, key, message.payload))
             if isinstance(message, m.Tick):
                 self._armed[key] = None

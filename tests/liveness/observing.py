@@ -12,7 +12,7 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import NEWCOMER_GRACE
 from smeg.model.rings import RINGS
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 from tests.liveness.liveness_bench import OneCore, members, received
 
 TIMEOUT = 3.0
@@ -44,21 +44,21 @@ class Observer(OneCore):
     def die(self, dead: Iterable[NodeKey]) -> None:
         for key in dead:
             self.dead.add(key)
-            self.receive(pack(Word.STATE_UPDATES, [StateUpdate(key, 0, 0, MemberState.DEAD).raw]), UNWATCHED)
+            self.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(key, 0, 0, MemberState.DEAD).raw]), UNWATCHED)
 
     def run(self, seconds: float, *silent: NodeKey, stall: float = 0.0) -> None:
         """All live watched members but the silent ones send heartbeats, and answer pings."""
-        beat = Beat(0, bytes(8), 0, stall).pack(Word.BEAT.value)
+        beat = Beat(0, bytes(8), 0, stall).pack(PayloadKind.BEAT.value)
         for _ in range(round(seconds / STEP)):
             self.emitted.clear()
             self.pass_time(STEP)
-            pinged = {to for to, _ in self.sent(Word.PING)}
+            pinged = {to for to, _ in self.sent(PayloadKind.PING)}
             living = [key for key in KNOWN.rings.subjects(OWN, self.dead) if key not in silent]
-            pongs = [received(key, pack(Word.PONG, [])) for key in living if key in pinged]
+            pongs = [received(key, pack(PayloadKind.PONG, [])) for key in living if key in pinged]
             self.deliver(*pongs, *(received(key, beat) for key in living))
-            against = {NodeKey(unpack(payload)[1][0]) for _, payload in self.sent(Word.SUSPECT)}
+            against = {NodeKey(unpack(payload)[1][0]) for _, payload in self.sent(PayloadKind.SUSPECT)}
             self.suspected += [(self.now, key) for key in against]
 
     def suspected_by(self, *observers: NodeKey, state: MemberState = MemberState.DEAD) -> None:
         for observer in observers:
-            self.receive(pack(Word.SUSPECT, [SUBJECT, bytes([state])]), observer)
+            self.receive(pack(PayloadKind.SUSPECT, [SUBJECT, bytes([state])]), observer)

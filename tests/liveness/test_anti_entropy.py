@@ -7,7 +7,7 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import REPAIR_AFTER, REPAIR_INTERVAL
 from smeg.liveness.beat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import FAST, FIRST, LAST, MESH, PEERS, SECOND, OneCore, members
 from tests.standing_mesh import StandingMesh
 
@@ -15,12 +15,12 @@ from tests.standing_mesh import StandingMesh
 def test_a_watched_member_whose_digest_keeps_differing_is_sent_the_deaths_and_the_answers() -> None:
     node = OneCore(SECOND, detection=FAST)
     claim = StateUpdate(LAST, 0, 0, MemberState.DEAD)
-    node.receive(pack(Word.STATE_UPDATES, [claim.raw]))
+    node.receive(pack(PayloadKind.STATE_UPDATES, [claim.raw]))
     node.emitted.clear()
     for _ in range(4):
-        node.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), PEERS[2])
+        node.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), PEERS[2])
         node.pass_time(0.5)
-    assert (PEERS[2], pack(Word.STATE_UPDATES, [claim.raw])) in node.sent()
+    assert (PEERS[2], pack(PayloadKind.STATE_UPDATES, [claim.raw])) in node.sent()
     assert (PEERS[2], node.core._refresh.history()) in node.sent()
 
 
@@ -30,8 +30,8 @@ def repaired_with(node: OneCore, sender: NodeKey, *roots: bytes) -> list[float]:
     began = []
     for root in roots:
         node.emitted.clear()
-        node.receive(Beat(node.core._refresh.epoch, root, 0, 0.0).pack(Word.BEAT.value), sender)
-        began += [node.now for message in node.emitted if message == m.RootDiffers(MESH.id, sender)]
+        node.receive(Beat(node.core._refresh.epoch, root, 0, 0.0).pack(PayloadKind.BEAT.value), sender)
+        began += [node.now for message in node.emitted if message == m.DigestDiffers(MESH.id, sender)]
         node.pass_time(0.5)
     return began
 
@@ -43,7 +43,7 @@ def test_an_unwatched_sender_of_heartbeats_with_another_replica_is_repaired() ->
     node = OneCore(FIRST, known, detection=FAST)
     own, others = bytes(8), b"\x01" * 8
     assert repaired_with(node, stranger, *[own] * 4) == []
-    node.deliver(m.RootChanged(MESH.id, b"\x02" * 8))
+    node.deliver(m.DigestChanged(MESH.id, b"\x02" * 8))
     began = node.now
     times = repaired_with(node, stranger, *[others] * 18)
     assert len(times) == 2
@@ -55,13 +55,13 @@ def repairs(*differing: bytes) -> list[float]:
     """The times, in seconds, at which a repair begins with a watched member. It sends a heartbeat with one of these
     digests every half second."""
     node = OneCore(SECOND, detection=FAST)
-    node.deliver(m.RootChanged(MESH.id, OWN_ROOT))
+    node.deliver(m.DigestChanged(MESH.id, OWN_ROOT))
     watched = next(message for message in node.emitted if isinstance(message, m.Watched)).members
     began = []
     for root in differing:
         node.emitted.clear()
-        node.receive(Beat(0, root, 0, 0.0).pack(Word.BEAT.value), watched[0])
-        began += [node.now - 100.0 for message in node.emitted if isinstance(message, m.RootDiffers)]
+        node.receive(Beat(0, root, 0, 0.0).pack(PayloadKind.BEAT.value), watched[0])
+        began += [node.now - 100.0 for message in node.emitted if isinstance(message, m.DigestDiffers)]
         node.pass_time(0.5)
     return began
 

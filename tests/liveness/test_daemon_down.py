@@ -8,7 +8,7 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.detection import Detection
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import (
     FIRST,
     HB,
@@ -30,7 +30,7 @@ from tests.liveness.observing import OTHERS, SUBJECT, UNWATCHED, Observer
 def test_a_refusal_and_the_timeout_of_another_observer_mean_that_the_daemon_is_down() -> None:
     observer = Observer()
     observer.deliver(m.LinkRefused(MESH.id, SUBJECT), m.LinkRefused(MESH.id, SUBJECT))
-    assert len(observer.sent(Word.SUSPECT)) == len(OTHERS), "once to each"
+    assert len(observer.sent(PayloadKind.SUSPECT)) == len(OTHERS), "once to each"
     assert not observer.down
     observer.suspected_by(OTHERS[0])
     assert (observer.down, observer.pruned) == ({SUBJECT}, set())
@@ -48,7 +48,7 @@ def test_a_heartbeat_cancels_a_refusal() -> None:
 def test_a_refusal_counts_only_for_a_watched_member_and_an_unreachable_host_only_after_a_refusal() -> None:
     observer = Observer()
     observer.deliver(m.LinkRefused(MESH.id, UNWATCHED), m.LinkSilent(MESH.id, SUBJECT))
-    assert observer.sent(Word.SUSPECT) == []
+    assert observer.sent(PayloadKind.SUSPECT) == []
 
 
 @pytest.mark.parametrize("size", [2, 3, 12])
@@ -101,7 +101,7 @@ def test_a_client_whose_daemon_is_killed_is_down_as_long_as_its_host_answers_by_
 
 
 def down(member: NodeKey) -> bytes:
-    return pack(Word.STATE_UPDATES, [StateUpdate(member, 0, 0, MemberState.DAEMON_DOWN).raw])
+    return pack(PayloadKind.STATE_UPDATES, [StateUpdate(member, 0, 0, MemberState.DAEMON_DOWN).raw])
 
 
 def test_down_stays_reachable_until_the_grace_ends_and_is_pruned_then() -> None:

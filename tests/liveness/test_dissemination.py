@@ -7,7 +7,7 @@ import pytest
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 from tests.liveness.liveness_bench import FAST, SECOND, Bench, OneCore, members
 
 FORTY = members(40)
@@ -15,7 +15,7 @@ NEAR = FORTY.rings.neighbours(SECOND)
 
 
 def gone(*dead: NodeKey) -> bytes:
-    return pack(Word.STATE_UPDATES, [StateUpdate(key, 0, 0, MemberState.DEAD).raw for key in dead])
+    return pack(PayloadKind.STATE_UPDATES, [StateUpdate(key, 0, 0, MemberState.DEAD).raw for key in dead])
 
 
 # Receivers.
@@ -26,7 +26,7 @@ def test_an_update_is_flooded_only_to_the_neighbours_on_three_rings() -> None:
     node = OneCore(SECOND, FORTY)
     node.receive(gone(dead), NEAR[0])
     node.pass_time(0.2)
-    assert sorted(node.sent(Word.STATE_UPDATES)) == sorted((key, gone(dead)) for key in NEAR[1:])
+    assert sorted(node.sent(PayloadKind.STATE_UPDATES)) == sorted((key, gone(dead)) for key in NEAR[1:])
     assert len(NEAR) == 6
 
 
@@ -42,7 +42,7 @@ def batch_sizes_within(seconds: float) -> list[int]:
         node.receive(gone(key), NEAR[0])
         node.pass_time(0.005)
     node.pass_time(began + seconds - node.now)
-    return [len(unpack(payload)[1]) for to, payload in node.sent(Word.STATE_UPDATES) if to == NEAR[1]]
+    return [len(unpack(payload)[1]) for to, payload in node.sent(PayloadKind.STATE_UPDATES) if to == NEAR[1]]
 
 
 def test_the_first_update_is_sent_at_once_and_the_next_are_batched() -> None:
@@ -79,9 +79,9 @@ def warned(seconds: float) -> int:
     node.pass_time(0.1)
     node.emitted.clear()
     for _ in range(round(seconds / 0.2)):
-        node.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), NEAR[1])
+        node.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), NEAR[1])
         node.pass_time(0.2)
-    return node.sent(Word.STATE_UPDATES).count((NEAR[1], gone(NEAR[1])))
+    return node.sent(PayloadKind.STATE_UPDATES).count((NEAR[1], gone(NEAR[1])))
 
 
 def test_a_member_is_asked_to_refute_at_most_once_a_second() -> None:

@@ -11,7 +11,7 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness import refresh
 from smeg.liveness.detection import Detection
 from smeg.liveness.refresh import SILENT_EPOCHS
-from smeg.wire import Word, unpack
+from smeg.wire import PayloadKind, unpack
 from tests.liveness.liveness_bench import (
     HB,
     LAST,
@@ -53,7 +53,7 @@ def epochs_sent_after_absence() -> int:
     run_epochs(node, range(1, 41))
     node.emitted.clear()
     node.receive(answers(1, {}), LAST)
-    ((_, payload),) = node.sent(Word.REFRESH)
+    ((_, payload),) = node.sent(PayloadKind.REFRESH)
     return len(unpack(payload)[1]) - 1
 
 
@@ -66,7 +66,7 @@ def test_a_member_that_was_away_gets_the_last_six_epochs() -> None:
 
 def passed_on(node: OneCore) -> list[tuple[NodeKey, bytes]]:
     """The answers that the node has passed on, with their receivers."""
-    return [(to, payload) for to, payload in node.sent(Word.REFRESH) if len(unpack(payload)[1]) > 1]
+    return [(to, payload) for to, payload in node.sent(PayloadKind.REFRESH) if len(unpack(payload)[1]) > 1]
 
 
 def test_answers_of_a_quarter_of_a_second_are_passed_on_together_and_to_two() -> None:
@@ -89,10 +89,10 @@ def messages_an_epoch() -> float:
     """The number of refresh messages that each of thirty members sends in one epoch."""
     bench = Bench(members(30), SLOW)
     bench.run(2 * HB)
-    before = bench.sent[Word.REFRESH.value]
+    before = bench.sent[PayloadKind.REFRESH.value]
     bench.run(4 * HB)
     assert bench.thought_dead == {}
-    return (bench.sent[Word.REFRESH.value] - before) / (30 * 4)
+    return (bench.sent[PayloadKind.REFRESH.value] - before) / (30 * 4)
 
 
 def test_an_epoch_costs_each_member_few_messages() -> None:

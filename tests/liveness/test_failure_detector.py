@@ -15,7 +15,7 @@ from smeg.liveness.failure_detector import RESEND_EVERY, SUSPICION_LIFETIME
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import NEWCOMER_GRACE
 from smeg.model.members import Members
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FAST, HB, MESH, SLOW, Bench, OneCore, members
 from tests.liveness.observing import KNOWN, OTHERS, OWN, STEP, SUBJECT, TIMEOUT, UNWATCHED, Observer
 
@@ -38,7 +38,7 @@ def test_heartbeats_report_the_longest_stall_for_a_minute() -> None:
         observer.run(seconds)
         observer.emitted.clear()
         observer.pass_time(BEAT_EVERY)
-        return Beat.unpack(observer.sent(Word.BEAT)[-1][1]).stall
+        return Beat.unpack(observer.sent(PayloadKind.BEAT)[-1][1]).stall
 
     for stall in (5.0, 2.0):
         observer.now += stall
@@ -72,7 +72,7 @@ def test_a_restarted_daemon_has_time_to_find_out_who_watches_it() -> None:
     observer = Observer()
     observer.die([SUBJECT])
     observer.run(2.0)
-    observer.receive(pack(Word.STATE_UPDATES, [StateUpdate(SUBJECT, 1, 0, MemberState.ALIVE).raw]), UNWATCHED)
+    observer.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(SUBJECT, 1, 0, MemberState.ALIVE).raw]), UNWATCHED)
     observer.run(NEWCOMER_GRACE, SUBJECT)
     assert observer.suspected == []
     observer.run(TIMEOUT + 1.0, SUBJECT)
@@ -87,7 +87,9 @@ def test_a_suspicion_goes_only_to_the_other_live_observers() -> None:
     observer.die(OTHERS[-2:])
     observer.run(TIMEOUT + STEP, SUBJECT)
     observer.pass_time(RESEND_EVERY)
-    assert {to for to, _ in observer.sent(Word.SUSPECT)} == set(KNOWN.rings.observers(SUBJECT, OTHERS[-2:])) - {OWN}
+    assert {to for to, _ in observer.sent(PayloadKind.SUSPECT)} == set(KNOWN.rings.observers(SUBJECT, OTHERS[-2:])) - {
+        OWN
+    }
 
 
 def test_a_suspicion_is_sent_every_second_until_the_member_is_heard() -> None:
@@ -194,7 +196,7 @@ def cut_off(known: Members) -> OneCore:
     node = OneCore(own, known, detection=Detection(interval=60.0))
     for _ in range(12):
         for key in known.keys() - {own}:
-            node.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
+            node.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
         node.pass_time(1.0)
     node.pass_time(TIMEOUT + 2.0)
     return node
@@ -207,7 +209,7 @@ def test_one_of_two_peers_that_hears_no_client_either_does_not_prune_the_other()
 
 
 def test_a_node_that_hears_nobody_suspects_nobody() -> None:
-    assert not cut_off(members(6)).sent(Word.SUSPECT)
+    assert not cut_off(members(6)).sent(PayloadKind.SUSPECT)
 
 
 def test_a_refused_connection_counts_although_the_node_hears_nobody() -> None:
@@ -216,8 +218,8 @@ def test_a_refused_connection_counts_although_the_node_hears_nobody() -> None:
     node = cut_off(known)
     _, *others = known
     node.deliver(*(m.LinkRefused(MESH.id, key) for key in others))
-    suspicions = {payload for _, payload in node.sent(Word.SUSPECT)}
-    assert suspicions == {pack(Word.SUSPECT, [key, bytes([MemberState.DAEMON_DOWN])]) for key in others}
+    suspicions = {payload for _, payload in node.sent(PayloadKind.SUSPECT)}
+    assert suspicions == {pack(PayloadKind.SUSPECT, [key, bytes([MemberState.DAEMON_DOWN])]) for key in others}
 
 
 # Clients.
@@ -236,8 +238,8 @@ def test_a_client_suspects_nobody_and_pings_other_peers_when_its_own_are_silent(
     node = OneCore(CLIENT, detection=FAST)
     own: frozenset[NodeKey] = frozenset(EVERYBODY.rings.upstream(CLIENT))
     node.pass_time(2 * TIMEOUT + 0.5)
-    assert node.sent(Word.SUSPECT) == []
+    assert node.sent(PayloadKind.SUSPECT) == []
     assert (node.pruned, node.down, node.timed_out_peers) == (frozenset(), frozenset(), own)
     node.emitted.clear()
     node.pass_time(BEAT_EVERY)
-    assert {to for to, _ in node.sent(Word.PING)} - own
+    assert {to for to, _ in node.sent(PayloadKind.PING)} - own

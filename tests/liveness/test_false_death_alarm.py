@@ -11,7 +11,7 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.false_death_alarm import ALARM_CODE, FALSE_REPORTS, REPORT_WINDOW, FalseDeathAlarm
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.builders import QUICK
 from tests.liveness.liveness_bench import EVERYBODY, PEERS, SECOND, OneCore, members
 
@@ -42,7 +42,7 @@ def test_the_alarm_names_the_liar_and_ends_when_the_reports_expire() -> None:
 
     for incarnation in range(FALSE_REPORTS):
         assert alarms() == []
-        node.receive(pack(Word.STATE_UPDATES, [StateUpdate(SECOND, incarnation, 0, MemberState.DEAD).raw]), liar)
+        node.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(SECOND, incarnation, 0, MemberState.DEAD).raw]), liar)
         node.pass_time(1.0)
     node.pass_time(10.0)
     (reports,) = alarms()

@@ -10,7 +10,7 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.flap_damping import FLAP_WINDOW, FLAPS, HOLD_TIME, FlapDamping
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.schedule import Schedule
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import FIRST, HB, LAST, SECOND, THIRD, Bench, OneCore, members, received
 
 SAMPLE_EVERY = 0.07
@@ -35,7 +35,9 @@ class Lies:
         ]
         for other in to:
             self.bench._at(
-                self.bench.now, other, received(self.liar, pack(Word.STATE_UPDATES, [update.raw for update in reports]))
+                self.bench.now,
+                other,
+                received(self.liar, pack(PayloadKind.STATE_UPDATES, [update.raw for update in reports])),
             )
 
     def run(self, seconds: float, every: float, to: list[NodeKey] | None = None) -> float:
@@ -101,7 +103,7 @@ def refutes(
 
 
 def report(member: NodeKey, incarnation: int, kind: MemberState) -> bytes:
-    return pack(Word.STATE_UPDATES, [StateUpdate(member, incarnation, 0, kind).raw])
+    return pack(PayloadKind.STATE_UPDATES, [StateUpdate(member, incarnation, 0, kind).raw])
 
 
 def test_a_report_is_held_back_only_for_a_member_that_refuted_the_last_ones_quickly() -> None:
@@ -116,7 +118,7 @@ def test_a_report_is_held_back_only_for_a_member_that_refuted_the_last_ones_quic
         node.emitted.clear()
         node.receive(report(member, FLAPS, MemberState.DEAD))
         assert (node.pruned == {member}) != waits
-        assert node.sent(Word.STATE_UPDATES), "its subject has to hear of it"
+        assert node.sent(PayloadKind.STATE_UPDATES), "its subject has to hear of it"
         node.pass_time(HOLD_TIME)
         assert node.pruned == {member}, "nobody refuted it"
 

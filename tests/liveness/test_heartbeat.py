@@ -20,7 +20,7 @@ from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import FIRST_EPOCH, GRACE, MAX_JUMP, SILENT_EPOCHS
 from smeg.liveness.watched_member import STAGGER
 from smeg.model.members import Members
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import (
     CLIENT,
     EVERYBODY,
@@ -225,23 +225,23 @@ ANSWERS = struct.pack(">QB", 9, 0)
     [
         b"",
         b"?",
-        Word.REFRESH.value,
-        pack(Word.ROOT, [bytes(8)]),
-        pack(Word.REFRESH, [b""]),
-        pack(Word.REFRESH, [HEAD]),
-        pack(Word.REFRESH, [HEAD + TAG + b"more"]),
-        pack(Word.REFRESH, [HEAD + TAG, b""]),
-        pack(Word.REFRESH, [HEAD + TAG, b"short"]),
-        pack(Word.REFRESH, [HEAD + TAG, HEAD]),
-        pack(Word.REFRESH, [HEAD + TAG, ANSWERS]),
-        pack(Word.REFRESH, [HEAD + TAG, ANSWERS + bytes(500)]),
-        pack(Word.REFRESH, [HEAD + TAG, HEAD + b"\x01" + bytes(2)]),
-        pack(Word.REFRESH, [HEAD + TAG, HEAD + b"\x01\xff\xff\xff"]),
-        pack(Word.REFRESH, [HEAD + TAG, HEAD + b"\x02" + bytes(300)]),
-        pack(Word.REFRESH, [HEAD + TAG, HEAD + b"\x03\xff"]),
-        pack(Word.REFRESH, [HEAD + TAG] + [ANSWERS + b"\xff"] * 50),
-        pack(Word.REFRESH, [struct.pack(">Q", FIRST_EPOCH + 1) + TAG]),
-        pack(Word.REFRESH, [HEAD + TAG, ANSWERS + b"\xff"])[:-1],
+        PayloadKind.REFRESH.value,
+        pack(PayloadKind.ROOT_DIGEST, [bytes(8)]),
+        pack(PayloadKind.REFRESH, [b""]),
+        pack(PayloadKind.REFRESH, [HEAD]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG + b"more"]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG, b""]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG, b"short"]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG, HEAD]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG, ANSWERS]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG, ANSWERS + bytes(500)]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG, HEAD + b"\x01" + bytes(2)]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG, HEAD + b"\x01\xff\xff\xff"]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG, HEAD + b"\x02" + bytes(300)]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG, HEAD + b"\x03\xff"]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG] + [ANSWERS + b"\xff"] * 50),
+        pack(PayloadKind.REFRESH, [struct.pack(">Q", FIRST_EPOCH + 1) + TAG]),
+        pack(PayloadKind.REFRESH, [HEAD + TAG, ANSWERS + b"\xff"])[:-1],
     ],
 )
 def test_a_malformed_refresh_breaks_nothing(payload: bytes) -> None:
@@ -263,21 +263,32 @@ def test_no_member_can_use_up_the_numbers_of_the_epochs() -> None:
 
 def test_bits_beyond_the_list_of_members_mean_nothing() -> None:
     node = OneCore(SECOND)
-    node.receive(pack(Word.REFRESH, [HEAD + TAG, ANSWERS + b"\xff"]))
+    node.receive(pack(PayloadKind.REFRESH, [HEAD + TAG, ANSWERS + b"\xff"]))
     assert node.pruned == frozenset()
     assert node.epochs == [9]
 
 
-WORDS = st.sampled_from([Word.REFRESH, Word.STATE_UPDATES, Word.SUSPECT, Word.MISSED, Word.PING, Word.PONG])
+WORDS = st.sampled_from(
+    [
+        PayloadKind.REFRESH,
+        PayloadKind.STATE_UPDATES,
+        PayloadKind.SUSPECT,
+        PayloadKind.MISSED,
+        PayloadKind.PING,
+        PayloadKind.PONG,
+    ]
+)
 
 
 @settings(max_examples=60, deadline=None)
 @given(st.binary(max_size=200), st.lists(st.binary(max_size=60), max_size=9), WORDS, st.sampled_from(PEERS))
-def test_no_bytes_of_a_member_make_the_core_raise(raw: bytes, items: list[bytes], word: Word, sender: NodeKey) -> None:
+def test_no_bytes_of_a_member_make_the_core_raise(
+    raw: bytes, items: list[bytes], kind: PayloadKind, sender: NodeKey
+) -> None:
     for detection in (Detection(HB), Detection(HB, fast=False)):
         node = OneCore(SECOND, detection=detection)
-        beat = Word.BEAT.value + raw
-        payloads = (raw, pack(word, items), pack(Word.REFRESH, [HEAD + TAG, *items]))
+        beat = PayloadKind.BEAT.value + raw
+        payloads = (raw, pack(kind, items), pack(PayloadKind.REFRESH, [HEAD + TAG, *items]))
         for payload in (*payloads, beat, beat.ljust(BEAT_BYTES, b"\xff")[:BEAT_BYTES]):
             node.receive(payload, sender)
         node.pass_time(1.0)
@@ -286,7 +297,7 @@ def test_no_bytes_of_a_member_make_the_core_raise(raw: bytes, items: list[bytes]
 @given(st.integers(0, 2**63), st.binary(min_size=8, max_size=8), st.integers(0, 2**32 - 1), st.integers(0, 10**6))
 def test_a_beat_reads_as_it_was_written(epoch: int, root: bytes, states: int, stall: int) -> None:
     beat = Beat(epoch, root, states, stall / 1000)
-    packed = beat.pack(Word.BEAT.value)
+    packed = beat.pack(PayloadKind.BEAT.value)
     assert len(packed) == BEAT_BYTES == 24 + 1
     assert Beat.unpack(packed) == beat
 
@@ -310,7 +321,7 @@ def test_in_a_quiet_mesh_a_node_wakes_only_for_its_heartbeats_and_once_an_interv
         for _ in range(seconds):
             for key in others:
                 beat = Beat(1, EMPTY_ROOT, node.core._states.digest, 0.0)
-                node.receive(beat.pack(Word.BEAT.value), key)
+                node.receive(beat.pack(PayloadKind.BEAT.value), key)
                 node.pass_time(BEAT_EVERY / len(others))
         return len(woken)
 
@@ -320,7 +331,7 @@ def test_in_a_quiet_mesh_a_node_wakes_only_for_its_heartbeats_and_once_an_interv
 
 def test_a_heartbeat_with_a_later_epoch_begins_that_epoch() -> None:
     node = OneCore(SECOND, detection=Detection(HB))
-    node.receive(Beat(4, bytes(8), 0, 0.0).pack(Word.BEAT.value), LAST)
+    node.receive(Beat(4, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), LAST)
     assert node.epochs == [4]
 
 
@@ -382,13 +393,13 @@ def test_members_that_came_and_went_leave_nothing_behind() -> None:
     for epoch in range(1, 30):
         node.receive(refresh(epoch, {epoch: EVERYBODY}), THIRD)
         gone = StateUpdate(THIRD, epoch, epoch, MemberState.DEAD)
-        node.receive(pack(Word.STATE_UPDATES, [gone.raw]), LAST)
-        node.receive(pack(Word.SUSPECT, [THIRD, b"\x02"]), LAST)
-        node.receive(Beat(epoch, bytes(8), 1, 0.0).pack(Word.BEAT.value), THIRD)
+        node.receive(pack(PayloadKind.STATE_UPDATES, [gone.raw]), LAST)
+        node.receive(pack(PayloadKind.SUSPECT, [THIRD, b"\x02"]), LAST)
+        node.receive(Beat(epoch, bytes(8), 1, 0.0).pack(PayloadKind.BEAT.value), THIRD)
         node.pass_time(HB / 2)
         node.deliver(changed(only(*all_but(THIRD))))
-        node.receive(pack(Word.PING, []), THIRD)
-        node.receive(Beat(0, bytes(8), 1, 0.0).pack(Word.BEAT.value), THIRD)
+        node.receive(pack(PayloadKind.PING, []), THIRD)
+        node.receive(Beat(0, bytes(8), 1, 0.0).pack(PayloadKind.BEAT.value), THIRD)
         node.pass_time(HB / 2)
         sizes.append(remembered(node.core))
         node.deliver(changed(EVERYBODY))

@@ -11,7 +11,7 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import Beat
 from smeg.liveness.isolation import EAGER_ROUNDS, LATER_PINGS, MAX_CONTACTS, PINGS, Isolation
 from smeg.schedule import Schedule
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import (
     EVERYBODY,
     FAST,
@@ -125,14 +125,14 @@ def test_a_former_member_is_no_contact() -> None:
 def receive_beats(node: OneCore, seconds: float, *senders: NodeKey) -> None:
     for _ in range(int(seconds / 0.5)):
         for sender in senders:
-            node.receive(Beat(node.core._refresh.epoch, bytes(8), 0, 0.0).pack(Word.BEAT.value), sender)
+            node.receive(Beat(node.core._refresh.epoch, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), sender)
         node.pass_time(0.5)
 
 
 def test_a_ping_is_answered() -> None:
     node = OneCore(SECOND, detection=FAST)
-    node.receive(pack(Word.PING, []), LAST)
-    assert node.sent() == [(LAST, pack(Word.PONG, []))]
+    node.receive(pack(PayloadKind.PING, []), LAST)
+    assert node.sent() == [(LAST, pack(PayloadKind.PONG, []))]
 
 
 def suspected_before_isolation() -> int:
@@ -143,7 +143,7 @@ def suspected_before_isolation() -> int:
     accused = set[bytes]()
     while not node.core._isolation.is_active:
         node.pass_time(0.1)
-        accused |= {payload for _, payload in node.sent(Word.SUSPECT)}
+        accused |= {payload for _, payload in node.sent(PayloadKind.SUSPECT)}
     return len(accused)
 
 

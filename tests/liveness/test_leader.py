@@ -10,7 +10,7 @@ from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import GRACE, SILENT_EPOCHS
 from smeg.model.members import Members
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import (
     EVERYBODY,
     FIRST,
@@ -59,7 +59,7 @@ def test_the_next_leader_gets_the_full_time_when_the_former_is_reported_dead_dur
     node.receive(refresh(1, {1: EVERYBODY}))
     node.pass_time(SILENT_EPOCHS * HB + GRACE - UPDATE_EVERY / 2)
     for dead in (LAST, FIRST):
-        node.receive(pack(Word.STATE_UPDATES, [StateUpdate(dead, 0, 2, MemberState.DEAD).raw]))
+        node.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(dead, 0, 2, MemberState.DEAD).raw]))
     node.pass_time(SILENT_EPOCHS * HB)
     assert (node.pruned, node.leader) == ({FIRST, LAST}, SECOND)
 

@@ -12,7 +12,7 @@ from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import Detection
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import GRACE
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, Bench, OneCore, members, refresh
 
 FAST = Detection()
@@ -57,7 +57,7 @@ def lost(client: OneCore) -> OneCore:
     own = client.core._recipients.observers
     for _ in range(20):
         for peer in own:
-            client.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), peer)
+            client.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), peer)
         client.pass_time(0.5)
     client.pass_time(1.9 + BEAT_EVERY / 2)
     client.emitted.clear()
@@ -65,7 +65,7 @@ def lost(client: OneCore) -> OneCore:
 
 
 def heartbeat_receivers(client: OneCore) -> set[NodeKey]:
-    return {to for to, _ in client.sent(Word.BEAT)}
+    return {to for to, _ in client.sent(PayloadKind.BEAT)}
 
 
 def test_a_client_sends_heartbeats_to_a_few_contacts_while_its_own_peers_are_silent() -> None:
@@ -73,7 +73,7 @@ def test_a_client_sends_heartbeats_to_a_few_contacts_while_its_own_peers_are_sil
     own = set(EVERYBODY.rings.upstream(CLIENT))
     others = [key for key in PEERS if key not in own]
     for key in others:
-        client.receive(pack(Word.PONG, []), key)
+        client.receive(pack(PayloadKind.PONG, []), key)
     client.pass_time(1.1 * BEAT_EVERY)
     client.emitted.clear()
     client.pass_time(1.1 * BEAT_EVERY)
@@ -81,11 +81,11 @@ def test_a_client_sends_heartbeats_to_a_few_contacts_while_its_own_peers_are_sil
     assert heartbeat_receivers(client) == {*own, *others[:4]}
     for _ in range(2):
         for key in own:
-            client.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
+            client.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
         client.pass_time(1.1 * BEAT_EVERY)
     client.emitted.clear()
     for key in own:
-        client.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
+        client.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
     client.pass_time(1.1 * BEAT_EVERY)
     assert heartbeat_receivers(client) == own
 
@@ -98,9 +98,9 @@ def test_a_client_that_starts_looks_around_before_its_own_peers_have_had_their_t
     for _ in range(6):
         client.receive(refresh(1, {1: PEERS}), other)
         client.pass_time(0.6)
-    assert client.sent(Word.PING) == []
+    assert client.sent(PayloadKind.PING) == []
     client.pass_time(2.0)
-    assert client.sent(Word.PING)
+    assert client.sent(PayloadKind.PING)
 
 
 def test_a_client_that_hears_nobody_challenges_the_leader_before_it_prunes_it() -> None:
@@ -121,11 +121,11 @@ def test_a_client_whose_peers_have_dropped_it_learns_from_others_that_the_leader
     helpers = [key for key in others if key not in EVERYBODY.rings.upstream(CLIENT)]
     for _ in range(8 * round(FAST.interval)):
         client.pass_time(1.0)
-        asked = {to for to, _ in client.sent(Word.PING)}
+        asked = {to for to, _ in client.sent(PayloadKind.PING)}
         for key in asked.intersection(helpers):
-            client.receive(pack(Word.PONG, []), key)
+            client.receive(pack(PayloadKind.PONG, []), key)
         newest = client.core._refresh.epoch
-        for key in {to for to, _ in client.sent(Word.REFRESH)}.intersection(helpers):
+        for key in {to for to, _ in client.sent(PayloadKind.REFRESH)}.intersection(helpers):
             client.receive(refresh(newest, {newest: EVERYBODY}), key)
         client.emitted.clear()
     assert leader not in client.pruned
@@ -141,15 +141,15 @@ def test_a_client_among_the_contacts_gets_all_answers_once() -> None:
     node = OneCore(peer, KNOWN, detection=FAST)
     for _ in range(20):
         for key in others:
-            node.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
+            node.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)
         node.pass_time(0.5)
     node.pass_time(2.5)
-    node.receive(pack(Word.PING, []), client)
+    node.receive(pack(PayloadKind.PING, []), client)
     node.receive(refresh(2, {2: others}, KNOWN), others[0])
     node.pass_time(2 * refreshing.BATCH_TIME)
     node.emitted.clear()
     node.pass_time(2.0)
-    told = [payload for to, payload in node.sent(Word.REFRESH) if to == client]
+    told = [payload for to, payload in node.sent(PayloadKind.REFRESH) if to == client]
     assert len(told) == 1
 
 
@@ -157,7 +157,9 @@ def test_a_restarted_peer_learns_of_deaths_from_a_client_that_it_does_not_watch(
     """The peer has restarted, and only the client is left."""
     upstream = EVERYBODY.rings.upstream(CLIENT)
     peer = next(key for key in PEERS if key not in upstream)
-    claims = pack(Word.STATE_UPDATES, [StateUpdate(key, 0, 0, MemberState.DEAD).raw for key in PEERS if key != peer])
+    claims = pack(
+        PayloadKind.STATE_UPDATES, [StateUpdate(key, 0, 0, MemberState.DEAD).raw for key in PEERS if key != peer]
+    )
     nodes = {peer: OneCore(peer, detection=FAST), CLIENT: OneCore(CLIENT, detection=FAST)}
     nodes[CLIENT].receive(claims, peer)
     nodes[CLIENT].pass_time(3.0)
@@ -182,8 +184,8 @@ def test_a_lost_client_learns_the_epoch_although_it_knows_all_deaths() -> None:
     node = OneCore(peer, detection=FAST)
     node.receive(refresh(7, {7: PEERS}), next(key for key in PEERS if key != peer))
     node.emitted.clear()
-    node.receive(Beat(1, bytes(8), 0, 0.0).pack(Word.BEAT.value), CLIENT)
-    assert [(to, Beat.unpack(payload).epoch) for to, payload in node.sent(Word.BEAT)] == [(CLIENT, 7)]
+    node.receive(Beat(1, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), CLIENT)
+    assert [(to, Beat.unpack(payload).epoch) for to, payload in node.sent(PayloadKind.BEAT)] == [(CLIENT, 7)]
 
 
 def test_a_lost_client_is_sent_the_deaths_at_a_limited_rate() -> None:
@@ -191,20 +193,20 @@ def test_a_lost_client_is_sent_the_deaths_at_a_limited_rate() -> None:
     peer, gone, *_ = (key for key in PEERS if key not in rings.upstream(CLIENT))
     claim = StateUpdate(gone, 0, 0, MemberState.DEAD).raw
     node = OneCore(peer, detection=FAST)
-    node.receive(pack(Word.STATE_UPDATES, [claim]), next(key for key in PEERS if key not in (peer, gone)))
+    node.receive(pack(PayloadKind.STATE_UPDATES, [claim]), next(key for key in PEERS if key not in (peer, gone)))
     node.pass_time(0.3)
     node.emitted.clear()
-    beat = Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value)
+    beat = Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
     for _ in range(3):
         node.receive(beat, CLIENT)
-    assert [to for to, _ in node.sent(Word.STATE_UPDATES)] == [CLIENT]
+    assert [to for to, _ in node.sent(PayloadKind.STATE_UPDATES)] == [CLIENT]
     node.pass_time(0.7)
     node.receive(beat, CLIENT)
-    assert [to for to, _ in node.sent(Word.STATE_UPDATES)].count(CLIENT) == 2
+    assert [to for to, _ in node.sent(PayloadKind.STATE_UPDATES)].count(CLIENT) == 2
     node.emitted.clear()
     node.pass_time(0.7)
-    node.receive(Beat(0, bytes(8), node.core._states.digest, 0.0).pack(Word.BEAT.value), CLIENT)
-    assert node.sent(Word.STATE_UPDATES) == [], "it knows"
+    node.receive(Beat(0, bytes(8), node.core._states.digest, 0.0).pack(PayloadKind.BEAT.value), CLIENT)
+    assert node.sent(PayloadKind.STATE_UPDATES) == [], "it knows"
 
 
 def test_a_client_does_not_give_up_a_leader_that_only_it_still_hears() -> None:

@@ -26,7 +26,7 @@ from smeg.liveness.member_states import (
 from smeg.liveness.refresh import KEPT_EPOCHS
 from smeg.model.rings import Rings
 from smeg.schedule import Schedule
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 from tests.builders import QUICK
 from tests.liveness.liveness_bench import (
     EVERYBODY,
@@ -157,7 +157,7 @@ def test_daemon_down_is_cleared_only_by_an_answer_two_epochs_later() -> None:
 
 
 def updates(*payloads: StateUpdate) -> bytes:
-    return pack(Word.STATE_UPDATES, [update.raw for update in payloads])
+    return pack(PayloadKind.STATE_UPDATES, [update.raw for update in payloads])
 
 
 def test_an_update_about_a_member_that_has_answered_since_is_ignored() -> None:
@@ -216,7 +216,7 @@ def test_a_member_that_left_leaves_nothing_behind() -> None:
 
 
 def alive(node: OneCore) -> set[StateUpdate]:
-    payloads = {raw for _, payload in node.sent(Word.STATE_UPDATES) for raw in unpack(payload)[1]}
+    payloads = {raw for _, payload in node.sent(PayloadKind.STATE_UPDATES) for raw in unpack(payload)[1]}
     return {update for update in map(read_update, payloads) if update.state is MemberState.ALIVE}
 
 
@@ -228,7 +228,7 @@ def test_a_node_that_is_reported_dead_refutes_that_with_the_next_incarnation(kin
     node.pass_time(0.1)
     node.emitted.clear()
     node.receive(updates(StateUpdate(SECOND, 6, 2, kind)), LAST)
-    assert [to for to, _ in node.sent(Word.STATE_UPDATES)] == [LAST], "one did not hear it; the others did"
+    assert [to for to, _ in node.sent(PayloadKind.STATE_UPDATES)] == [LAST], "one did not hear it; the others did"
 
 
 def test_a_node_does_not_refute_an_outdated_report() -> None:
@@ -313,13 +313,13 @@ def test_an_update_from_an_epoch_far_ahead_does_not_block_true_ones() -> None:
 def test_an_update_is_flooded_only_once() -> None:
     node = OneCore(SECOND)
     node.receive(updates(StateUpdate(LAST, 0, 0, MemberState.DEAD)), FIRST)
-    first = node.sent(Word.STATE_UPDATES)
+    first = node.sent(PayloadKind.STATE_UPDATES)
     assert first
     assert FIRST not in {to for to, _ in first}, "it brought the news"
     for sender in all_but(SECOND, LAST):
         node.receive(updates(StateUpdate(LAST, 0, 0, MemberState.DEAD)), sender)
     node.pass_time(1.0)
-    assert node.sent(Word.STATE_UPDATES) == first
+    assert node.sent(PayloadKind.STATE_UPDATES) == first
 
 
 def test_many_deaths_at_once_are_reported_together() -> None:
@@ -358,7 +358,7 @@ def test_a_new_neighbour_gets_the_recent_updates() -> None:
         node.pass_time(pause)
     after = set(rings.neighbours(SECOND, {far, far_too, near[0]})) - {*near}
     assert after
-    heard = {to: unpack(payload)[1] for to, payload in node.sent(Word.STATE_UPDATES) if to in after}
+    heard = {to: unpack(payload)[1] for to, payload in node.sent(PayloadKind.STATE_UPDATES) if to in after}
     recent = [StateUpdate(dead, 0, 0, MemberState.DEAD).raw for dead in (far_too, near[0])]
     assert heard == dict.fromkeys(after, recent)
 
@@ -370,7 +370,7 @@ def seconds_until_both_know() -> float:
     bench = Bench(known)
     bench.run(23.0)
     bench.kill(dead)
-    bench.lost[one, other] = (Word.SUSPECT, Word.STATE_UPDATES)
+    bench.lost[one, other] = (PayloadKind.SUSPECT, PayloadKind.STATE_UPDATES)
     assert bench.run(4.5, lambda: bench.silent(one) == {dead})
     bench.run(0.1)
     assert not bench.silent(other), "one observer is not enough"

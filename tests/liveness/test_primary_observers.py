@@ -13,7 +13,7 @@ from smeg.liveness.beat_schedule import TO_ALL_EVERY, TO_ALL_FOR
 from smeg.liveness.watched_member import FIRST_PING_AHEAD, MISSED_AFTER, PRIMARY_OBSERVERS, STAGGER, WatchedMember
 from smeg.model.members import Members
 from smeg.model.rings import RINGS
-from smeg.wire import Word
+from smeg.wire import PayloadKind
 from tests.liveness.liveness_bench import Bench, members
 
 TIMEOUT = 3.0
@@ -21,9 +21,9 @@ KNOWN = members(16)
 
 
 def beats_of_each(bench: Bench, seconds: float) -> float:
-    before = bench.sent[Word.BEAT.value]
+    before = bench.sent[PayloadKind.BEAT.value]
     bench.run(seconds)
-    return (bench.sent[Word.BEAT.value] - before) / len(bench.living) / (seconds / BEAT_EVERY)
+    return (bench.sent[PayloadKind.BEAT.value] - before) / len(bench.living) / (seconds / BEAT_EVERY)
 
 
 def quiet(seed: int = 1, loss: float = 0.0, known: Members = KNOWN) -> Bench:
@@ -46,7 +46,7 @@ def test_all_observers_get_a_heartbeat_before_idle_connections_are_closed() -> N
     def count(key, out):
         messages = list(out)
         for message in messages:
-            if getattr(message, "payload", b"")[:1] == Word.BEAT.value:
+            if getattr(message, "payload", b"")[:1] == PayloadKind.BEAT.value:
                 heard.update((key, to) for to in message.to)
         take(key, messages)
 
@@ -99,11 +99,11 @@ def test_a_bad_link_to_a_primary_observer_prunes_nobody_and_costs_little() -> No
 def test_a_primary_observer_whose_ping_is_answered_alerts_nobody() -> None:
     bench = quiet()
     subject = bench.living[5]
-    bench.lost[subject, KNOWN.rings.observers(subject)[0]] = (Word.BEAT,)
-    asked, told = bench.sent.get(Word.PING.value, 0), bench.sent.get(Word.MISSED.value, 0)
+    bench.lost[subject, KNOWN.rings.observers(subject)[0]] = (PayloadKind.BEAT,)
+    asked, told = bench.sent.get(PayloadKind.PING.value, 0), bench.sent.get(PayloadKind.MISSED.value, 0)
     bench.run(10.0)
-    assert 5 <= bench.sent[Word.PING.value] - asked <= 10
-    assert bench.sent.get(Word.MISSED.value, 0) == told
+    assert 5 <= bench.sent[PayloadKind.PING.value] - asked <= 10
+    assert bench.sent.get(PayloadKind.MISSED.value, 0) == told
 
 
 # A single watched member.

@@ -9,7 +9,7 @@ import pytest
 from smeg.liveness import epochs
 from smeg.liveness.core import UPDATE_EVERY
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import FAST, SECOND, Bench, OneCore, members, refresh
 
 KNOWN = members(30)
@@ -25,7 +25,7 @@ def suspicions() -> float:
     victims = list(bench.known)[::3]
     bench.kill(*victims)
     assert bench.run(8.0, lambda: bench.agree(*victims))
-    return bench.sent[Word.SUSPECT.value] / len(bench.living)
+    return bench.sent[PayloadKind.SUSPECT.value] / len(bench.living)
 
 
 def test_many_deaths_cost_each_member_few_suspicions() -> None:
@@ -41,20 +41,20 @@ BESIDE = next(key for key in KNOWN.rings.neighbours(SECOND) if key in KNOWN.ring
 
 
 def sent_to_daemon_down() -> Counter[bytes]:
-    """The number of messages, by word, that a node sends in eight seconds to a neighbour whose daemon is down."""
+    """The number of messages, by kind, that a node sends in eight seconds to a neighbour whose daemon is down."""
     node = OneCore(SECOND, KNOWN, FAST)
     other = next(key for key in KNOWN.rings.neighbours(SECOND) if key != BESIDE)
-    node.receive(pack(Word.STATE_UPDATES, [StateUpdate(BESIDE, 0, 0, MemberState.DAEMON_DOWN).raw]), other)
+    node.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(BESIDE, 0, 0, MemberState.DAEMON_DOWN).raw]), other)
     node.pass_time(2 * UPDATE_EVERY)
     node.emitted.clear()
     living = [key for key in KNOWN if key != BESIDE]
     for epoch in range(1, 5):
         node.receive(refresh(epoch, {epoch: living}, KNOWN), other)
-        node.receive(pack(Word.STATE_UPDATES, [StateUpdate(other, epoch, epoch, MemberState.ALIVE).raw]), other)
+        node.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(other, epoch, epoch, MemberState.ALIVE).raw]), other)
         node.pass_time(2.0)
     return Counter(payload[:1] for to, payload in node.sent() if to == BESIDE)
 
 
 def test_a_member_whose_daemon_is_down_is_only_dialled_every_two_seconds(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(epochs, "RECONNECTING_NODES", len(KNOWN))
-    assert sent_to_daemon_down() == {Word.REFRESH.value: 4}
+    assert sent_to_daemon_down() == {PayloadKind.REFRESH.value: 4}

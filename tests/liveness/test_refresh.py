@@ -15,7 +15,7 @@ from smeg.liveness.epochs import Epochs
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import EPOCHS_AT_ONCE, GRACE, SILENT_EPOCHS, Refresh, read
 from smeg.model.members import Ranks
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 from tests.builders import QUICK
 from tests.liveness.liveness_bench import (
     EVERYBODY,
@@ -114,7 +114,7 @@ def test_a_member_that_answers_again_is_excused_for_the_epochs_of_its_absence() 
     epochs."""
     node = OneCore(SECOND)
     run_epochs(node, (5,))
-    node.receive(pack(Word.STATE_UPDATES, [StateUpdate(LAST, 0, 5, MemberState.DEAD).raw]))
+    node.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(LAST, 0, 5, MemberState.DEAD).raw]))
     run_epochs(node, (6, 7, 8), LAST)
     node.receive(refresh(9, {9: all_but(LAST)}))
     assert node.pruned == {LAST}
@@ -201,7 +201,7 @@ def test_a_node_that_has_stalled_enters_all_epochs_that_began_meanwhile() -> Non
     run_epochs(node, (1,))
     node.now += 60.0
     node.pass_time(0.0)
-    node.receive(pack(Word.STATE_UPDATES, [StateUpdate(LAST, 0, 7, MemberState.DEAD).raw]))
+    node.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(LAST, 0, 7, MemberState.DEAD).raw]))
     for epoch in range(2, 14):
         node.receive(refresh(epoch, {epoch: all_but(LAST) if epoch < 10 else EVERYBODY}))
     node.pass_time(1.0)

@@ -24,7 +24,7 @@ from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.round_trip import RoundTrip
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.builders import QUICK, WALL, MadeMesh, grant, secret
 
 MESH = MadeMesh("home")
@@ -42,7 +42,9 @@ def admitted_by(evicted: int, wall: int, repeats: int, says_why: bool = True) ->
     verifier = Verifier()
     joining = Joining(read_token(TOKEN), KEYS, grant(), verifier, 0.0, wall)
     evict = seal_evict(MESH.id, KEYS.node, evicted, MESH.admin, MESH.admin_seed, frozenset(), "").raw
-    answers = [pack(Word.ADMITTED, [evict])] * says_why + [pack(Word.REFUSED, [b"evicted", b"it was evicted", b""])]
+    answers = [pack(PayloadKind.ADMITTED, [evict])] * says_why + [
+        pack(PayloadKind.REFUSED, [b"evicted", b"it was evicted", b""])
+    ]
     asked: list[int] = []
     for quarter in count():
         if joining.poll(Schedule(quarter / 4)):
@@ -141,14 +143,16 @@ def test_a_joiner_that_tried_only_private_addresses_learns_how_to_join_from_anot
 
 def test_a_contact_that_refuses_connections_is_not_blamed_on_a_firewall() -> None:
     asked = joining()
-    asked.link_changed(m.LinkFailed(MESH.id, CURVE, CONTACT.endpoints[0], "does not let us in yet", put_off=True), 3.0)
+    asked.link_changed(
+        m.LinkFailed(MESH.id, CURVE, CONTACT.endpoints[0], "does not let us in yet", handshake_timed_out=True), 3.0
+    )
     assert "busy" in problem_of(asked).hint
 
 
 def test_a_refusal_cannot_write_on_the_joiners_terminal() -> None:
     joining = Joining(read_token(TOKEN), KEYS, grant(), Verifier(), 0.0, WALL)
     evil = [b"bad\x1b[2J", b"\x1b]0;owned\x07 text\r\n", b"hint\x9b31m"]
-    joining.receive(m.Received(MESH.id, m.Channel.WELCOME, None, CURVE, pack(Word.REFUSED, evil)), 0.0)
+    joining.receive(m.Received(MESH.id, m.Channel.WELCOME, None, CURVE, pack(PayloadKind.REFUSED, evil)), 0.0)
     problem = joining.problem
     assert problem is not None
     assert (problem.code + problem.message + problem.hint).isprintable()

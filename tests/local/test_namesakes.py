@@ -16,8 +16,8 @@ def led_to(seen_by: Host, name: str) -> set[str]:
     """The hosts to which a name leads, as seen by one host."""
     view = seen_by.dashboard.find("demo")
     names = MeshNames()
-    names.take(view.table)
-    names.prune(view.pruned)
+    names.set_members(view.table)
+    names.set_pruned(view.pruned)
     hosts = {host.key: host.name for host in seen_by.world.hosts}
     return {hosts[key] for key in names.called(name)}
 

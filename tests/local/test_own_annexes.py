@@ -67,7 +67,7 @@ class Author:
         if document is not None:
             self.records.append(record_of(document))
             self.counters.append(self.records[-1].counter)
-            self.elsewhere.add(self.records[-1])
+            self.elsewhere.add_record(self.records[-1])
 
     def want(self, bodies: Mapping[str, bytes]) -> list[Annex]:
         kept = {label: body for label, body in self.bodies.items() if bodies.get(label) == body}
@@ -75,7 +75,7 @@ class Author:
         for annex in written:
             self.disk.append(annex)
             self.counters.append(annex.counter)
-            self.elsewhere.attach(annex)
+            self.elsewhere.add_annex(annex)
             held = self.elsewhere.annexes[NODE.key]
             assert all(label in held and held[label].body == kept[label] for label in kept), "at every moment"
         return written

@@ -27,7 +27,7 @@ from smeg.local.reachability import (
 from smeg.model.members import Members
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule, act_until_settled
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 from tests.builders import QUICK, MadeMesh, NodeLedger, grant
 
 HOUR = 3600.0
@@ -269,7 +269,7 @@ def test_a_tester_that_gave_up_before_a_slow_handshake_could_end_does_not_count(
         for message in asked:
             if isinstance(message, m.SendMember):
                 number = unpack(message.payload)[1][0]
-                answer = pack(Word.TRIED, [number, bytes((False, True, True))])
+                answer = pack(PayloadKind.DIAL_BACK_RESULT, [number, bytes((False, True, True))])
                 received = m.Received(MESH.id, message.channel, message.to, b"", answer, "192.0.2.1", slow)
                 asker.add_answer(received, now + waited)
         now = now + waited if asked else at

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from smeg.clock import difference, how_to_set
+from smeg.clock import how_to_set, skew_text
 from smeg.errors import LocalError
 from tests.local.worlds import DAY, UntracedWorld, codes, started_world
 
@@ -48,7 +48,7 @@ def test_an_expired_token_is_named_as_such_where_nobody_answers() -> None:
     ("ahead", "in_words"), [(-20_000 * DAY, "55 years behind"), (3 * DAY, "3 days ahead"), (-90, "90 seconds behind")]
 )
 def test_the_command_that_sets_a_clock_is_understood(ahead: int, in_words: str) -> None:
-    assert difference(ahead) == in_words
+    assert skew_text(ahead) == in_words
     change = how_to_set(ahead).split("'")[1]
     shown = [subprocess.check_output(["date", "--utc", "-d", text, "+%s"]) for text in ("now", change)]
     assert abs(int(shown[1]) - int(shown[0]) + ahead) <= 5

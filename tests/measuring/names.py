@@ -49,7 +49,7 @@ def serve(count: int, ready: Connection) -> None:
         record = credentials.record(f"node-{number}", "192.0.2.1", credential.hash, own, Role.PEER)
         documents += [certificate.raw, credential.raw, record]
     ledger = Ledger(credentials.mesh.id, Verifier())
-    ledger.take(documents, wall)
+    ledger.accept_documents(documents, wall)
     zone = Zone([HERE], lambda: 0)
     zone.update(m.MeshStarted(credentials.mesh.id, MESH, "", ""))
     zone.update(m.MembersChanged(credentials.mesh.id, 1, ledger.roster.members))
@@ -58,7 +58,7 @@ def serve(count: int, ready: Connection) -> None:
     while True:
         select.select([server.descriptor], [], [], 1.0)
         now = time.monotonic()
-        server.serve(responder.answer, zone.serves, now)
+        server.serve(responder.answer, zone.allows_client, now)
         server.act(Schedule(now))
 
 

@@ -34,7 +34,7 @@ from smeg.messages import Channel
 from smeg.model.members import Ranks
 from smeg.model.rings import Rings
 from smeg.schedule import Schedule
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 
 INTERVAL = 5.0
 """seconds: the default of `heartBeatInterval`."""
@@ -144,11 +144,11 @@ class Neighbours:
             sender = self._daemon_keys.get(inbound.curve)
             if sender is None or inbound.channel != Channel.HEARTBEAT.value:
                 continue
-            if inbound.payload[:1] == Word.BEAT.value and len(inbound.payload) == BEAT_BYTES:
+            if inbound.payload[:1] == PayloadKind.BEAT.value and len(inbound.payload) == BEAT_BYTES:
                 self._beats[sender] = Beat.unpack(inbound.payload)
-            elif inbound.payload[:1] == Word.PING.value:
-                self._send(own, sender, Channel.HEARTBEAT, pack(Word.PONG, []))
-            elif inbound.payload[:1] == Word.REFRESH.value:
+            elif inbound.payload[:1] == PayloadKind.PING.value:
+                self._send(own, sender, Channel.HEARTBEAT, pack(PayloadKind.PONG, []))
+            elif inbound.payload[:1] == PayloadKind.REFRESH.value:
                 self._epoch = max(self._epoch, read(unpack(inbound.payload)[1])[0])
         transport.act(Schedule(now))
 
@@ -169,7 +169,7 @@ class Neighbours:
         for daemon in self._rings.observers(own)[:PRIMARY_OBSERVERS]:
             if daemon in self._beats:
                 beat = replace(self._beats[daemon], stall=0.0)
-                self._send(own, daemon, Channel.HEARTBEAT, beat.pack(Word.BEAT.value))
+                self._send(own, daemon, Channel.HEARTBEAT, beat.pack(PayloadKind.BEAT.value))
 
     def _repair(self, own: NodeKey) -> None:
         """Begin a repair with the daemons next to this neighbour. A real member compares its replica with one random
@@ -178,7 +178,7 @@ class Neighbours:
         self._after(REPAIR_EVERY * NEIGHBOURS, partial(self._repair, own))
         for daemon, beat in self._beats.items():
             if own in self._rings.neighbours(daemon):
-                self._send(own, daemon, Channel.MEMBERSHIP, pack(Word.ROOT, [beat.root]))
+                self._send(own, daemon, Channel.MEMBERSHIP, pack(PayloadKind.ROOT_DIGEST, [beat.root]))
 
     def _begin_epoch(self) -> None:
         is_calm = time.monotonic() > self._changed_at + (CALM_AFTER_INTERVALS + 1) * INTERVAL
@@ -191,7 +191,7 @@ class Neighbours:
         ranks = Ranks.of(self._everybody)
         bits = sum(1 << rank for rank in range(len(ranks)) if self._random.random() < share)
         answers = _BITMAP.pack(self._epoch, 0) + bits.to_bytes(ranks.size, "little")
-        payload = pack(Word.REFRESH, [_EPOCH.pack(self._epoch) + ranks.tag, answers])
+        payload = pack(PayloadKind.REFRESH, [_EPOCH.pack(self._epoch) + ranks.tag, answers])
         for daemon in self._daemons:
             near = [key for key in self._rings.neighbours(daemon) if key in self._transports]
             for own in self._random.sample(near, min(count, len(near))):

@@ -9,7 +9,7 @@ from smeg import messages as m
 from smeg.documents.signing import Document
 from smeg.membership.core import Membership
 from smeg.membership.ledger import Ledger
-from smeg.wire import Word, pack
+from smeg.wire import PayloadKind, pack
 from tests.builders import VERIFIER, WALL, MadeMesh, Node
 
 MESH = MadeMesh("membership")
@@ -44,5 +44,5 @@ def received(sender: Node, payload: bytes) -> m.Received:
 
 def spread(made: Membership, sender: Node, *documents: Document, now: float = 1.0) -> list[m.Spread]:
     """The messages that pass these documents on at once."""
-    out = made.handle(received(sender, pack(Word.DOCUMENTS, [document.raw for document in documents])), now)
+    out = made.handle(received(sender, pack(PayloadKind.DOCUMENTS, [document.raw for document in documents])), now)
     return [message for message in out if isinstance(message, m.Spread)]

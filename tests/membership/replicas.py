@@ -17,9 +17,9 @@ def fill(replica: Replica, statements: Iterable[Statement]) -> Replica:
     for statement in statements:
         match statement:
             case Record():
-                replica.add(statement)
+                replica.add_record(statement)
             case Annex():
-                replica.attach(statement)
+                replica.add_annex(statement)
             case _:
                 replica.add_remove(statement)
     return replica

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.allowance import Allowances
+from smeg.allowance import TokenBuckets
 from smeg.documents.annexes import MAX_AHEAD, Annex, seal_annex
 from smeg.documents.records import OwnRecord, Record
 from smeg.documents.signing import Document, read
@@ -141,21 +141,21 @@ def test_replicas_agree_in_the_end_about_a_node_whose_floor_sinks_too(
 def test_a_node_without_annexes_has_the_digest_that_it_would_have_if_there_were_none() -> None:
     plain, voided = Replica(), Replica()
     record = record_of(with_floor(AUTHOR, 9, 5))
-    plain.add(record)
-    voided.attach(annex_of(AUTHOR.annex("x", 4)))
+    plain.add_record(record)
+    voided.add_annex(annex_of(AUTHOR.annex("x", 4)))
     assert voided.digest.of() != plain.digest.of()
-    voided.add(record)
+    voided.add_record(record)
     assert voided.digest.of() == plain.digest.of()
 
 
 def test_a_withdrawn_label_stays_withdrawn_until_the_floor_passes_it() -> None:
     made = Replica()
     for document in (AUTHOR.annex("x", 2), AUTHOR.annex("x", 3, b""), AUTHOR.annex("x", 2)):
-        made.attach(annex_of(document))
+        made.add_annex(annex_of(document))
     assert [annex.body for annex in made.sorted_annexes(AUTHOR.key)] == [b""]
-    made.add(record_of(with_floor(AUTHOR, 5, 4)))
+    made.add_record(record_of(with_floor(AUTHOR, 5, 4)))
     assert made.sorted_annexes(AUTHOR.key) == []
-    assert made.attach(annex_of(AUTHOR.annex("x", 2))) is Outcome.OLDER
+    assert made.add_annex(annex_of(AUTHOR.annex("x", 2))) is Outcome.OLDER
 
 
 # The checks of the ledger.
@@ -169,7 +169,7 @@ def ledger() -> NodeLedger:
 
 def refused(made: NodeLedger, *documents: bytes, now: float | None = None) -> dict[str, int]:
     digest = made.replica.digest.of()
-    made.ledger.take(documents, WALL, now)
+    made.ledger.accept_documents(documents, WALL, now)
     assert made.replica.digest.of() == digest
     return dict(made.ledger.refused)
 
@@ -232,23 +232,23 @@ def test_a_flood_of_annexes_is_accepted_up_to_a_limit_and_starves_neither_its_au
     made = ledger()
     flood = [AUTHOR.annex("x", counter).raw for counter in range(2, 1500)]
     for raw in flood:
-        made.ledger.take([raw], WALL, 1.0)
+        made.ledger.accept_documents([raw], WALL, 1.0)
     assert made.ledger.refused == {"author-rate": len(flood) - int(ANNEXES_BURST)}
-    assert made.ledger.take([FOUNDER.annex("x", 2).raw, AUTHOR.record(2).raw], WALL, 1.0).annexes
+    assert made.ledger.accept_documents([FOUNDER.annex("x", 2).raw, AUTHOR.record(2).raw], WALL, 1.0).annexes
     assert made.members[AUTHOR.key].record.counter == 2
-    made.ledger.take([flood[-1]], WALL, 2.0)
+    made.ledger.accept_documents([flood[-1]], WALL, 2.0)
     assert [annex.raw for annex in made.replica.sorted_annexes(AUTHOR.key)] == [flood[-1]]
 
 
 def test_large_annexes_are_accepted_more_slowly_than_small_ones() -> None:
     made = ledger()
     flood = [AUTHOR.annex("x", counter, bytes(5500)).raw for counter in range(2, 40)]
-    made.ledger.take([flood[0]], WALL, 1.0)
-    made.ledger._annex_byte_rates = Allowances(ANNEX_BYTES_RATE, 4 * len(flood[0]), None, 9)
+    made.ledger.accept_documents([flood[0]], WALL, 1.0)
+    made.ledger._annex_byte_rates = TokenBuckets(ANNEX_BYTES_RATE, 4 * len(flood[0]), None, 9)
     for raw in flood[1:]:
-        made.ledger.take([raw], WALL, 1.0)
+        made.ledger.accept_documents([raw], WALL, 1.0)
     assert made.ledger.refused == {"author-rate": len(flood) - 5}
-    made.ledger.take([flood[-1]], WALL, 2.0)
+    made.ledger.accept_documents([flood[-1]], WALL, 2.0)
     assert [annex.raw for annex in made.replica.sorted_annexes(AUTHOR.key)] == [flood[-1]]
 
 
@@ -284,8 +284,8 @@ def test_forged_annexes_do_not_use_up_the_allowance_of_their_author() -> None:
     made = ledger()
     forged = seal_annex(MESH.id, AUTHOR.key, "x", 2, b"body", FOUNDER.identity).raw
     for _ in range(int(ANNEXES_BURST) + 10):
-        made.ledger.take([forged], WALL, 1.0)
-    assert made.ledger.take([AUTHOR.annex("x", 2).raw], WALL, 1.0).annexes
+        made.ledger.accept_documents([forged], WALL, 1.0)
+    assert made.ledger.accept_documents([AUTHOR.annex("x", 2).raw], WALL, 1.0).annexes
 
 
 def test_more_labels_than_there_is_room_for_leave_the_newest_and_nothing_on_disk_of_the_rest() -> None:

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.membership.clocks import APART, CODE, Clocks, time_payload
+from smeg.membership.clocks import CODE, TOLERATED_SKEW, Clocks, time_payload
 from smeg.wire import unpack
 from tests.builders import QUICK, WALL
 from tests.local.worlds import UntracedWorld, codes
@@ -22,7 +22,7 @@ def test_a_clock_is_wrong_if_it_is_far_from_most_others(ahead: list[int]) -> Non
         for message in clocks.compare(NodeKey(bytes([node]) * 32), items, WALL, float(node)):
             assert alarmed or isinstance(message, m.Alarm)
             alarmed = isinstance(message, m.Alarm)
-    far = max(sum(each > APART for each in ahead), sum(each < -APART for each in ahead))
+    far = max(sum(each > TOLERATED_SKEW for each in ahead), sum(each < -TOLERATED_SKEW for each in ahead))
     assert alarmed == (far > len(ahead) / 2)
 
 

@@ -92,11 +92,15 @@ def test_a_node_that_signs_records_without_pause_is_slowed_down_and_others_are_n
     for counter in range(2, 60):
         raw = victim.record(counter).raw
         forged = raw[:40] + bytes([raw[40] ^ 1]) + raw[41:]
-        assert ledger.ledger.take([forged], WALL, 0.0).changed == {}
-    assert ledger.ledger.take([victim.record(60).raw], WALL, 0.0).changed, "forgeries in its name do not count"
+        assert ledger.ledger.accept_documents([forged], WALL, 0.0).changed == {}
+    assert ledger.ledger.accept_documents([victim.record(60).raw], WALL, 0.0).changed, (
+        "forgeries in its name do not count"
+    )
     taken = [
-        counter for counter in range(2, 100) if ledger.ledger.take([FOUNDER.record(counter).raw], WALL, 0.0).changed
+        counter
+        for counter in range(2, 100)
+        if ledger.ledger.accept_documents([FOUNDER.record(counter).raw], WALL, 0.0).changed
     ]
     assert len(taken) == RECORDS_BURST
-    assert ledger.ledger.take([victim.record(61).raw], WALL, 0.0).changed, "others are not slowed down"
-    assert ledger.ledger.take([FOUNDER.record(100).raw], WALL, 1.0).changed, "it may go on later"
+    assert ledger.ledger.accept_documents([victim.record(61).raw], WALL, 0.0).changed, "others are not slowed down"
+    assert ledger.ledger.accept_documents([FOUNDER.record(100).raw], WALL, 1.0).changed, "it may go on later"

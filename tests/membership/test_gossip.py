@@ -13,11 +13,11 @@ from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.signing import Document
 from smeg.membership import repair_rounds
 from smeg.membership.core import Membership
-from smeg.wire import Word
+from smeg.wire import PayloadKind
 from tests.builders import Node
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, spread
 
-ROOT = Word.ROOT.value
+ROOT = PayloadKind.ROOT_DIGEST.value
 TWENTY = tuple(MESH.founder(f"member {number}") for number in range(20))
 MOST = 2000
 """messages after which a `Gossip` stops, so that endless gossip is noticed."""
@@ -61,11 +61,11 @@ class Gossip:
                     self._send(node, [sent.to], sent)
                 case m.Spread():
                     self._send(node, sent.to, sent)
-                case m.SendGuest():
+                case m.SendStranger():
                     to = [other.key for other in self.cores if x25519_public(other.curve) == sent.to]
                     self._send(node, to, sent)
 
-    def _send(self, sender: Node, to: Iterable[NodeKey], sent: m.SendMember | m.Spread | m.SendGuest) -> None:
+    def _send(self, sender: Node, to: Iterable[NodeKey], sent: m.SendMember | m.Spread | m.SendStranger) -> None:
         self.sent += len(tuple(to))
         for node in self.cores:
             if node.key in to and node not in self.deaf:

@@ -88,17 +88,17 @@ def test_a_fork_of_a_large_ledger_is_small_and_so_is_what_one_change_adds() -> N
     invite = MESH.invite("crowd", uses=300)
     crowd = [MESH.joined(f"crowd {index}", invite, FOUNDER, proven=False) for index in range(300)]
     origin = Ledger(MESH.id, VERIFIER)
-    origin.take((raw for node in crowd for raw in node.documents()), WALL)
+    origin.accept_documents((raw for node in crowd for raw in node.documents()), WALL)
     origin.replica.digest.of()
     newer = crowd[7].record(2).raw
     VERIFIER.read(newer)
     assert len(origin.roster.members) == 301 - 1
-    origin.fork().take([newer], WALL)
+    origin.fork().accept_documents([newer], WALL)
     tracemalloc.start()
     forks = [origin.fork() for _ in range(100)]
     each = tracemalloc.get_traced_memory()[0] / len(forks)
     for fork in forks:
-        fork.take([newer], WALL)
+        fork.accept_documents([newer], WALL)
         assert len(fork.roster.members) == 300
         fork.replica.digest.of()
     changed = tracemalloc.get_traced_memory()[0] / len(forks)
@@ -144,13 +144,13 @@ def test_the_rate_of_an_author_is_forgotten_when_it_has_been_quiet() -> None:
     authors = [MESH.joined(f"author {index}", invite, FOUNDER) for index in range(40)]
     made = NodeLedger(MESH.id)
     for author in authors:
-        made.ledger.take(author.documents(), WALL, 0.0)
+        made.ledger.accept_documents(author.documents(), WALL, 0.0)
     rates = made.ledger._record_rates
     assert len(rates) == 0, "the first record of a node is not limited"
-    made.ledger.take([author.record(2).raw for author in authors], WALL, 0.0)
+    made.ledger.accept_documents([author.record(2).raw for author in authors], WALL, 0.0)
     assert len(rates) == 40 <= MAX_AUTHORS
-    made.ledger.take([FOUNDER.record(1).raw, authors[0].record(3).raw], WALL, 10.0)
-    made.ledger.take([FOUNDER.record(2).raw], WALL, 20.0)
+    made.ledger.accept_documents([FOUNDER.record(1).raw, authors[0].record(3).raw], WALL, 10.0)
+    made.ledger.accept_documents([FOUNDER.record(2).raw], WALL, 20.0)
     assert len(rates) == 1, "only that of the last author"
 
 

@@ -16,11 +16,11 @@ from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Document
 from smeg.membership import core as membership
 from smeg.membership.core import ALARM_LASTS, Membership
-from smeg.membership.introductions import presentation
+from smeg.membership.introductions import introduction_payload
 from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.rumours import RUMOUR_WINDOW
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 from tests.builders import VERIFIER, WALL, Node, grant
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received, spread
 
@@ -31,11 +31,11 @@ def test_of_many_records_of_one_author_in_a_window_only_the_newest_is_pushed_on(
     made = core()
     for counter in range(2, 9):
         record = TALKER.record(counter, OwnRecord(f"name-{counter}"))
-        made.handle(received(TALKER, pack(Word.DOCUMENTS, [record.raw])), 1.0)
+        made.handle(received(TALKER, pack(PayloadKind.DOCUMENTS, [record.raw])), 1.0)
         made.settle(1.0)
     out = made.settle(1.0 + RUMOUR_WINDOW)
     payloads = [unpack(message.payload) for message in out if isinstance(message, m.Spread)]
-    pushed = [items for word, items in payloads if word is Word.DOCUMENTS]
+    pushed = [items for kind, items in payloads if kind is PayloadKind.DOCUMENTS]
     newest = TALKER.record(8, OwnRecord("name-8")).raw
     assert pushed
     assert all(items == [newest] for items in pushed)
@@ -44,7 +44,7 @@ def test_of_many_records_of_one_author_in_a_window_only_the_newest_is_pushed_on(
 def test_the_initial_state_is_stored_but_not_spread() -> None:
     made = core()
     newest = TALKER.record(2, OwnRecord("newest"))
-    out = made.handle(received(TALKER, pack(Word.STATE, [newest.raw])), 1.0)
+    out = made.handle(received(TALKER, pack(PayloadKind.FULL_STATE, [newest.raw])), 1.0)
     out += [*made.settle(1.0), *made.settle(1.0 + RUMOUR_WINDOW)]
     assert [message.documents for message in out if isinstance(message, m.Learned)] == [(newest.raw,)]
     assert not [message for message in out if isinstance(message, m.Spread)]
@@ -52,8 +52,8 @@ def test_the_initial_state_is_stored_but_not_spread() -> None:
 
 def test_an_introduction_with_an_empty_digest_is_answered_with_the_whole_state() -> None:
     out = core().handle(introduction_of(OTHERS[0]), 1.0)
-    payloads = [unpack(message.payload) for message in out if isinstance(message, m.SendGuest)]
-    assert {word for word, _ in payloads} == {Word.STATE}
+    payloads = [unpack(message.payload) for message in out if isinstance(message, m.SendStranger)]
+    assert {kind for kind, _ in payloads} == {PayloadKind.FULL_STATE}
     documents = [raw for _, items in payloads for raw in items]
     for node in (OWN, TALKER):
         # Each record directly follows its certificates, so the newcomer knows another member as soon as it has read
@@ -64,7 +64,7 @@ def test_an_introduction_with_an_empty_digest_is_answered_with_the_whole_state()
 def test_a_lone_node_announces_its_first_members_at_once_and_the_rest_later() -> None:
     made, sizes = core(known=[OWN]), []
     for other in OTHERS[:3]:
-        out = made.handle(received(other, pack(Word.DOCUMENTS, other.documents())), 1.0)
+        out = made.handle(received(other, pack(PayloadKind.DOCUMENTS, other.documents())), 1.0)
         sizes.append([len(message.members) for message in out if isinstance(message, m.MembersChanged)])
     assert sizes == [[2], [], []]
     assert [len(message.members) for message in settled(made, m.MembersChanged)] == [4]
@@ -74,7 +74,7 @@ def test_an_expired_record_is_announced_and_adds_no_member() -> None:
     late = MESH.founder("late", given=grant(expires=WALL))
     made = core()
     made.settle(0.0)
-    made.handle(received(TALKER, pack(Word.DOCUMENTS, late.documents())), 1.0)
+    made.handle(received(TALKER, pack(PayloadKind.DOCUMENTS, late.documents())), 1.0)
     (announced,) = (message for message in made.settle(1.0) if isinstance(message, m.MembersChanged))
     assert set(announced.members) == {node.key for node in (OWN, TALKER, *OTHERS)}
     assert announced.expired == {late.key}
@@ -90,12 +90,12 @@ def test_stored_documents_count_in_any_order_and_batch_size(at_once: int, monkey
 
 def introduction_of(node: Node) -> m.Received:
     """The request of a member that has no documents but its own."""
-    payload = presentation(EMPTY, node.certificates, read_record(node.record(1)))
+    payload = introduction_payload(EMPTY, node.certificates, read_record(node.record(1)))
     return m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(node.curve), payload)
 
 
 def repair_request_of(node: Node) -> m.Received:
-    return received(node, pack(Word.NEED, [other.key for other in OTHERS]))
+    return received(node, pack(PayloadKind.GET_WITH_CERTIFICATES, [other.key for other in OTHERS]))
 
 
 @pytest.mark.parametrize("request_of", [introduction_of, repair_request_of])
@@ -117,17 +117,17 @@ def test_the_answers_to_one_member_are_rate_limited(
 def test_an_eviction_goes_to_the_evicted_node_and_its_member_is_announced_as_gone() -> None:
     made, evicted = core(), OTHERS[0]
     eviction = MESH.evict(evicted)
-    out = made.handle(received(TALKER, pack(Word.DOCUMENTS, [eviction.raw])), 1.0)
-    (notice,) = [message for message in out if isinstance(message, m.SendGuest)]
+    out = made.handle(received(TALKER, pack(PayloadKind.DOCUMENTS, [eviction.raw])), 1.0)
+    (notice,) = [message for message in out if isinstance(message, m.SendStranger)]
     assert notice.to == x25519_public(evicted.curve)
-    assert unpack(notice.payload) == (Word.DOCUMENTS, [MESH.admin.raw, eviction.raw])
+    assert unpack(notice.payload) == (PayloadKind.DOCUMENTS, [MESH.admin.raw, eviction.raw])
     (announced,) = settled(made, m.MembersChanged)
     assert evicted.key not in announced.members
     assert announced.gone == ((evicted.key, "evict"),)
 
 
 def learned(made: Membership, *documents: Document) -> list[m.Learned]:
-    out = made.handle(received(TALKER, pack(Word.DOCUMENTS, [document.raw for document in documents])), 1.0)
+    out = made.handle(received(TALKER, pack(PayloadKind.DOCUMENTS, [document.raw for document in documents])), 1.0)
     return [message for message in out if isinstance(message, m.Learned)]
 
 
@@ -143,7 +143,7 @@ def test_a_countersignature_is_saved_before_the_admitted_node_has_a_record() -> 
     joiner = MESH.joined("joiner", invite, OWN)
     certificate = joiner.credentials[-2].raw
     proof = possession(joiner.wireguard, x25519_public(OWN.curve), certificate)
-    request = pack(Word.ASK, [invite.document.raw, certificate, proof])
+    request = pack(PayloadKind.JOIN_REQUEST, [invite.document.raw, certificate, proof])
     made.handle(m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(joiner.curve), request), 1.0)
     assert settled(made, m.Learned) == [m.Learned(MESH.id, tuple(joiner.certificates[-3:]))]
 
@@ -171,11 +171,11 @@ def test_an_annex_is_pushed_on_at_once_and_announced() -> None:
     annex = TALKER.annex("offer", 2)
     (pushed,) = spread(made, TALKER, annex)
     assert TALKER.key not in pushed.to
-    assert unpack(pushed.payload) == (Word.DOCUMENTS, [annex.raw])
+    assert unpack(pushed.payload) == (PayloadKind.DOCUMENTS, [annex.raw])
     out = list(made.settle(1.0))
     (changed,) = [message for message in out if isinstance(message, m.AnnexesChanged)]
     assert {label: each.raw for label, each in changed.annexes[TALKER.key].items()} == {"offer": annex.raw}
-    assert [message for message in out if isinstance(message, m.RootChanged)]
+    assert [message for message in out if isinstance(message, m.DigestChanged)]
     assert not [message for message in out if isinstance(message, m.MembersChanged)]
 
 
@@ -246,14 +246,16 @@ def test_no_annexes_are_announced_while_there_are_none() -> None:
 def test_an_annex_that_is_refused_is_counted_and_not_passed_on() -> None:
     made = core()
     forged = seal_annex(MESH.id, TALKER.key, "a", 2, b"body", OTHERS[0].identity)
-    assert made.handle(received(TALKER, pack(Word.DOCUMENTS, [forged.raw])), 1.0) == []
+    assert made.handle(received(TALKER, pack(PayloadKind.DOCUMENTS, [forged.raw])), 1.0) == []
     assert settled(made, m.AnnexesChanged) == []
     assert made.ledger.refused == {"bad-signature": 1}
 
 
 def test_an_alarm_about_two_documents_with_one_counter_is_over_when_no_other_comes() -> None:
     def deliver_record(name: str, counter: int, now: float) -> list[Message]:
-        return made.handle(received(TALKER, pack(Word.DOCUMENTS, [TALKER.record(counter, OwnRecord(name)).raw])), now)
+        return made.handle(
+            received(TALKER, pack(PayloadKind.DOCUMENTS, [TALKER.record(counter, OwnRecord(name)).raw])), now
+        )
 
     def ends(now: float) -> list[str]:
         return [message.code for message in made.settle(now) if isinstance(message, m.AlarmOver)]

@@ -29,8 +29,8 @@ def members(before: list[set[int]], name: str = "web") -> Members:
 
 def leads_to(everybody: Members, *dead: int) -> list[int]:
     names = MeshNames()
-    names.take(everybody)
-    names.prune(frozenset(NODES[one].key for one in dead))
+    names.set_members(everybody)
+    names.set_pruned(frozenset(NODES[one].key for one in dead))
     return sorted([node.key for node in NODES].index(key) for key in names.called("web"))
 
 
@@ -50,7 +50,7 @@ def test_members_share_a_name_if_no_record_orders_them() -> None:
 
 def test_the_address_of_the_first_has_its_name_and_that_of_another_its_id() -> None:
     names = MeshNames()
-    names.take(members([set(), {0}]))
+    names.set_members(members([set(), {0}]))
     first, second = NODES[0].key, NODES[1].key
     assert (names.canonical(first), names.canonical(second)) == ("web", node_id(second))
 

@@ -15,7 +15,7 @@ from smeg.membership import repair
 from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY, FAN_OUT
 from smeg.membership.repair import MAX_LISTED, MAX_RANGES
-from smeg.wire import Word, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, Node
 from tests.membership.replicas import merged
 
@@ -43,7 +43,7 @@ def annex(number: int, label: int, counter: int) -> bytes:
 def knowing(counters: dict[int, int]) -> Ledger:
     """The ledger of a node that knows these nodes, each by its record with this counter."""
     made = Ledger(MESH.id, VERIFIER)
-    made.take((raw for number, counter in counters.items() for raw in documents_of(number, counter)), WALL)
+    made.accept_documents((raw for number, counter in counters.items() for raw in documents_of(number, counter)), WALL)
     return made
 
 
@@ -55,15 +55,15 @@ def converse(left: Ledger, right: Ledger) -> tuple[int, int, int]:
     while waiting:
         receiver, sender, payload = waiting.popleft()
         messages += 1
-        word, items = unpack(payload)
-        if word is Word.DOCUMENTS:
+        kind, items = unpack(payload)
+        if kind is PayloadKind.DOCUMENTS:
             documents += len(payload)
-            incomplete = receiver.take(items, WALL).incomplete
+            incomplete = receiver.accept_documents(items, WALL).incomplete
             if incomplete:
                 waiting.append((sender, receiver, receiver.repair.need(sorted(incomplete))))
             continue
         overhead += len(payload)
-        waiting.extend((sender, receiver, answer) for answer in receiver.repair.answer(word, items))
+        waiting.extend((sender, receiver, answer) for answer in receiver.repair.answer(kind, items))
     return overhead, documents, messages
 
 
@@ -129,7 +129,7 @@ def replica(size: int, newer: int = 0) -> Ledger:
     """The ledger of a node that knows so many nodes, some of them by a newer record."""
     made = _first_records(size).fork()
     if newer:
-        made.take((documents_of(number, 2)[-1] for number in range(0, size, size // newer)), WALL)
+        made.accept_documents((documents_of(number, 2)[-1] for number in range(0, size, size // newer)), WALL)
     return made
 
 
@@ -170,28 +170,28 @@ def test_ranges_that_differ_are_described_in_one_message() -> None:
 )
 def test_malformed_parts_are_refused(items: list[bytes]) -> None:
     with pytest.raises(RemoteError):
-        knowing({1: 1}).repair.answer(Word.PARTS, items)
+        knowing({1: 1}).repair.answer(PayloadKind.RANGE_DIGESTS, items)
 
 
 @pytest.mark.parametrize("items", [[b""], [b"", bytes(15)], [b"", bytes(16 * MAX_LISTED + 16)], [b"", b""] * 17])
 def test_a_malformed_listing_is_refused(items: list[bytes]) -> None:
     with pytest.raises(RemoteError):
-        knowing({1: 1}).repair.answer(Word.LISTING, items)
+        knowing({1: 1}).repair.answer(PayloadKind.KEY_DIGESTS, items)
 
 
 def test_an_empty_range_is_filled_without_a_request() -> None:
     ledger = knowing({1: 1, 2: 1})
-    answers = ledger.repair.answer(Word.PARTS, [b"", EMPTY * FAN_OUT])
+    answers = ledger.repair.answer(PayloadKind.RANGE_DIGESTS, [b"", EMPTY * FAN_OUT])
     assert answers == ledger.repair.documents(ledger.replica.digest)
 
 
 def test_a_node_is_asked_for_by_the_beginning_of_its_key_and_a_short_one_names_nobody() -> None:
     ledger, key = knowing({1: 1, 2: 1}), NODES[1].key
     for name in (key, key[:8]):
-        assert ledger.repair.answer(Word.NEED, [name]) == ledger.repair.documents([key])
+        assert ledger.repair.answer(PayloadKind.GET_WITH_CERTIFICATES, [name]) == ledger.repair.documents([key])
     for nobody in (key[:7], key + b"0", b"", bytes(8)):
-        assert ledger.repair.answer(Word.NEED, [nobody]) == []
-    assert ledger.repair.need([key]) == pack(Word.NEED, [key])
+        assert ledger.repair.answer(PayloadKind.GET_WITH_CERTIFICATES, [nobody]) == []
+    assert ledger.repair.need([key]) == pack(PayloadKind.GET_WITH_CERTIFICATES, [key])
 
 
 # Annexes.
@@ -202,7 +202,7 @@ ANNEXES = st.sets(st.tuples(st.integers(0, 5), st.integers(0, 30), st.integers(1
 
 def with_annexes(known: dict[int, int], annexes: set[tuple[int, int, int]]) -> Ledger:
     made = knowing(known)
-    made.take((annex(*each) for each in annexes), WALL)
+    made.accept_documents((annex(*each) for each in annexes), WALL)
     return made
 
 
@@ -240,18 +240,20 @@ def test_an_empty_replica_gets_annexes_after_everything_else() -> None:
     assert set(sent[-2:]) == annexes
 
 
-@pytest.mark.parametrize("word", [Word.HELD, Word.LACK])
+@pytest.mark.parametrize("kind", [PayloadKind.GET_OTHER_DOCUMENTS, PayloadKind.GET_OTHER_ANNEXES])
 @pytest.mark.parametrize(
     "items",
     [[], [b""], [bytes(32)], [bytes(31), b""], [bytes(32), b"1234567"], [bytes(32), bytes(8 * MAX_ANNEXES + 8)]],
 )
-def test_a_malformed_list_of_annexes_is_refused(word: Word, items: list[bytes]) -> None:
+def test_a_malformed_list_of_annexes_is_refused(kind: PayloadKind, items: list[bytes]) -> None:
     with pytest.raises(RemoteError):
-        knowing({1: 1}).repair.answer(word, items)
+        knowing({1: 1}).repair.answer(kind, items)
 
 
 def test_a_claim_of_unknown_annexes_causes_one_request_and_a_finite_answer() -> None:
     ledger = with_annexes({1: 1}, {(1, 1, 2)})
-    answers = ledger.repair.answer(Word.HELD, [NODES[1].key, bytes(8 * 5)])
-    assert [unpack(answer)[0] for answer in answers] == [Word.DOCUMENTS, Word.LACK]
-    assert ledger.repair.answer(Word.LACK, [NODES[1].key, NODES[1].annex("label 1", 2).hash[:8]]) == []
+    answers = ledger.repair.answer(PayloadKind.GET_OTHER_DOCUMENTS, [NODES[1].key, bytes(8 * 5)])
+    assert [unpack(answer)[0] for answer in answers] == [PayloadKind.DOCUMENTS, PayloadKind.GET_OTHER_ANNEXES]
+    assert (
+        ledger.repair.answer(PayloadKind.GET_OTHER_ANNEXES, [NODES[1].key, NODES[1].annex("label 1", 2).hash[:8]]) == []
+    )

@@ -79,7 +79,7 @@ def test_the_digest_of_a_node_is_what_every_version_computes() -> None:
         assert made.digest.of() == digest_of_one(marks + hashes)
         annexes = [annex_of(NODE.annex(label)) for label in ("one", "two")]
         for annex in annexes:
-            made.attach(annex)
+            made.add_annex(annex)
         annexes_hash = blake2b(b"".join(sorted(annex.hash for annex in annexes)), digest_size=32).digest()
         assert made.digest.of() == digest_of_one(marks + hashes + annexes_hash)
 
@@ -91,7 +91,7 @@ def digest_of_one(known: bytes) -> bytes:
 def test_the_vector_clock_is_the_counters_of_the_newest_records() -> None:
     made = Replica()
     for counter in (3, 1, 7, 5):
-        made.add(record_of(NODE.record(counter)))
+        made.add_record(record_of(NODE.record(counter)))
     assert made.clock() == {NODE.key: 7}
 
 
@@ -99,12 +99,12 @@ def test_a_counter_beyond_its_largest_step_is_refused_and_the_author_can_still_u
     made = Replica()
     for counter in (0, 5):
         with pytest.raises(RemoteError) as refused:
-            made.add(record_of(NODE.record(counter + MAX_STEP + 1)))
+            made.add_record(record_of(NODE.record(counter + MAX_STEP + 1)))
         assert refused.value.problem.code == "counter-step"
-        made.add(record_of(NODE.record(5)))
+        made.add_record(record_of(NODE.record(5)))
     assert made.clock() == {NODE.key: 5}
-    assert made.add(record_of(NODE.record(6))) is Outcome.NEWER
-    assert made.add(record_of(NODE.record(6 + MAX_STEP))) is Outcome.NEWER
+    assert made.add_record(record_of(NODE.record(6))) is Outcome.NEWER
+    assert made.add_record(record_of(NODE.record(6 + MAX_STEP))) is Outcome.NEWER
 
 
 @pytest.fixture(params=[False, True], ids=["in order", "in reverse"])

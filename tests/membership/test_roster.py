@@ -261,7 +261,7 @@ def test_one_members_update_checks_only_that_member() -> None:
     counting = Counting(ledger.mesh, ledger.replica, ledger.chain)
     counting.update(ledger.replica, WALL)
     checked.clear()
-    ledger.replica.add(VERIFIER.read(crowd[7].record(9).raw))  # type: ignore[arg-type]
+    ledger.replica.add_record(VERIFIER.read(crowd[7].record(9).raw))  # type: ignore[arg-type]
     counting.update([crowd[7].key], WALL)
     assert checked == [crowd[7].key]
 

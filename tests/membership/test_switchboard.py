@@ -94,7 +94,7 @@ def test_an_evicted_node_is_a_stranger() -> None:
     assert not passes(made, curve(CLIENT), HOME.id, Channel.MEMBERSHIP)
     assert curve(CLIENT) not in made.curves
     with pytest.raises(RemoteError):
-        made.line(m.SendMember(HOME.id, Channel.MEMBERSHIP, CLIENT.key, b""))
+        made.target_of(m.SendMember(HOME.id, Channel.MEMBERSHIP, CLIENT.key, b""))
 
 
 @QUICK
@@ -110,9 +110,9 @@ def test_any_head_is_a_message_or_a_remote_error(key: bytes, mesh: str, channel:
 
 
 def test_a_peer_is_dialled_where_its_record_says_and_a_client_nowhere() -> None:
-    to_peer = board().line(m.SendMember(HOME.id, Channel.MEMBERSHIP, FOUNDER.key, b""))
+    to_peer = board().target_of(m.SendMember(HOME.id, Channel.MEMBERSHIP, FOUNDER.key, b""))
     assert (to_peer.curve, to_peer.endpoints) == (curve(FOUNDER), (Endpoint("192.0.2.1", 51800),))
-    to_client = board().line(m.SendMember(HOME.id, Channel.MEMBERSHIP, CLIENT.key, b""))
+    to_client = board().target_of(m.SendMember(HOME.id, Channel.MEMBERSHIP, CLIENT.key, b""))
     assert (to_client.curve, to_client.endpoints) == (curve(CLIENT), ())
 
 
@@ -128,10 +128,10 @@ def test_a_key_leads_to_its_holders_and_to_where_they_are_dialled_mesh_by_mesh()
 
 def test_a_stranger_is_reached_where_it_was_dialled_or_over_its_own_connection() -> None:
     made = board()
-    to_stranger = m.SendGuest(HOME.id, Channel.WELCOME, STRANGER, b"")
-    assert made.line(to_stranger).endpoints == ()
+    to_stranger = m.SendStranger(HOME.id, Channel.WELCOME, STRANGER, b"")
+    assert made.target_of(to_stranger).endpoints == ()
     made.dialled(m.Dial(HOME.id, STRANGER, ENDPOINTS))
-    assert made.line(to_stranger).endpoints == ENDPOINTS
+    assert made.target_of(to_stranger).endpoints == ENDPOINTS
 
 
 def test_of_two_members_who_claim_one_curve_key_the_lower_keeps_it() -> None:

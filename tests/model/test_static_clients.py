@@ -29,8 +29,8 @@ from smeg.model.static_clients import (
     MAX_STATIC,
     StaticClient,
     body,
+    clients_after_command,
     read_clients,
-    revised,
     static_clients,
     still_valid,
 )
@@ -159,18 +159,22 @@ def test_other_members_route_through_the_peer_while_it_lists_the_client() -> Non
 
 def added(clients: tuple[StaticClient, ...], name: str, **more: object) -> tuple[StaticClient, ...]:
     key = wireguard_text(name.encode().ljust(32, b"x"))
-    return revised(clients, "add-static", {"name": name, "wireguard": key, **more}, WALL, WALL + 50 * LIFETIME)
+    return clients_after_command(
+        clients, "add-static", {"name": name, "wireguard": key, **more}, WALL, WALL + 50 * LIFETIME
+    )
 
 
 def test_they_come_and_go_by_name() -> None:
     both = added(added((), "phone"), "laptop", expires=60)
     assert [(each.name, each.expires) for each in both] == [("phone", WALL + LIFETIME), ("laptop", WALL + 60)]
-    assert [each.name for each in revised(both, "delete-static", {"name": "phone"}, WALL, 0)] == ["laptop"]
+    assert [each.name for each in clients_after_command(both, "delete-static", {"name": "phone"}, WALL, 0)] == [
+        "laptop"
+    ]
 
 
 def test_none_outlives_the_membership_of_its_peer() -> None:
     arguments = {"name": "phone", "wireguard": wireguard_text(b"\1" * 32)}
-    (client,) = revised((), "add-static", arguments, WALL, WALL + 5)
+    (client,) = clients_after_command((), "add-static", arguments, WALL, WALL + 5)
     assert client.expires == WALL + 5
 
 
@@ -201,7 +205,7 @@ def test_an_impossible_change_is_refused_with_a_code_and_a_hint(
     command: str, arguments: dict[str, object], code: str
 ) -> None:
     with pytest.raises(LocalError) as caught:
-        revised((PHONE,), command, arguments, WALL, WALL + 10 * LIFETIME)
+        clients_after_command((PHONE,), command, arguments, WALL, WALL + 10 * LIFETIME)
     assert caught.value.problem.code == code
     assert caught.value.problem.hint
     assert ("did you mean ph-one?" in caught.value.problem.message) == (arguments.get("name") == "Ph one")

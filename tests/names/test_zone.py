@@ -217,11 +217,11 @@ def test_members_and_this_host_itself_may_ask_and_nobody_else() -> None:
     everybody = members([("a", BLANK)])
     zone = zone_of(everybody)
     address = next(iter(everybody.values())).address
-    assert zone.serves(address)
-    assert zone.serves(IPv6Address("::1"))
-    assert zone.serves(IPv4Address("127.0.0.7"))
+    assert zone.allows_client(address)
+    assert zone.allows_client(IPv6Address("::1"))
+    assert zone.allows_client(IPv4Address("127.0.0.7"))
     for other in (IPv6Address("2001:db8::1"), IPv6Address(int(address) ^ 1 << 64), IPv4Address("192.0.2.1")):
-        assert not zone.serves(other)
+        assert not zone.allows_client(other)
 
 
 def test_a_mesh_counts_once_it_has_started_and_no_more_when_it_has_stopped() -> None:
@@ -261,9 +261,9 @@ def test_a_mesh_called_as_another_ones_id_takes_nothing_from_it() -> None:
 
 def test_an_index_reports_whether_the_members_have_changed() -> None:
     index, everybody = MeshNames(), members([("a", alias("b"))])
-    assert index.take(everybody)
-    assert not index.take(Members.of(everybody))
-    assert index.take(Members())
+    assert index.set_members(everybody)
+    assert not index.set_members(Members.of(everybody))
+    assert index.set_members(Members())
     assert list(index.labels()) == []
 
 

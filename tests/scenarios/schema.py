@@ -66,7 +66,7 @@ SCALARS: dict[object, tuple[str, Mapping[str, Any] | None]] = {
     GroupSize: (f"0*[1-9][0-9]*|{SHARE}|rest", {**WHOLE, "minimum": 1, "maximum": LARGEST}),
     Mebibytes: (notation.SIZE_PATTERN, WHOLE),
     Factor: (r"[0-9]+(\.[0-9]+)?", {"type": "number", "minimum": 0.1, "maximum": 1000}),
-    bool: (notation.TRUTH_PATTERN, None),
+    bool: (notation.BOOLEAN_PATTERN, None),
     Begins: ("|".join(state.value for state in Begins), None),
     **dict.fromkeys((MeshName, EventName, ProblemCode), (NAME.pattern, None)),
 }

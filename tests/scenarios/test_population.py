@@ -11,7 +11,7 @@ from scenarios.simulated.simulation import World
 from smeg.documents.certificates import Role
 from smeg.documents.verifier import Verifier
 from smeg.membership.ledger import Ledger
-from smeg.wire import Word
+from smeg.wire import PayloadKind
 from tests.standing_mesh import StandingMesh
 
 
@@ -53,8 +53,8 @@ def test_its_documents_pass_a_new_verifier() -> None:
     known = world.ledger(world.mesh)
     fresh = Ledger(world.mesh, Verifier())
     for host in world.hosts:
-        assert not fresh.take(host.disk.load_mesh(world.mesh).documents, WALL_START).alarms
-    fresh.take(known.chain.documents(), WALL_START)
+        assert not fresh.accept_documents(host.disk.load_mesh(world.mesh).documents, WALL_START).alarms
+    fresh.accept_documents(known.chain.documents(), WALL_START)
     assert fresh.refused == {}
     assert fresh.replica == known.replica
     assert not fresh.roster.quarantined
@@ -64,11 +64,11 @@ def test_its_documents_pass_a_new_verifier() -> None:
 
 def test_at_the_start_nobody_has_to_send_documents_and_later_changes_stay_apart() -> None:
     mesh = StandingMesh(10, 4)
-    words: Counter[bytes] = Counter()
-    mesh.network.recorder = lambda source, target, payload: words.update([payload[:1]])
+    kinds: Counter[bytes] = Counter()
+    mesh.network.recorder = lambda source, target, payload: kinds.update([payload[:1]])
     mesh.begin()
-    assert words[Word.ROOT.value] > 0
-    assert words[Word.DOCUMENTS.value] == 0
+    assert kinds[PayloadKind.ROOT_DIGEST.value] > 0
+    assert kinds[PayloadKind.DOCUMENTS.value] == 0
     writer, other = mesh.hosts[3], mesh.hosts[7]
     mesh.network.partition([writer.station.curve])
     mesh.change_record(writer)

@@ -23,7 +23,7 @@ _POLL_INTERVAL = 0.05
 """seconds between two checks whether the lock is still held."""
 
 
-def await_end(folder: Path, seconds: float, while_removing: float = 0.0) -> None:
+def wait_until_unlocked(folder: Path, seconds: float, while_removing: float = 0.0) -> None:
     """Wait until the lock of a folder is free, because its holder may be about to exit.
 
     The timeout is `seconds`. If the holder is `smeg-node --clean-up`, which exits by itself, it is `while_removing`.

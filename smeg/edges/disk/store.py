@@ -195,16 +195,16 @@ class Store:
         self._check_open()
         return write_archive(self._folder, self._documents)
 
-    def note_backup(self, meshes: Iterable[str]) -> None:
+    def mark_backed_up(self, meshes: Iterable[str]) -> None:
         """Note that the keys of these meshes are saved somewhere else, too."""
         for mesh in meshes:
             write_file(self._existing_folder(mesh).path / BACKED_UP, b"", PRIVATE_FILE)
 
-    def note_export(self, mesh: str) -> None:
+    def mark_root_exported(self, mesh: str) -> None:
         """Note that the user has exported the root key of this mesh to a file."""
         write_file(self._existing_folder(mesh).path / EXPORTED, b"", PRIVATE_FILE)
 
-    def save_worked(self, mesh: str, endpoints: Iterable[Endpoint]) -> None:
+    def save_endpoints(self, mesh: str, endpoints: Iterable[Endpoint]) -> None:
         """Save the endpoints at which WireGuard has answered. Raises `LocalError`: `mesh-unknown`."""
         self._existing_folder(mesh).write_endpoints(endpoints)
 

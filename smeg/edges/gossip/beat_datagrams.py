@@ -31,7 +31,7 @@ from smeg.edges.system.sockets import underlay_socket
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_EVERY
 from smeg.messages import Channel
-from smeg.wire import Word, expect, pack
+from smeg.wire import PayloadKind, expect, pack
 
 MAX_SENDERS = 4096
 """members that may send datagrams to this node. Above this number, those with the oldest offers go back to
@@ -144,7 +144,7 @@ class BeatDatagrams:
         if len(self._inbound) > MAX_SENDERS:
             _, oldest = self._inbound.popitem(last=False)
             del self._offered[oldest.curve]
-        return [pack(Word.BEAT_HERE, [number, inbound.key]), pack(Word.BEAT_BRIEF, [])]
+        return [pack(PayloadKind.UDP_BEAT_OFFER, [number, inbound.key]), pack(PayloadKind.UDP_BEAT_SHORT, [])]
 
     def receive(self) -> list[tuple[bytes, list[tuple[bytes, bytes]], bytes | None]]:
         """Returns for each datagram the member that sent it, its heartbeats with the names of their meshes, and the
@@ -164,7 +164,9 @@ class BeatDatagrams:
                 continue
             inbound.newest, inbound.contents = counter, contents
             count_traffic(self.counts, "in", Channel.HEARTBEAT.value, len(datagram))
-            acknowledgement = pack(Word.BEAT_CAME, [counter.to_bytes(4, "big")]) if counter <= MAX_TRIALS else None
+            acknowledgement = (
+                pack(PayloadKind.UDP_BEAT_ACK, [counter.to_bytes(4, "big")]) if counter <= MAX_TRIALS else None
+            )
             found.append((inbound.curve, beats, acknowledgement))
         return found
 
@@ -176,15 +178,15 @@ class BeatDatagrams:
 
     # Outgoing.
 
-    def negotiate(self, curve: bytes, word: Word, items: list[bytes]) -> None:
+    def negotiate(self, curve: bytes, kind: PayloadKind, items: list[bytes]) -> None:
         """A member offers to receive datagrams, reports which one has arrived, or says that it understands brief ones.
         Raises `RemoteError`."""
-        if word is Word.BEAT_HERE:
+        if kind is PayloadKind.UDP_BEAT_OFFER:
             number, key = expect(items, NUMBER, KEY)
             self._outbound[curve] = _Outbound(number, key)
             return
         outbound = self._outbound.get(curve)
-        if word is Word.BEAT_BRIEF:
+        if kind is PayloadKind.UDP_BEAT_SHORT:
             if outbound is not None:
                 outbound.brief = True
             return

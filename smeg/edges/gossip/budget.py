@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from smeg.allowance import Allowances
+from smeg.allowance import TokenBuckets
 from smeg.edges.gossip.routers import Limits
 from smeg.messages import Channel
 
@@ -11,8 +11,8 @@ class Budget:
     """Each member has its own budget, so a member that sends too much does not slow down the others."""
 
     def __init__(self, limits: Limits) -> None:
-        self._gossip = Allowances(limits.member_bytes_rate, limits.member_bytes_burst, None, limits.max_inbound)
-        self._tunnels = Allowances(limits.tunnel_bytes_rate, limits.tunnel_bytes_burst, None, limits.max_inbound)
+        self._gossip = TokenBuckets(limits.member_bytes_rate, limits.member_bytes_burst, None, limits.max_inbound)
+        self._tunnels = TokenBuckets(limits.tunnel_bytes_rate, limits.tunnel_bytes_burst, None, limits.max_inbound)
         self._bytes_per_message = limits.member_message_bytes
 
     def take(self, curve: bytes, channel: bytes, size: int, now: float) -> bool:

@@ -20,7 +20,7 @@ from smeg.edges.gossip.window import Window
 from smeg.errors import RemoteError
 from smeg.messages.paths import LOCALHOST
 from smeg.schedule import Schedule
-from smeg.wire import MAX_PAYLOAD, Word, pack, unpack
+from smeg.wire import MAX_PAYLOAD, PayloadKind, pack, unpack
 
 MAX_SOCKETS = 256
 """members for which a daemon may have sockets at the same time."""
@@ -116,7 +116,7 @@ class TunnelSockets:
             packets = _read(member_socket.socket)
             if not packets:
                 continue
-            payload = pack(Word.DATAGRAMS, (_NUMBER.pack(member_socket.window.next_number()), *packets))
+            payload = pack(PayloadKind.DATAGRAMS, (_NUMBER.pack(member_socket.window.next_number()), *packets))
             if member_socket.window.is_open(now) and self._send(mesh, key, payload):
                 member_socket.window.sent(len(payload), now)
                 member_socket.used_at = now
@@ -126,15 +126,15 @@ class TunnelSockets:
     def receive(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> None:
         """Handle a message of a member: packets for this host's WireGuard, or an acknowledgement. Raises
         `RemoteError` for anything else."""
-        word, items = unpack(payload)
-        if not items or len(items[0]) != _NUMBER.size or word not in (Word.DATAGRAMS, Word.TAKEN):
+        kind, items = unpack(payload)
+        if not items or len(items[0]) != _NUMBER.size or kind not in (PayloadKind.DATAGRAMS, PayloadKind.DATAGRAMS_ACK):
             raise RemoteError("wrong-parts", "the message holds neither WireGuard packets nor a report about them")
         number, *packets = items
-        if word is Word.TAKEN:
+        if kind is PayloadKind.DATAGRAMS_ACK:
             if (mesh, key) in self._member_sockets:
                 self._member_sockets[mesh, key].window.acknowledged(_NUMBER.unpack(number)[0], now)
             return
-        self._send(mesh, key, pack(Word.TAKEN, (number,)))
+        self._send(mesh, key, pack(PayloadKind.DATAGRAMS_ACK, (number,)))
         member_socket = self._member_sockets.get((mesh, key))
         if member_socket is None and any(packet.startswith(_HANDSHAKE) for packet in packets):
             member_socket = self._socket_for(mesh, key, now)

@@ -10,7 +10,7 @@ from collections.abc import Container
 
 import zmq
 
-from smeg.allowance import Allowance, Allowances
+from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.documents.keys import KEY_BYTES
 from smeg.edges.gossip.budget import Budget
 from smeg.edges.gossip.frames import FROM_GUEST, FROM_UNKNOWN_SERVER, HELLO, HELLO_ANSWER
@@ -54,10 +54,10 @@ class MessageFilter:
     def __init__(self, policy: AccessPolicy, dialled: Container[bytes], limits: Limits) -> None:
         self._policy = policy
         self._dialled = dialled
-        self._guests = Allowances(
+        self._guests = TokenBuckets(
             limits.guest_messages_rate,
             limits.guest_messages_burst,
-            Allowance(limits.all_guests_messages_rate, limits.all_guests_messages_burst),
+            TokenBucket(limits.all_guests_messages_rate, limits.all_guests_messages_burst),
             limits.max_inbound_for_guests,
         )
         self._members = Budget(limits)

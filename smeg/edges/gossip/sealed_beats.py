@@ -18,7 +18,7 @@ from hmac import compare_digest
 
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_BYTES
-from smeg.wire import Word
+from smeg.wire import PayloadKind
 
 NUMBER = 4
 KEY = 16
@@ -60,7 +60,7 @@ def unseal(datagram: bytes, key: bytes, previous: bytes = b"") -> tuple[int, byt
     if not compare_digest(tag, _tag(key, head + body)):
         raise RemoteError("datagram", "a datagram whose tag is wrong")
     items = (body[at : at + _NAME + _BEAT] for at in range(0, len(body), _NAME + _BEAT))
-    return _HEAD.unpack(head)[1], body, [(item[:_NAME], Word.BEAT.value + item[_NAME:]) for item in items]
+    return _HEAD.unpack(head)[1], body, [(item[:_NAME], PayloadKind.BEAT.value + item[_NAME:]) for item in items]
 
 
 def _tag(key: bytes, contents: bytes) -> bytes:

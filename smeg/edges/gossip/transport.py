@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 
 import zmq
 
-from smeg.allowance import Allowance
+from smeg.allowance import TokenBucket
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret
 from smeg.edges.gossip.descriptors import round_trip
@@ -89,7 +89,7 @@ class Transport:
         self._counts: Counter[str] = Counter()
         self._events: list[Event] = []
         self._policy = AccessPolicy(
-            Allowance(limits.guests_rate, limits.guests_burst), limits.max_inbound, limits.max_inbound_for_guests
+            TokenBucket(limits.guests_rate, limits.guests_burst), limits.max_inbound, limits.max_inbound_for_guests
         )
         self._now = 0.0
         """The time of the last `receive` or `act`."""

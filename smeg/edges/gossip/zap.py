@@ -14,7 +14,7 @@ from enum import Enum
 
 import zmq
 
-from smeg.allowance import Allowance
+from smeg.allowance import TokenBucket
 from smeg.documents.keys import KEY_BYTES
 from smeg.edges.gossip.routers import RouterInbox
 
@@ -40,7 +40,7 @@ class AccessPolicy:
     """Members are let in while there is room. Guests are let in at a limited rate, and only while there is much
     room. An evicted node is a guest like any other key."""
 
-    def __init__(self, guests: Allowance, room: int, guest_room: int) -> None:
+    def __init__(self, guests: TokenBucket, room: int, guest_room: int) -> None:
         self.members: Container[bytes] = frozenset()
         self.active_connections = 0
         """The number of connections on which something has arrived. The owner keeps it up to date."""

@@ -77,14 +77,14 @@ class Systemd:
         read-only."""
         return can_write(_ENABLED) and not self._unit_file().startswith(str(_BOOTED))
 
-    def keep(self) -> None:
+    def enable_at_boot(self) -> None:
         """Start the program at every boot from now on, if possible."""
         self._install_units()
         if self.at_boot:
             _systemctl("enable", self._unit)
 
     def start(self) -> None:
-        self.keep()
+        self.enable_at_boot()
         self._launch("start")
 
     def restart(self) -> None:
@@ -170,7 +170,7 @@ class Background:
     def log(self) -> str:
         return f"tail {self._file}"
 
-    def keep(self) -> None:
+    def enable_at_boot(self) -> None:
         """Does nothing: a background process cannot start at boot."""
 
     def start(self) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
-from smeg.model.device import MARK
+from smeg.model.device import DIRECT_MARK
 
 # Operations of classic BPF (linux/bpf_common.h).
 LOAD_BYTE = 0x30
@@ -44,7 +44,7 @@ def underlay_socket(family: socket.AddressFamily, kind: int) -> socket.socket:
     the privilege to set a mark, it is an ordinary socket."""
     made = socket.socket(family, kind)
     with suppress(PermissionError):
-        made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
+        made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
     return made
 
 

@@ -32,7 +32,7 @@ from smeg.edges.wireguard.host_ipv4 import run_ip_batch
 from smeg.edges.wireguard.routes import EXIT_RULE, METRIC, UNMARKED_TABLE, Routes
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
-from smeg.model.device import EXIT_MARK, MARK
+from smeg.model.device import DIRECT_MARK, EXIT_MARK
 from smeg.model.exits import GOSSIP_DSCP
 from smeg.model.host_plan import Attachment, GuardSettings, Network
 
@@ -56,7 +56,7 @@ _NEAR_4 = ("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.
 _NEAR_6 = ("::1", "fc00::/7", "fe80::/10", "ff00::/8")
 """Destinations that are not on the internet: RFC 1918, RFC 3927, RFC 6598, RFC 4193, RFC 4291."""
 _EXIT = f"{EXIT_MARK:#x}"
-_DIRECT = f"{MARK:#x}"
+_DIRECT = f"{DIRECT_MARK:#x}"
 _STALE = f"{EXIT_MARK + 1:#x}"
 _MARK_FOR_EXIT = f"meta mark set {_EXIT}"
 _MARK_DIRECT = f"meta mark set {_DIRECT}"

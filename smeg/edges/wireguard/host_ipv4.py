@@ -14,17 +14,17 @@ from smeg.edges.system.host_routes import PROTOCOL
 from smeg.edges.system.interfaces import ipv4_addresses, mesh_interfaces
 from smeg.edges.system.sysctls import set_ipv4_sysctl
 from smeg.edges.wireguard.routes import GOSSIP_RULE, HOST_RULE, METRIC, UNMARKED_RULE
-from smeg.model.device import MARK
+from smeg.model.device import DIRECT_MARK
 from smeg.model.exits import GOSSIP_DSCP
 from smeg.model.host_plan import Attachment
 from smeg.model.ipv4 import PRIVATE, is_private
 from smeg.model.shares import WIDEST
 
-SHARED_TABLE = MARK + (2 << 24)
+SHARED_TABLE = DIRECT_MARK + (2 << 24)
 _RULES = (
     f"priority {HOST_RULE} lookup main suppress_prefixlength {WIDEST - 1}",
     f"priority {GOSSIP_RULE} tos {GOSSIP_DSCP << 2:#x} lookup main",
-    f"priority {UNMARKED_RULE} not fwmark {MARK} lookup {SHARED_TABLE}",
+    f"priority {UNMARKED_RULE} not fwmark {DIRECT_MARK} lookup {SHARED_TABLE}",
 )
 
 

@@ -36,7 +36,7 @@ from smeg.edges.wireguard.netlink_errors import explained, port_in_use
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError
-from smeg.model.device import MARK, DeviceState, InterfaceSpec, PeerStats, RemovePeer, SetPeer, WgPeer
+from smeg.model.device import DIRECT_MARK, DeviceState, InterfaceSpec, PeerStats, RemovePeer, SetPeer, WgPeer
 from smeg.model.ipv4 import mapped, plain
 
 MESSAGE_BYTES = 32 << 10
@@ -101,8 +101,8 @@ class KernelBackend(HostBackend):
             changes += attribute(_PRIVATE_KEY, spec.private_key.reveal())
         if listen_port not in (0, number_in(device, _LISTEN_PORT)):
             changes += attribute(_LISTEN_PORT, U16.pack(listen_port))
-        if number_in(device, _FWMARK) != MARK:
-            changes += attribute(_FWMARK, U32.pack(MARK))
+        if number_in(device, _FWMARK) != DIRECT_MARK:
+            changes += attribute(_FWMARK, U32.pack(DIRECT_MARK))
         try:
             if changes:
                 self._set("set key, port and mark", changes)

@@ -19,7 +19,7 @@ from ipaddress import ip_address
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.underlay import source_address
 from smeg.edges.wireguard.relay_offload import RelayOffload
-from smeg.model.device import INITIATION_BYTES, MARK
+from smeg.model.device import DIRECT_MARK, INITIATION_BYTES
 from smeg.tunnels.path_probes import MAGIC
 from smeg.tunnels.relaying import (
     COOKIE,
@@ -80,7 +80,7 @@ class WireGuardPort:
             raw.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
             # The same firewall mark as on WireGuard's own packets keeps them out of tunnels.
             with suppress(PermissionError):
-                raw.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
+                raw.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
             _attach(raw, self._port, ())
         except OSError:
             raw.close()

@@ -30,13 +30,13 @@ from smeg.edges.system.host_routes import PROTOCOL as PROTOCOL
 from smeg.edges.system.interfaces import ipv6_addresses
 from smeg.edges.wireguard.rtnetlink import KernelRoute, Link, RouteSocket, RoutingRule, check_ipv6
 from smeg.errors import LocalError
-from smeg.model.device import EXIT_MARK, MARK, InterfaceSpec, Table
+from smeg.model.device import DIRECT_MARK, EXIT_MARK, InterfaceSpec, Table
 from smeg.model.exits import GOSSIP_DSCP
 
 MAIN_TABLE = 254
-UNMARKED_TABLE = MARK
+UNMARKED_TABLE = DIRECT_MARK
 """All meshes share this table, so that the longest match among all of their routes counts."""
-OVERLAY_TABLE = MARK + (1 << 24)
+OVERLAY_TABLE = DIRECT_MARK + (1 << 24)
 
 # The priorities of the rules, in the order in which the kernel applies them. The host's own rules follow.
 EXIT_RULE = 21244
@@ -201,7 +201,7 @@ class Routes:
 
 def own_table(index: int) -> int:
     """The number of the table for packets from an interface's own addresses."""
-    return MARK + index % (1 << 24)
+    return DIRECT_MARK + index % (1 << 24)
 
 
 def _shared_rules(

@@ -23,7 +23,7 @@ from pyroute2.netlink.rtnl.rtmsg import rtmsg
 from smeg.edges.system.host_routes import PROTOCOL
 from smeg.edges.wireguard.netlink import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
 from smeg.edges.wireguard.netlink_errors import GONE, device_gone, explained, ipv6_disabled
-from smeg.model.device import MARK
+from smeg.model.device import DIRECT_MARK
 
 _UNICAST = rtnl.rt_type["unicast"]
 _FIB_RULE_INVERT = 2
@@ -206,7 +206,9 @@ class RouteSocket:
         hosts, or into an encapsulation. Raises `LocalError` if there is no route."""
         family = AF_INET if address.version == 4 else AF_INET6
         without_zone = str(address).partition("%")[0]
-        query = _message(rtmsg, family=family, dst_len=address.max_prefixlen, RTA_DST=without_zone, RTA_MARK=MARK)
+        query = _message(
+            rtmsg, family=family, dst_len=address.max_prefixlen, RTA_DST=without_zone, RTA_MARK=DIRECT_MARK
+        )
         with explained("find the route", str(address)):
             (route,) = self._request(rtnl.RTM_GETROUTE, GET, query)
         if route["type"] != _UNICAST or not route.get("oif") or route.get("via") or route.get("encap_type"):
@@ -282,7 +284,7 @@ def _read_route(route: nlmsg) -> KernelRoute:
 
 def _rule(rule: RoutingRule) -> nlmsg:
     source, _, length = rule.source.partition("/")
-    mark = MARK if rule.unmarked else rule.mark
+    mark = DIRECT_MARK if rule.unmarked else rule.mark
     action = FR_ACT_NOP
     if rule.table:
         action = FR_ACT_TO_TBL
@@ -321,7 +323,7 @@ def _read_rule(rule: nlmsg) -> RoutingRule:
         table=rule.get("table") if rule["action"] == FR_ACT_TO_TBL else 0,
         source=f"{IPv6Address(rule.get('src'))}/{rule['src_len']}" if rule.get("src") else "",
         suppress=rule.get("suppress_prefixlen") == 0,
-        unmarked=inverted and mark == MARK,
+        unmarked=inverted and mark == DIRECT_MARK,
         mark=0 if inverted else mark,
         source_port=int(rule.get("sport_range", "0:0").partition(":")[0]),
         destination_port=int(rule.get("dport_range", "0:0").partition(":")[0]),

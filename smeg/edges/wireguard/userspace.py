@@ -32,7 +32,7 @@ from smeg.edges.wireguard.uapi import (
 )
 from smeg.errors import LocalError
 from smeg.model.device import (
-    MARK,
+    DIRECT_MARK,
     DeviceState,
     InterfaceSpec,
     PeerStats,
@@ -144,8 +144,8 @@ class UserspaceBackend(HostBackend):
         before = self._device()
         if before.public_key != x25519_public(spec.private_key):
             self._set("set the key", render_key(spec.private_key))
-        if before.fwmark != MARK:
-            self._set("set the mark", render_mark(MARK))
+        if before.fwmark != DIRECT_MARK:
+            self._set("set the mark", render_mark(DIRECT_MARK))
         interface.ip.bring_up(spec.name, mtu)
         # The process binds its port when the kernel reports that the link is up. If a port is set before that, a
         # failure is not reported.
