@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from collections import Counter
 from functools import cache
 from importlib import import_module
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import Any
 
 import orjson
@@ -19,6 +22,7 @@ from smeg.answers.metrics import FAMILIES
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.config.configuration import defaults, parse
+from smeg.moved import MOVES
 from tests.released.describing import commands, modules, of_token, plain
 from tests.released.kept import RELEASES, each
 
@@ -196,6 +200,16 @@ REMOVED = frozenset(Path(__file__).with_name("removed_modules.txt").read_text().
 def test_each_module_of_a_release_can_be_imported_unless_it_is_listed_as_removed(release: int) -> None:
     modules = RELEASES[release]["modules"].keys()
     assert {module for module in modules if not can_be_imported(module)} == REMOVED & modules
+
+
+@pytest.mark.parametrize("package", ["smeg", "actors", "scenarios"])
+def test_a_moved_module_can_be_the_first_import_of_a_program(package: str) -> None:
+    old = next(name for name in MOVES if name.startswith(f"{package}.") and ":" not in name)
+    subprocess.run([sys.executable, "-c", f"import {old}"], check=True)
+
+
+def test_each_old_name_leads_to_the_same_object_as_its_present_one() -> None:
+    assert [old for old, present in MOVES.items() if resolve_name(old) is not resolve_name(present)] == []
 
 
 def can_be_imported(module: str) -> bool:
