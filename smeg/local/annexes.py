@@ -2,7 +2,7 @@
 
 Behaviours `set` the bodies, and the Routing core supplies the advertisements. `revise` signs the annexes that differ,
 and `publishing` commits them. Nothing is signed before the first `AdvertisementsChanged`. After a restart the node
-waits a little longer: it does not know immediately everything that it can advertise, and would withdraw the rest.
+waits a little longer: it does not know yet everything that it can advertise, and would withdraw the rest.
 
 Annexes share the counter of the node's record. A withdrawn annex is kept as an empty one. When there are too many of
 these, the record's floor is raised above all annexes, and the annexes with contents are signed again above it.
@@ -34,7 +34,7 @@ TOO_MANY = "too-many-offers"
 MAX_WITHDRAWN = 64
 """The most withdrawn labels that are kept. If there are more, the floor is raised above them."""
 MAX_WITH_BODY = MAX_ANNEXES - MAX_WITHDRAWN
-"""The most labels with contents. Together with the withdrawn labels, this is the limit of other nodes."""
+"""The most labels with contents. With the withdrawn labels, that makes as many as other nodes keep."""
 
 
 class OwnAnnexes:
@@ -99,6 +99,10 @@ class OwnAnnexes:
         except LocalError:
             return False
         return True
+
+    @property
+    def has_changes(self) -> bool:
+        return self._changed
 
     def next_revision_at(self) -> float | None:
         """When to call `revise`. None if nothing has changed."""

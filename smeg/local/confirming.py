@@ -54,8 +54,8 @@ class Confirming(Behaviour):
         return self._report_quarantine()
 
     def _long_standing_members(self) -> set[NodeKey]:
-        """The members that have joined by a token, and were there at the last check, too. Empty on other nodes than
-        admins."""
+        """The members that have joined by a token, and were there at the last check, too. Empty if this node is no
+        admin."""
         members = self._directory.members.values() if self._context.authority.is_admin() else ()
         invited = {member.key for member in members if member.certified.invite is not None}
         before, self._invited_at_last_check = self._invited_at_last_check, invited

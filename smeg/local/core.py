@@ -232,7 +232,8 @@ class Mesh(Scheduled):
             writer.revise()
         documents = (*stored.admission, *rules, self._publishing.record.raw)
 
-        # A full disk must not end a mesh that worked before. A new record is retried, and an old one is on disk.
+        # A full disk must not end a mesh that worked before. If the record is new, the write is repeated until it
+        # succeeds. Otherwise everything is on disk already.
         def failed(problem: Problem, now: float) -> list[Message]:
             if self._origin is Origin.RESUMED:
                 return [m.Publish(stored.id, documents), *self._first_record_saved(now)]

@@ -2,9 +2,8 @@
 
 | Message | From | Items |
 |---|---|---|
-| `DIAL_BACK_REQUEST` | the asking node (`Round`) | the round's number; a secret key that its interface accepts
-meanwhile | | `DIAL_BACK_RESULT` | the tester (`DialBacks`) | the round's number; the result; whether a ping through the
-mesh got a reply |
+| `DIAL_BACK_REQUEST` | the asking node (`Round`) | the round's number; a secret key for the test's handshake |
+| `DIAL_BACK_RESULT` | the tester (`DialBacks`) | the round's number; the result; whether a ping got a reply |
 
 A node is dialled only at ports that it publishes, and only at the address from which it has connected itself or, with
 IPv6, on the same link (`edges/gossip/proven_endpoints.py`). The rate is limited. So no member can have others send

@@ -93,7 +93,7 @@ class MembershipAlarms(Behaviour):
         return self._verdict is Verdict.REMOVED
 
     def check_member(self) -> None:
-        """Raise `LocalError` if this node is no longer a full member, so that a new token is of no use to it yet."""
+        """Raise `LocalError` if this node is no longer a full member. It has to leave before it can use a new token."""
         if (problem := problem_of(self._verdict, self._name)) is not None:
             hint = f"run `smeg-cli leave-mesh {self._name}`, then join again with the new token"
             raise LocalError(problem.code, problem.message, hint)

@@ -29,7 +29,7 @@ from smeg.membership.name_conflicts import NameConflictCheck
 from smeg.schedule import Schedule
 
 RECORD_INTERVAL = 1.0
-"""The shortest time between two records, in seconds. A client's new relay does not wait for it."""
+"""The shortest time between two records, in seconds. A record that names a client's new relay does not wait."""
 
 SECOND_DAEMON = "second-daemon"
 """The code of the alarm."""
@@ -54,7 +54,7 @@ class Publishing:
         self._next_record_at = 0.0
         self.annexes = OwnAnnexes(self._mesh, directory.own, identity)
         self.paused = False
-        """Whether nothing may be published yet, because this node was `restored` from a backup."""
+        """Whether nothing may be published yet, because this node was restored from a backup (`restored`)."""
 
     @property
     def writer(self) -> OwnRecordWriter:
@@ -115,6 +115,9 @@ class Publishing:
         # The annexes come first, because the record's floor voids the annexes that they replace.
         if schedule.is_due(self._annexes_at()) and (annexes := self.annexes.revise(now)):
             self._saving.commit_annexes(annexes)
+        elif not self.annexes.has_changes and not self._has_to_wait():
+            # Commands that cancel each other leave no annexes to wait for.
+            self._saving.answer_without_annexes()
         if schedule.is_due(self._record_at()):
             self._saving.commit(Change(documents=(self.sign_record(),), retry=True))
             self._next_record_at = now + RECORD_INTERVAL

@@ -1,4 +1,4 @@
-"""Finds out whether other members can dial this node. `own_role` makes a peer or a client of the result.
+"""Finds out whether other members can dial this node. `own_role` then decides between peer and client.
 
 In each round, up to three peers are asked to dial back: each tester connects to the gossip port, and tries a handshake
 with the WireGuard interface. `dial_backs` has the messages. The majority of the answers is the `Outcome` of the round.

@@ -34,7 +34,7 @@ RETRY_AFTER = 5.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
-    """A change without documents and files only answers."""
+    """What a command or a timer wants saved. If it has neither documents nor files, only the answer is sent."""
 
     documents: tuple[bytes, ...] = ()
     """Signed documents to save and publish."""
@@ -92,7 +92,7 @@ class Saving:
         if change.waits_for_annexes:
             self._replies_after_annexes += replies
             replies = []
-            # No annexes are written before the changes that have failed.
+            # The next annexes wait until the failed changes are written, so these are repeated now.
             for pending in self._pending.values():
                 if pending.failure is not None:
                     pending.send_at = 0.0
@@ -101,6 +101,11 @@ class Saving:
     def commit_annexes(self, documents: tuple[bytes, ...]) -> None:
         """Commit the next annexes, and answer the commands that wait for them."""
         self._add(Change(documents=documents, retry=True), self._replies_after_annexes)
+        self._replies_after_annexes = []
+
+    def answer_without_annexes(self) -> None:
+        """Answer the commands that wait for the next annexes, because those on disk are up to date."""
+        self._ready_replies += self._replies_after_annexes
         self._replies_after_annexes = []
 
     def _add(self, change: Change, replies: list[m.Reply]) -> None:

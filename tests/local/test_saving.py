@@ -112,3 +112,20 @@ def test_simultaneous_commands_all_take_effect_and_failed_ones_leave_no_trace() 
     profile, grant = members[admin.key].record.profile, members[other.key].certified.grant
     assert (profile.alias, profile.description, len(profile.services)) == ("", "in the attic", 1)
     assert (grant.exit, grant.role.value) == (True, "client")
+
+
+def test_simultaneous_commands_that_cancel_each_other_are_answered() -> None:
+    world = quick_mesh(1, 2)
+    admin, other = world.hosts
+    other.kill()
+    assert world.run(60.0, lambda: admin.members("demo")["host2"] != "alive")
+    # Both grants wait behind the description. Together they leave the annexes as they are.
+    commands: dict[int, tuple[str, dict[str, object]]] = {
+        1000: ("put-description", {"description": "in the attic"}),
+        1001: ("grant", {"node": "host2", "exit": True}),
+        1002: ("grant", {"node": "host2", "exit": True, "revoke": True}),
+    }
+    for ticket, (command, arguments) in commands.items():
+        admin.console.tell(m.Request(ticket, command, {"mesh": "demo", **arguments}))
+    assert world.run(10.0, lambda: commands.keys() <= admin.replies.keys())
+    assert [admin.replies[ticket].problem for ticket in commands] == [None] * 3
