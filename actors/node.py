@@ -90,14 +90,16 @@ class Node(Actor):
         now = schedule.now
         out = self._meshes.act(schedule)
         if self._stop is None:
-            self._start_daemon_actors(schedule)
-            out += self._reloading.confirm_switches()
             self._start_meshes()
-        elif self._stop.advance(now):
-            self.address.tell(m.Stop())
+        # A request may change the configuration, so this comes before the steps that follow from such a change.
         deferred, self._deferred = self._deferred, []
         for request in deferred:
             out += self._request(request, now)
+        if self._stop is None:
+            self._start_daemon_actors(schedule)
+            out += self._reloading.confirm_switches()
+        elif self._stop.advance(now):
+            self.address.tell(m.Stop())
         out += self._supervisor.act(schedule)
         self._problems.act(schedule)
         return [*self._publish_state(now), *out]

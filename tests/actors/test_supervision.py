@@ -386,11 +386,13 @@ class ConfirmingExit(Actor):
         return [m.Reply(message.ticket, {"by": self.address.actor_id})] if isinstance(message, m.Request) else []
 
 
-def host_with_exit(state_dir: Path) -> Host:
+def host_with_exit(state_dir: Path, ready: bool = True) -> Host:
     world = World(1, 1)
-    world.start()
-    world.runtime.tolerant = True
     (host,) = world.hosts
+    host.start()
+    if ready:
+        world.run(1.0)
+    world.runtime.tolerant = True
     node = actors(host)["node"]
     assert isinstance(node, Node)
     simulated = node._factory.environment
@@ -407,6 +409,13 @@ def test_a_setting_is_confirmed_by_the_exit_actor_that_has_it(tmp_path: Path) ->
     host = host_with_exit(tmp_path)
     first, same, changed = (host.ask("ipv4", on=on)["by"] for on in (True, True, False))
     assert first == same != changed
+
+
+def test_a_setting_that_comes_before_the_daemon_is_ready_is_confirmed(tmp_path: Path) -> None:
+    host = host_with_exit(tmp_path, ready=False)
+    actors(host)["node"].address.tell(m.Request(1, "ipv4", {"on": False}))
+    assert host.world.run(1.0, lambda: 1 in host.replies)
+    assert host.replies[1].problem is None
 
 
 def test_a_command_in_the_inbox_of_an_exit_actor_that_fails_is_answered(tmp_path: Path) -> None:
