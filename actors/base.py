@@ -42,7 +42,7 @@ class Actor(Scheduled):
     # Subclasses override these methods, and `act`.
 
     def begin(self, now: float) -> Iterable[Message]:
-        """Called once, before all other methods, when the actor can reach the others."""
+        """Called once, before `handle` and `act`, when the actor can reach the others."""
         return ()
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:

@@ -130,7 +130,7 @@ def _exit(config: Config, runtime: Runtime) -> OptionalActor:
         offer = HostOffer(config.packet_filter == "manage", config.forwarding != "none")
         return ExitActor(runtime, ExitGuard(config.state_dir), offer, config.routes, config.exit, config.shared)
 
-    # Not all of `routes`: members may lose packets while this actor is replaced.
+    # Members may lose packets while this actor is replaced. So it depends on these keys, not on all of `config.routes`.
     routes = (config.accept_defaults, config.advertise_defaults, config.advertise, config.meshes)
     return OptionalActor(make, (*routes, config.packet_filter, config.forwarding, config.exit, config.shared))
 

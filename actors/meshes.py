@@ -62,7 +62,7 @@ class MeshEntry:
     """The requests to create, join or leave the mesh. They are answered when it works, or when it is gone."""
     phase: MeshPhase = MeshPhase.RUNNING
     deadline: float = 0.0
-    """RESTARTING lasts at least until then, and STOPPING at most."""
+    """While RESTARTING, the earliest time to read the mesh again. While STOPPING, when to give up on its actors."""
     has_worked: bool = False
     """Whether its actors have ever sent `MeshStarted`."""
     had_extra_device: bool = False
@@ -193,7 +193,7 @@ class Meshes(dict[str, MeshEntry]):
                 taken |= {other.port, other.stored.listen_port, _former_port(other.stored)}
         first = self._factory.config.wireguard_port
         free = [port for port in range(first, min(first + MAX_MESHES + PORTS_TRIED, 65536)) if port not in taken]
-        # With 0, the kernel chooses.
+        # If no port is left, 0 lets the kernel choose one.
         return (*own, *free[:PORTS_TRIED]) or (0,)
 
     def started(self, started: m.MeshStarted) -> list[Message]:
@@ -244,7 +244,7 @@ class Meshes(dict[str, MeshEntry]):
 
     def loaded(self, stored: StoredMesh) -> None:
         entry = self.get(stored.id)
-        # If an unrelated write has failed meanwhile, the phase is RESTARTING again.
+        # The phase may be RESTARTING, too: `load_failed` cannot tell a failed write from a failed read.
         if entry is not None and entry.is_restarting and self._supervisor.have_ended(entry.slots):
             entry.stored = stored
             entry.origin = Origin.RESUMED
@@ -285,8 +285,8 @@ class Meshes(dict[str, MeshEntry]):
                 self._remove_interface(entry, deadline)
 
     def _remove_interface(self, entry: MeshEntry, deadline: float) -> None:
-        """Only a Device actor can remove an interface, because it runs the hooks. If it has failed or was stopped
-        before, one more is started for this. So call this again until the actor has ended."""
+        """Let the Device actor remove the interface and run the hooks. If it has ended without doing so, one more is
+        started for this. Call this repeatedly until the slot is empty, because the actor may still fail."""
         supervisor, slot = self._supervisor, (ActorKind.DEVICE, entry.stored.id)
         if supervisor.have_ended([slot]) and not supervisor.was_released(slot) and not entry.had_extra_device:
             entry.had_extra_device = True

@@ -72,8 +72,8 @@ class Node(Actor):
         self._is_ready = False
         """Whether the meshes on disk were started."""
         self._deferred: list[m.Request] = []
-        """Requests that wait until the daemon is ready, or until a mesh that they join again is deleted. Control limits
-        their number."""
+        """Requests that came before the daemon was ready, and requests to join a mesh that is still ending. Control
+        limits their number."""
         self._stop: StagedStop | None = None
         """Set while the daemon is ending."""
         self._last_report = m.SupervisorReport(0, ())

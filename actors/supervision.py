@@ -1,7 +1,7 @@
 """Starts and stops single actors, and records which of them run, stop or have failed.
 
 The supervisor is a plain object that belongs to `Node`, which decides what to start and when. It calls nothing back:
-after each message, `Node` looks at the state of the slots and takes the next step. Times are monotonic seconds.
+when its inbox is empty, `Node` looks at the state of the slots and takes the next step. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -142,7 +142,7 @@ class Supervisor:
     # Stopping.
 
     def release(self, slots: Collection[Slot]) -> None:
-        """Make these actors remove what they hold outside the process. It is too late for those that are stopping."""
+        """Make these actors remove what they hold outside the process. Actors that are stopping are skipped."""
         for slot in [slot for slot in self.running() if slot in slots]:
             self._children[slot].was_released = True
             self.tell(slot, m.Release())

@@ -1,7 +1,7 @@
 """Which actors listen to which message: the one table by which all messages are delivered.
 
 An actor emits a message without knowing who listens. A `Directory` has the addresses of all actors. `Node` sends a new
-one to all actors whenever it has started or replaced one.
+one to all actors whenever an actor starts, fails or is told to stop.
 """
 
 from __future__ import annotations

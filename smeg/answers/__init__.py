@@ -23,6 +23,6 @@ The daemon computes its answers from the newest snapshots of the actors, so none
 These files are used by the command line and the API:
 
     findings.py          the facts that `smeg-cli doctor` gathers
-    checkup.py           its checks; `port_check.py` has the one of ports and firewalls
+    checkup.py           the checks of `doctor`; `port_check.py` checks ports and firewalls
     graph.py             the meshes as a graph; `graph_text.py` writes it as DOT or Mermaid
 """

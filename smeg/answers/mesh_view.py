@@ -255,7 +255,8 @@ class MeshView:
         return {"node": node_id(key), "name": self.display_name(key)}
 
     def advertiser(self, key: NodeKey) -> dict[str, str]:
-        """The fields about a member that is an exit or shares a network. It does that even if its daemon is down."""
+        """The fields about a member that is an exit or shares a network. If only its daemon is down, it still forwards
+        packets, so it counts as alive."""
         return {**self.node_reference(key), "mesh": self.name, "state": "pruned" if key in self.pruned else "alive"}
 
     def display_name(self, key: NodeKey) -> str:

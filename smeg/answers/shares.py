@@ -18,7 +18,7 @@ from smeg.routing.advertisement_labels import networks_behind
 
 def shares_answer(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, networks: object) -> dict[str, Any]:
     """For each mesh, the answer says whether all members have IPv4 addresses, whether this node may ask for that, and
-    whether it may share all of `networks`. Raises `LocalError` if `networks` has something that is no network."""
+    whether it may share all of `networks`. Raises `LocalError` if one of `networks` is invalid."""
     wanted = [read_network(str(each)) for each in networks] if isinstance(networks, list) else []
     meshes = [
         {

@@ -102,7 +102,7 @@ class Tracer:
         views, name = self._split_zone(text)
         if (static_client := self._resolve_static_client(views, name)) is not None:
             return static_client
-        # If the node is in several meshes, the paths are equally short, so take the first mesh by name.
+        # If the member is in several meshes, the paths are equally short, so take the first mesh by name.
         view, key = min(find_memberships(views, name), key=lambda membership: membership[0].name)
         return view.table[key].address, f"{view.display_name(key)} in {view.name}"
 

@@ -34,8 +34,8 @@ class LivenessChanged:
 
 @dataclass(frozen=True, slots=True)
 class ReplicasCompared:
-    """Which of the live members that this node watches have the same replica. Only heartbeats count that came after
-    the last change of this node's replica."""
+    """Which of the live members that this node watches have the same replica. A heartbeat only counts if it came
+    after the last change of this node's replica."""
 
     mesh: str
     version: int

@@ -112,7 +112,7 @@ class Learned:
 
 @dataclass(frozen=True, slots=True)
 class DocumentsLost:
-    """The Store actor was replaced, and may have lost some `Learned`. The answer is one with all documents."""
+    """The Store actor was replaced, so some documents may be unsaved. The answer is a `Learned` with all of them."""
 
     mesh: str
 

@@ -49,7 +49,7 @@ class ForgetMesh:
 
     mesh: str
     ended: Ended | None = None
-    """The reason to show in `status`, if the user of this node has not asked for it."""
+    """Why the mesh has ended, for `status`. None if this node has left it, or has never got into it."""
 
 
 @dataclass(frozen=True, slots=True)
