@@ -66,7 +66,7 @@ class Responder:
         self._zone = zone
         self._version = zone.version
         self._cache: dict[tuple[bool, bytes], bytes] = {}
-        """The answers, by whether the query came by TCP and by its bytes. Both lack the id: the first two bytes."""
+        """The answers, by transport (True for TCP) and query. Queries and answers are stored without their id."""
         self._allowance = TokenBucket(RATE, BURST)
         self.asked = 0
         self.dropped = 0
@@ -104,7 +104,9 @@ class Responder:
             return _error_header(flags, dns.rcode.NOTIMP)
         try:
             query = dns.message.from_wire(raw)
-            response = dns.message.make_response(query, our_payload=MAX_UDP_SIZE)
+            # Padding is only for encrypted transports (RFC 7830, 6). dnspython adds it after truncating, so the answer
+            # could become too long.
+            response = dns.message.make_response(query, our_payload=MAX_UDP_SIZE, pad=0)
             self._fill(response, query)
         except (dns.exception.DNSException, ValueError):
             return _error_header(flags, dns.rcode.FORMERR)

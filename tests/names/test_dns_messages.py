@@ -229,6 +229,16 @@ def test_options_of_a_query_are_no_obstacle() -> None:
     assert ask(query).rcode() == dns.rcode.NOERROR
 
 
+def test_padding_in_a_query_does_not_make_the_answer_too_long() -> None:
+    zone = zone_of(members([(f"node{n}", NodeProfile(services=(WEB,))) for n in range(16)]))
+    query = question("_http._tcp.home.smeg", "SRV")
+    query.use_edns(0, payload=MAX_UDP_SIZE, pad=128)
+    raw = Responder(zone).answer(query.to_wire(), False, 0.0)
+    assert raw is not None
+    assert len(raw) <= MAX_UDP_SIZE
+    assert len(dns.message.from_wire(raw).answer[0]) == 16
+
+
 def test_queries_over_the_rate_limit_are_dropped_until_a_second_later_and_cached_answers_cost_less() -> None:
     responder = Responder(ZONE)
     query = question("web.home.smeg").to_wire()
