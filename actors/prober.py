@@ -1,6 +1,6 @@
 """The actor that tests whether this node still reaches what it offers to members.
 
-It connects to the targets of `exitProbe`, and checks that the host has routes to the networks behind it.
+It connects to the targets of `exitProbe`, and checks that the host has routes to the networks behind this node.
 `smeg.routing.probing` decides when failures count. The routing table then withdraws the advertisements.
 """
 

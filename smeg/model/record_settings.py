@@ -42,7 +42,7 @@ class MeshSettings:
 
     def own_record(self, allowed: Role, port: int) -> OwnRecord:
         """The record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard
-        listens on `port`. `own_role` adds the results of tests."""
+        listens on `port`. `smeg/local/own_role.py` adds the results of dial-back tests."""
         if self.role is RoleSetting.METERED:
             return OwnRecord(self.name, keepalive=self.keepalive, client=METERED)
         if allowed is Role.CLIENT:

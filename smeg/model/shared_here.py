@@ -13,7 +13,7 @@ from smeg.model.shares import MAX_SHARES, Share, check, read_shares
 @dataclass(frozen=True, slots=True)
 class SharedHere:
     ipv4: tuple[Share, ...] = ()
-    """They have a range only if the user has chosen one. Automatic ranges differ from mesh to mesh."""
+    """A share has a range only if the user has chosen one. Automatic ranges differ from mesh to mesh."""
     ipv6: Mapping[IPv6Network, bool] = field(default_factory=dict)
     """The networks, and whether the addresses of members are translated there."""
     ipv4_for_all: bool = False

@@ -57,9 +57,9 @@ class StaticClient:
         if not _NAME.fullmatch(self.name):
             raise ValueError(f"{self.name[:80]!r} is not {LABEL_RULE}{did_you_mean(self.name)}")
         if len(self.wireguard) != KEY_BYTES or self.wireguard == bytes(KEY_BYTES):
-            raise ValueError("its WireGuard key is none")
+            raise ValueError("its WireGuard key is not valid")
         if type(self.expires) is not int or not 0 <= self.expires <= MAX_TIME:
-            raise ValueError("it expires at no time")
+            raise ValueError("its expiry time is not valid")
 
     def fields(self) -> dict[str, Any]:
         return {"name": self.name, "wireguard": wireguard_text(self.wireguard), "expires": self.expires}

@@ -7,7 +7,7 @@ Other programs sort the file, remove its comments, and join or split its lines. 
 by its comment, or by an address in one of this node's meshes together with a name in their zone. Everything else in the
 file belongs to others and stays as it is.
 
-Releases 1 and 2 wrote their lines without marks, between the comments `BEGIN` and `END`.
+Releases 1 and 2 wrote their lines without `OWN_COMMENT`, between the comments `BEGIN` and `END`.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@
 
 1. `_receive` verifies the advertisements in the members' annexes, and passes the valid ones to the `PathVector`. The
    advertisements of a member that counts as dead are left out, so the death of a bridge is like a withdrawal.
-2. The `PathVector` chooses the shortest routes. Before it changes to a longer one, it waits a second against loops.
+2. The `PathVector` chooses the shortest routes. To prevent loops, it waits a second before it takes a longer one.
 3. `RoutesChanged` gives the routes to the Device actor, which sets them in WireGuard and the kernel.
 4. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them.
 

@@ -199,4 +199,4 @@ def _check_prefix(advertisement: Advertisement, overlays: Iterable[IPv6Network])
     if prefix.prefixlen < WIDEST:
         raise RemoteError("not-allowed", f"{prefix} is wider than a /{WIDEST}")
     if any(prefix.overlaps(never) for never in (*NEVER, *overlays)):
-        raise RemoteError("not-allowed", f"{prefix} covers addresses that no route may")
+        raise RemoteError("not-allowed", f"{prefix} covers addresses that no route may cover")

@@ -47,8 +47,8 @@ class SignedRules:
         return read(self.text).rules if self.text is not None else None
 
     def numbered(self, version: int) -> SignedRules:
-        """The same rules, with the version in a last comment. By it, `rules apply` notices a text that would overwrite
-        another admin's changes."""
+        """The same rules, with the version in a comment at the end. `rules apply` reads it to notice a text that would
+        overwrite another admin's changes."""
         if self.text is None:
             return self
         lines = [line for line in BREAK.split(self.text) if not VERSION.fullmatch(line)]

@@ -2,8 +2,8 @@
 
 If a chain drops packets by default, accept rules are inserted at its beginning; firewalld gets a policy instead. A
 chain whose own rules name the mesh interface is left alone: its owner has decided. Other programs reload their
-firewalls at any time, so the owner calls the keeper repeatedly. That costs next to nothing while no firewall has
-changed.
+firewalls at any time, so `FirewallKeeper.ensure` has to be called repeatedly. That costs next to nothing while no
+firewall has changed.
 """
 
 from __future__ import annotations

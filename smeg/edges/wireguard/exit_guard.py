@@ -7,7 +7,7 @@ interface. Programs still choose their source address by the host's own routes.
 | Mark | On a packet | On a connection |
 |---|---|---|
 | exit | It takes the exit: a routing rule for this mark comes before all others. | It runs through a mesh. |
-| direct | It bypasses the exit: WireGuard, gossip, answers to requests from outside. | All its packets do. |
+| direct | It bypasses the exit: WireGuard, gossip, answers to requests from outside. | It bypasses the exit. |
 | stale | | It began directly, and now would have to take the exit. Its next packet resets it. |
 
 The guard outlives the daemon: the table, an unreachable route behind the one to the exit, and a file from which
