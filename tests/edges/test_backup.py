@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 from dataclasses import replace
+from hashlib import blake2b
 from ipaddress import IPv4Network
 from pathlib import Path
 
@@ -87,9 +88,12 @@ def test_a_backup_opens_only_by_its_passphrase(monkeypatch: pytest.MonkeyPatch) 
     # The same passphrase, with the umlaut composed as on another keyboard.
     assert unseal(sealed, Secret("ha\u0308user".encode())) == b"keys"
     half, other = sealed[:-1], sealed.replace(b"backup 1", b"backup 2")
+    header = sealed[: sealed.index(b"\n") + 1]
+    without_body = header + blake2b(header, digest_size=32).digest()
     for data, passphrase, code in (
         (sealed, Secret(b"hauser"), "wrong-passphrase"),
         (half, PASSPHRASE, "backup-damaged"),
+        (without_body, PASSPHRASE, "backup-damaged"),
         (other, PASSPHRASE, "backup-newer"),
         (b"PK", PASSPHRASE, "not-a-backup"),
     ):

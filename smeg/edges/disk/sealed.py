@@ -52,9 +52,11 @@ def unseal(sealed: bytes, passphrase: Secret) -> bytes:
     cost, blocks, parallel = int(parameters[1]), int(parameters[2]), int(parameters[3])
     if 128 * cost * blocks > _MAX_MEMORY or cost < 2 or cost.bit_count() != 1 or not blocks or not 0 < parallel <= 16:
         raise _damaged()
-    key = _derive_key(passphrase, bytes.fromhex(parameters[4].decode()), cost, blocks, parallel)
     body = sealed[header.end() : -_DIGEST_BYTES]
     nonce, encrypted = body[:_NONCE_BYTES], body[_NONCE_BYTES:]
+    if not encrypted:
+        raise _damaged()
+    key = _derive_key(passphrase, bytes.fromhex(parameters[4].decode()), cost, blocks, parallel)
     try:
         return zlib.decompress(ChaCha20Poly1305(key).decrypt(nonce, encrypted, header[0]))
     except InvalidTag:
