@@ -5,7 +5,7 @@
 - Documents from the Membership actor (`Learned`) are collected until the inbox is empty, and then written in one
   transaction for each mesh. If the disk fails, they stay in memory, and the write is retried.
 
-Every error of the disk also goes to the Node actor, which shows it in `status`. `smeg/edges/disk/store.py` does the
+If a mesh cannot be saved, loaded or forgotten, the Node actor gets `DiskFailed`. `smeg/edges/disk/store.py` does the
 reading and writing.
 """
 

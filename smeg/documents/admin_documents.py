@@ -125,7 +125,7 @@ def is_expiry(revocation: Revocation, invite: InviteCertificate) -> bool:
 
 
 def is_valid_admin_change(change: AdminChange, about: AdminCertificate, by: AdminCertificate) -> bool:
-    """Whether the admin `by` may have signed this admin change about `about`, and it is hashes under the right key.
+    """Whether the admin `by` may have signed this admin change about `about`, and it is stored under the right key.
     There are no admin changes about the root key."""
     key = admin_change_key(about.key, by.key, change.appoints, change.part if change.parts > 1 else None)
     return about.key != about.root and change.node == key and change.serial >= about.serial

@@ -3,7 +3,7 @@
 Each certificate names its issuer by hash, and can only narrow what the issuer allows. `smeg/membership/chain.py`
 verifies certificates.
 
-A field is in three parts of this file: its class, the `new_…` function that writes it, and `read_certificate`.
+A new field goes into the certificate's class, the `new_…` function that writes it, and `read_certificate`.
 """
 
 from __future__ import annotations

@@ -37,7 +37,7 @@ from smeg.errors import RemoteError
 MAX_SETTING = 120
 """characters of a setting's name."""
 MAX_EVICTION_REASON = 4096
-"""bytes that are read."""
+"""bytes. A longer reason is not shown, but the eviction still counts."""
 HISTORY_LISTS = 16
 """lists of history entries that an admin keeps. Each has at most `MAX_ADMITTED` entries."""
 

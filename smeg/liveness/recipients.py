@@ -73,7 +73,7 @@ class Recipients:
         return _distinct(self.neighbours, self._isolation.contacts)
 
     def for_heartbeats(self) -> tuple[NodeKey, ...]:
-        """An isolated client adds some contacts, for which it is a lost client."""
+        """This node's observers. An isolated client adds some contacts, which reply: see `is_lost_client`."""
         is_isolated_client = self._isolation.is_active and not self.is_peer
         contacts = self._isolation.contacts[:CLIENT_CONTACTS] if is_isolated_client else ()
         return _distinct(self.observers, contacts)

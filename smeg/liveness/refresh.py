@@ -32,9 +32,9 @@ MAX_EPOCH = 2**62
 MAX_JUMP = 2**32
 """Epochs that one message may skip. No honest node skips so many, and a dishonest one cannot use up the numbers."""
 EPOCHS_AT_ONCE = 4
-"""The burst of the rate limit for epochs that others have started."""
+"""epochs of other nodes that this node enters in a burst."""
 EPOCHS_AN_INTERVAL = 2
-"""The rate of that limit. An honest leader starts one."""
+"""epochs of other nodes that this node enters in each interval after a burst. An honest leader starts one."""
 MAX_BACKLOG = 64
 """epochs that may be entered at once after a stall."""
 FIRST_EPOCH = 2**40
@@ -172,7 +172,7 @@ class Refresh:
         return next((ranks for ranks in self._lists if ranks.tag == tag), None)
 
     def add_answer(self, sender: NodeKey, epoch: int) -> list[tuple[int, int]]:
-        """A member that is in an epoch has answered it, whatever its list says. The result is as of `merge`."""
+        """A member that is in an epoch has answered it, whatever its list says. Returns the same as `merge`."""
         rank = self.ranks.rank(sender)
         if rank is None or epoch not in self._answers or self._answers[epoch] >> rank & 1:
             return []

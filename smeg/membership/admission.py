@@ -69,7 +69,7 @@ class Admission:
         """The hash of this node's own credential, once it is a member."""
 
     def admit(self, request: list[bytes], curve: bytes) -> CertifiedNode:
-        """Answer the items of an `JOIN_REQUEST` message: certificates, and the proof of the WireGuard key. Raises
+        """Answer the items of a `JOIN_REQUEST` message: certificates, and the proof of the WireGuard key. Raises
         `RemoteError`."""
         if len(request) < 2:
             raise RemoteError("malformed", "the request to join has no certificates or no proof")

@@ -143,7 +143,7 @@ class Membership(Scheduled):
             self._alarm_over_at = None
             out.append(m.AlarmOver(self._mesh, DOUBLE_COUNTER))
         if certificates := self.ledger.chain.pop_new():
-            # A request to join has stored these. `_react` has all other documents saved.
+            # These come from requests to join. `_react` sends all other documents to the Store actor.
             out.append(m.Learned(self._mesh, tuple(certificates)))
         return out + self._announce()
 

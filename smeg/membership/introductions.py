@@ -21,7 +21,7 @@ MAX_INTRODUCTION_ITEMS = 256
 
 
 def introduction_payload(digest: bytes, certificates: list[bytes], own: Record) -> bytes:
-    """A `INTRODUCTION` payload. If the chain of countersigners is very long, only its end is sent, and the receiver
+    """An `INTRODUCTION` payload. If the chain of countersigners is very long, only its end is sent, and the receiver
     asks for the rest."""
     size = len(own.raw) + DIGEST_BYTES
     fitting: list[bytes] = []

@@ -63,7 +63,7 @@ class NameConflictCheck:
         return tuple(sorted(name_keepers(members, namesakes))[:MAX_NAMESAKES])
 
     def _is_earlier(self, member: Member) -> bool:
-        """Whether a member had the name before this node. It had not if it lists this node as earlier, or if it has
+        """Whether a member had the name before this node. A member is later if it lists this node as earlier, or has
         joined through this node."""
         lists_this_node = self._own in member.record.earlier_holders
         joined_through_this_node = any(ancestor.node == self._own for ancestor in member.certified.with_ancestors())

@@ -1,6 +1,6 @@
 """The effects of evictions, ended invitations and removed admins on other nodes than the evicted ones.
 
-A node is *orphaned* if its admission is void, or that of its countersigner, or of that one's countersigner, and so on.
+A node is *orphaned* if its admission is void, or if the peer that countersigned its certificate is orphaned.
 `_is_admission_void` has the three reasons. An admin lists in each eviction the nodes that stay
 (`smeg/local/evicting.py`), so orphans are mostly nodes that the admin did not know.
 """

@@ -229,7 +229,8 @@ class Replica:
     # All documents.
 
     def pop_obsolete(self) -> list[bytes]:
-        """The hashes of the annexes, fallbacks and whole nodes' documents that were dropped since the last call."""
+        """The hashes of the documents that were dropped since the last call. Records and removes that a newer one has
+        replaced are not among them: the ledger reports those."""
         obsolete, self._obsolete = self._obsolete, []
         return obsolete
 

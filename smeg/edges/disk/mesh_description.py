@@ -29,7 +29,7 @@ FORMAT = 1
 MAX_DESCRIPTION = 1 << 20
 """bytes of a `mesh.json`."""
 MAX_ADMISSION = 4096
-"""certificates that prove this node's membership. They include those of its countersigner, of that one's, and so on."""
+"""certificates that prove this node's membership. They include those of the whole chain of countersigners."""
 MAX_CONTACTS = 256
 MAX_ENDPOINTS = 32
 PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {
