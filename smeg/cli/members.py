@@ -79,7 +79,7 @@ def _preshared_key_age(row: Row) -> str:
     """The age of the preshared key of the tunnel with a member; empty if it has none."""
     if row.get("preshared_key") in (None, "none"):
         return ""
-    return ago(row["preshared_preshared_key_age"]) if "preshared_preshared_key_age" in row else "yes"
+    return ago(row["preshared_key_age"]) if "preshared_key_age" in row else "yes"
 
 
 def path_text(row: Row) -> str:

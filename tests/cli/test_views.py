@@ -42,6 +42,15 @@ def test_status_shows_problems_and_hides_healthy_actors(daemon: CannedDaemon) ->
     assert "not-a-member" not in shown, "dropped messages are only in the metrics"
 
 
+@pytest.mark.parametrize(("age", "shown"), [({"preshared_key_age": 45}, "45s ago"), ({}, "yes")])
+def test_members_shows_the_age_of_a_preshared_key_if_it_is_known(
+    daemon: CannedDaemon, age: dict[str, int], shown: str
+) -> None:
+    daemon.answers["members"] = {"members": [{**MEMBER, "preshared_key": "agreed", **age}]}
+    head, row = run(daemon, "members", "paris").stdout.splitlines()
+    assert row[head.index("PRESHARED KEY") :].strip() == shown
+
+
 def test_a_table_in_a_pipe_is_aligned_columns_without_tabs(daemon: CannedDaemon) -> None:
     other = {**MEMBER, "name": "z-much-longer-name", "leader": False, "handshake_age": None, "endpoints": []}
     daemon.answers["members"] = {"members": [MEMBER, other]}
