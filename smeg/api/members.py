@@ -58,7 +58,7 @@ class Member(Card):
     path_age: int | None = Field(None, description="seconds since the path changed, if it has")
     silent: float | None = Field(None, description="seconds for which it has not been reached")
     tried: list[str] | None = Field(None, description="Endpoints that did not answer.")
-    round_trip_ms: float | None = Field(None, description="This field, `loss` and `packet_size` need traffic.")
+    round_trip_ms: float | None = Field(None, description="Like `loss` and `packet_size`, known only with traffic.")
     loss: float | None = Field(None, description="The share of packets that is lost.")
     packet_size: int | None = Field(None, description="The largest packet, in bytes.")
     preshared_key: Literal["used", "agreed", "none"] | None = Field(

@@ -83,7 +83,7 @@ def losses(
     mesh: MeshInPath,
     node: Annotated[Name | None, Query(description="The member to evict. Default: this node, if it leaves.")] = None,
 ) -> Response:
-    """Whether a mesh would lose its last admin or its root key without a member. Ask before you evict or leave."""
+    """Whether a mesh would lose its last admin or its root key if a member is evicted or leaves."""
     return json({"losses": losses_of(daemon.ask, mesh, node)})
 
 

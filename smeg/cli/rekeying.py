@@ -67,7 +67,7 @@ def _await_end(settings: CliSettings, mesh: str, answer: Mapping[str, Any], dead
         rows = rows_of(settings.ask("members", {"mesh": mesh}), "members")
         if not any(row.get("self") is True and "former_address" in row for row in rows):
             return
-    message = f"{answer.get('signer')} has not signed yet that the old key has ended"
+    message = f"{answer.get('signer')} has not signed the end of the old key yet"
     raise LocalError("not-signed", message, "it ends as soon as it has; run this again to wait for it")
 
 

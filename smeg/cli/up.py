@@ -167,7 +167,7 @@ def _join(settings: CliSettings, invitation: str | Code) -> dict[str, Any]:
 
 
 def _mesh_joined_with(settings: CliSettings, code: Code) -> str | None:
-    """The name of this node's mesh in which a member has created a code, if there is one."""
+    """The name of this node's mesh that has a member at the address in a code, if there is one."""
     with suppress(SmegError):
         for mesh in _active_meshes(settings, None):
             if invited_by(code, rows_of(settings.ask("members", {"mesh": mesh["id"]}), "members")):
