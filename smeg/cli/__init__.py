@@ -3,7 +3,8 @@
 A new command needs a function with click's decorators, and an entry in `main.py`. If it needs a new answer from the
 daemon, that goes into `smeg/answers/queries.py` if it only shows something, otherwise into `smeg/local/requests.py`.
 
-`main.py` names the module of each command. The other files are shared by commands:
+`main.py` names the module of each command, and `service.py` does so for the commands of `service`. The other files are
+shared by commands:
 
     program               the shared options, errors and the exit status
     settings              the values of these options; `ask` sends a request, and `show` prints a result
@@ -16,6 +17,7 @@ daemon, that goes into `smeg/answers/queries.py` if it only shows something, oth
     config_update         writing the options of `up` into the configuration
     exit_without_daemon   the block of internet traffic while smeg-node does not run
     sudo                  `sudo` in the commands that messages propose
-    sections              the headings in `--help`
+    sections              the headings in `--help`, and suggestions for a mistyped command
+    on_demand             loading only the command that is run
     old_names             the commands and options of the predecessor
 """

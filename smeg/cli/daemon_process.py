@@ -39,6 +39,12 @@ def check_may_start() -> None:
         raise LocalError("needs-root", "smeg-node is not running, and only root can start it", hint)
 
 
+def require_root(action: str) -> None:
+    """Raises `LocalError` if this user is not root. `action` completes the message "only root can ..."."""
+    if os.geteuid() != 0:
+        raise LocalError("needs-root", f"only root can {action}", "run this as root")
+
+
 def ensure_running(settings: CliSettings) -> dict[str, Any]:
     """Start the daemon if it does not run, wait until it answers, and have it start at every boot. Raises `LocalError`.
 

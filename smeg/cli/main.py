@@ -7,25 +7,11 @@ A command is a function with click's decorators. Most send one request with `Cli
 
 from __future__ import annotations
 
-from importlib import import_module
-from typing import ClassVar, NamedTuple
-
 import click
-from click.shell_completion import CompletionItem
 
 from smeg import __version__
+from smeg.cli.on_demand import Listed, OnDemand
 from smeg.cli.program import Program, shared_options
-
-
-class Listed(NamedTuple):
-    """A command as `--help` lists it."""
-
-    name: str
-    module: str
-    """The module in this folder that has the command."""
-    summary: str
-    """The first sentence of the command's help. It is repeated here so that `--help` loads no command."""
-
 
 COMMANDS = {
     "Get started": (
@@ -97,31 +83,10 @@ COMMANDS = {
         Listed("manual", "shells", "Print the manual page, or a PAGE of the documentation, such as dns."),
     ),
 }
-"""The commands under their headings, in the order of `--help`."""
-_BY_NAME = {entry.name: entry for entries in COMMANDS.values() for entry in entries}
 
 
-class SmegCli(Program):
-    sections: ClassVar = {heading: tuple(entry.name for entry in entries) for heading, entries in COMMANDS.items()}
-
-    def list_commands(self, ctx: click.Context) -> list[str]:
-        return list(_BY_NAME)
-
-    def summary(self, ctx: click.Context, name: str) -> str:
-        return _BY_NAME[name].summary
-
-    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        if cmd_name not in _BY_NAME:
-            return None
-        module = import_module(f"smeg.cli.{_BY_NAME[cmd_name].module}")
-        commands = {each.name: each for each in vars(module).values() if isinstance(each, click.Command)}
-        return commands[cmd_name]
-
-    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        # The method of `click.Group` would load each command that it proposes.
-        entries = [entry for entry in _BY_NAME.values() if entry.name.startswith(incomplete)]
-        options = click.Command.shell_complete(self, ctx, incomplete)
-        return [CompletionItem(entry.name, help=entry.summary) for entry in entries] + options
+class SmegCli(OnDemand, Program):
+    table = COMMANDS
 
 
 @click.group(cls=SmegCli, context_settings={"help_option_names": ["-h", "--help"]})

@@ -13,7 +13,6 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
-from difflib import get_close_matches
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
@@ -94,16 +93,8 @@ def with_settings(command: Callable[..., Any], formats: Sequence[str] = FORMATS)
 class Program(Sections):
     """A group of commands with the exit status and the errors described above."""
 
-    def resolve_command(
-        self, ctx: click.Context, args: list[str]
-    ) -> tuple[str | None, click.Command | None, list[str]]:
-        word = args[0]
-        names = self.list_commands(ctx)
-        if word not in names and not word.startswith("-") and not ctx.resilient_parsing:
-            similar = [_COMMAND_BY_SYNONYM[word]] if word in _COMMAND_BY_SYNONYM else get_close_matches(word, names)
-            if similar:
-                ctx.fail(f"No such command {word!r}. Did you mean {' or '.join(map(repr, similar))}?")
-        return super().resolve_command(ctx, args)
+    def similar_commands(self, ctx: click.Context, word: str) -> list[str]:
+        return [_COMMAND_BY_SYNONYM[word]] if word in _COMMAND_BY_SYNONYM else super().similar_commands(ctx, word)
 
     def main(
         self,

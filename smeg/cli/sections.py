@@ -1,10 +1,11 @@
-"""Lists the commands in the help of a group under headings, each with its whole first sentence."""
+"""Lists the commands in the help of a group under headings, and suggests commands for a mistyped one."""
 
 from __future__ import annotations
 
 import inspect
 import re
 from collections.abc import Mapping
+from difflib import get_close_matches
 from typing import ClassVar
 
 import click
@@ -18,6 +19,19 @@ class Sections(click.Group):
 
     def summary(self, ctx: click.Context, name: str) -> str:
         return first_sentence(self.commands[name])
+
+    def similar_commands(self, ctx: click.Context, word: str) -> list[str]:
+        """The commands to suggest for a word that is not a command."""
+        return get_close_matches(word, self.list_commands(ctx))
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        word = args[0]
+        is_unknown = word not in self.list_commands(ctx) and not word.startswith("-")
+        if is_unknown and not ctx.resilient_parsing and (similar := self.similar_commands(ctx, word)):
+            ctx.fail(f"No such command {word!r}. Did you mean {' or '.join(map(repr, similar))}?")
+        return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         sections = self.sections or {"Commands": tuple(self.commands)}

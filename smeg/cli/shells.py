@@ -99,7 +99,7 @@ def manual_page(program: click.Group, name: str) -> str:
 
 def _command_lines(command: click.Command, context: click.Context, name: str) -> Iterator[str]:
     if isinstance(command, click.Group):
-        for inner_name, inner in command.commands.items():
+        for inner_name, inner in subcommands(command).items():
             inner_context = click.Context(inner, info_name=inner_name, parent=context)
             yield from _command_lines(inner, inner_context, f"{name} {inner_name}")
         return

@@ -25,6 +25,7 @@ from smeg import __version__
 from smeg.answers.dashboard import STATES
 from smeg.cli.main import main
 from smeg.cli.sections import first_sentence, subcommands
+from smeg.cli.service import service
 from smeg.errors import Problem
 from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import ALL_COMMANDS, LONG, MEMBER, ROOT, STATUS, TOKEN, process, run
@@ -48,9 +49,12 @@ SLOW = (
 )
 
 
-def test_the_help_lists_every_command_with_the_first_sentence_of_its_own_help() -> None:
-    shown = " ".join(CliRunner().invoke(main, ["--help"], terminal_width=80).stdout.split())
-    for name, command in ALL_COMMANDS.items():
+@pytest.mark.parametrize(("words", "group"), [([], main), (["service"], service)], ids=["smeg-cli", "service"])
+def test_the_help_lists_every_command_with_the_first_sentence_of_its_own_help(
+    words: list[str], group: click.Group
+) -> None:
+    shown = " ".join(CliRunner().invoke(main, [*words, "--help"], terminal_width=80).stdout.split())
+    for name, command in subcommands(group).items():
         assert f" {name} {first_sentence(command)}" in shown
 
 
@@ -261,6 +265,11 @@ def test_typos_and_commands_of_other_programs_get_a_suggestion(word: str, meant:
     assert CliRunner().invoke(main, [*meant.split(), "--help"]).exit_code == 0
 
 
+def test_a_typo_in_a_command_of_service_gets_a_suggestion() -> None:
+    result = CliRunner().invoke(main, ["service", "instal"])
+    assert (result.exit_code, result.stderr.count("Did you mean 'install'")) == (2, 1)
+
+
 def test_the_documentation_lists_exactly_the_commands() -> None:
     document = (ROOT / "docs" / "command-line.md").read_text()
     table = document.split("| Command |")[1].split("\n\n")[0]
@@ -312,7 +321,7 @@ def test_a_pipe_that_nobody_reads_ends_quietly(daemon: CannedDaemon, typed: str)
     assert b"BrokenPipe" not in err
 
 
-@pytest.mark.parametrize("typed", ["status", "members paris", "--help"])
+@pytest.mark.parametrize("typed", ["status", "members paris", "--help", "service --help"])
 def test_the_most_frequent_commands_import_nothing_slow(daemon: CannedDaemon, typed: str) -> None:
     daemon.answers = {"status": STATUS, "members": {"members": [MEMBER]}}
     setup = "import atexit, sys; atexit.register(lambda: print(*sys.modules))"

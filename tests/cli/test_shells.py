@@ -13,6 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg.cli.main import main
+from smeg.cli.sections import subcommands
 from smeg.cli.shells import SHELLS, manual_page
 from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import ALL_COMMANDS
@@ -64,7 +65,7 @@ def test_the_script_is_one_that_the_shell_takes(shell: str, tmp_path: Path) -> N
 def test_the_manual_has_every_command_and_every_option() -> None:
     page = manual_page(main, "smeg-cli")
     for name, command in ALL_COMMANDS.items():
-        for inner in command.commands if isinstance(command, click.Group) else [""]:
+        for inner in subcommands(command) if isinstance(command, click.Group) else [""]:
             assert f".SS {f'{name} {inner}'.strip()}".replace("-", "\\-") in page
         for option in command.params:
             if isinstance(option, click.Option):
