@@ -1,7 +1,7 @@
 """`smeg-cli invite`, `list-tokens` and `cancel-token`: manage the tokens and short codes with which nodes join.
 
 The daemon signs a token. A short code stands for a token that this machine hands out once, to whoever knows the code
-(`smeg/edges/serving/code_client.py`). `joining.py` has the other machine's part.
+(`smeg/edges/serving/code_offering.py`). `joining.py` has the other machine's part.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings, default_socket, only_set
 from smeg.cli.tables import Cell, local_time, rows_of, show_rows
 from smeg.documents.endpoints import is_private, parse_endpoint
-from smeg.edges.serving.code_client import offer_token, open_at_router
+from smeg.edges.serving.code_offering import offer_token, open_at_router
 from smeg.edges.serving.control_group import group_of
 from smeg.errors import LocalError, RemoteError
 from smeg.local.codes import Code, easiest_endpoint, lan_endpoint

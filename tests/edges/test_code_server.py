@@ -14,7 +14,8 @@ from threading import Thread
 import pytest
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.serving.code_client import fetch_token, offer_token
+from smeg.edges.serving.code_client import fetch_token
+from smeg.edges.serving.code_offering import offer_token
 from smeg.edges.serving.code_server import MAX_SILENT
 from smeg.errors import LocalError
 from smeg.local.code_words import FIRST

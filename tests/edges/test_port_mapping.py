@@ -38,7 +38,7 @@ for line in sys.stdin:
     print(json.dumps(answer), flush=True)
 """
 OFFER = """
-from smeg.edges.serving.code_client import offer_token, open_at_router
+from smeg.edges.serving.code_offering import offer_token, open_at_router
 offer_token("smeg1.token", 5.0, 51820)
 print(open_at_router(51820))
 """

@@ -28,6 +28,7 @@ from typing import Any
 import orjson
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.serving.code_offering import local_address
 from smeg.edges.serving.control_group import is_in_group
 from smeg.edges.system.port_mapping import PortMappings
 from smeg.errors import LocalError, RemoteError
@@ -50,11 +51,6 @@ MAX_SILENT = 256
 _LEASE = 600
 """seconds after which a router closes the port that it has opened, in case this process is killed."""
 _NOBODY = 65534
-
-
-def local_address(port: int) -> str:
-    """The address at which `smeg-cli` finds the process for this port. It is an abstract name, not a file (unix(7))."""
-    return f"\0smegmesh/codes/{port}"
 
 
 class SilentConnections:
