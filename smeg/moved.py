@@ -16,13 +16,13 @@ from pathlib import Path
 from types import ModuleType
 
 _LINES = Path(__file__).with_suffix(".txt").read_text().splitlines()
-MOVES = dict(line.split() for line in _LINES if line and not line.startswith("#"))
+PRESENT_NAMES = dict(line.split() for line in _LINES if line and not line.startswith("#"))
 """The present name of each `module` and `module:name`, by its old one."""
-_MODULES_WITH_OLD_NAMES = {old.partition(":")[0] for old in MOVES if ":" in old}
+_MODULES_WITH_OLD_NAMES = {old.partition(":")[0] for old in PRESENT_NAMES if ":" in old}
 
 
 def _find_old_name(module: str, name: str) -> object:
-    present = MOVES.get(f"{module}:{name}")
+    present = PRESENT_NAMES.get(f"{module}:{name}")
     if present is None:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     present_module, present_name = present.split(":")
@@ -41,13 +41,13 @@ class _MovedModuleLoader(SourceFileLoader):
     """Returns the present module under its old name. It is the same object, so a change to it is seen everywhere."""
 
     def exec_module(self, module: ModuleType) -> None:
-        sys.modules[self.name] = import_module(MOVES[self.name])
+        sys.modules[self.name] = import_module(PRESENT_NAMES[self.name])
 
 
 class _Finder:
     @staticmethod
     def find_spec(fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        if fullname in MOVES and (present := find_spec(MOVES[fullname])) and present.origin:
+        if fullname in PRESENT_NAMES and (present := find_spec(PRESENT_NAMES[fullname])) and present.origin:
             return ModuleSpec(fullname, _MovedModuleLoader(fullname, present.origin), origin=present.origin)
         if fullname in _MODULES_WITH_OLD_NAMES and (spec := PathFinder.find_spec(fullname, path)) and spec.origin:
             spec.loader = _OldNamesLoader(fullname, spec.origin)

@@ -121,7 +121,7 @@ def test_kill_9_during_a_join_leaves_the_node_in_the_mesh_or_not_at_all(pair: Pa
     second.start()
     if "oslo" not in second.meshes():
         assert refused is not None, "a node whose join was acknowledged is a member"
-        assert second.is_healthy_in("paris", "rome")
+        wait_for("its other meshes work", lambda: second.is_healthy_in("paris", "rome"), 10)
         # The token is valid for one node only. The same node may use it again after the crash.
         second.ask("join-mesh", token=token)
     wait_for("it works, and no earlier damage is reported", lambda: second.is_healthy_in("paris", "rome", "oslo"), 10)

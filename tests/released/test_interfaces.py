@@ -22,7 +22,7 @@ from smeg.answers.metrics import FAMILIES
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.config.configuration import defaults, parse
-from smeg.moved import MOVES
+from smeg.moved import PRESENT_NAMES
 from tests.released.describing import commands, modules, of_token, plain
 from tests.released.kept import RELEASES, each
 
@@ -204,12 +204,12 @@ def test_each_module_of_a_release_can_be_imported_unless_it_is_listed_as_removed
 
 @pytest.mark.parametrize("package", ["smeg", "actors", "scenarios"])
 def test_a_moved_module_can_be_the_first_import_of_a_program(package: str) -> None:
-    old = next(name for name in MOVES if name.startswith(f"{package}.") and ":" not in name)
+    old = next(name for name in PRESENT_NAMES if name.startswith(f"{package}.") and ":" not in name)
     subprocess.run([sys.executable, "-c", f"import {old}"], check=True)
 
 
 def test_each_old_name_leads_to_the_same_object_as_its_present_one() -> None:
-    assert [old for old, present in MOVES.items() if resolve_name(old) is not resolve_name(present)] == []
+    assert [old for old, present in PRESENT_NAMES.items() if resolve_name(old) is not resolve_name(present)] == []
 
 
 def can_be_imported(module: str) -> bool:

@@ -169,6 +169,12 @@ def test_an_upgrade_in_place_keeps_ids_addresses_and_aliases(
 def test_commands_keep_their_exit_statuses_and_fields(upgraded: Mapping[str, Node]) -> None:
     # Some fields only exist after a key has been replaced.
     network.administer(upgraded)
+
+    def new_key_has_preshared_key() -> bool:
+        own, seen = (upgraded[name].members("home")["four"] for name in ("four", "one"))
+        return seen["address"] == own["address"] and "preshared_key_age" in seen
+
+    network.until("one and four agree on a preshared key again", new_key_has_preshared_key, 90)
     today = network.answers([upgraded["one"], upgraded["three"]], network.TOUR_2)
     for command, before in (answer for kept in RELEASES.values() for answer in kept["answers"].items()):
         # Exit status 3 means that something is wrong at the moment. That can happen on a busy machine.
