@@ -1,6 +1,7 @@
 """The rows of `members` and `list-meshes`.
 
-A new field also needs a column in `smeg/cli/members.py` and a description in `smeg/api/members.py`.
+A new field of `members` also needs a column in `smeg/cli/members.py` and a description in `smeg/api/members.py`. For
+`list-meshes`, these are in `smeg/cli/meshes.py` and `smeg/api/models.py`.
 """
 
 from __future__ import annotations

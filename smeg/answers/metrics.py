@@ -2,7 +2,8 @@
 
 A new metric needs one entry in `METRICS`, and its row in `docs/metrics.md`, which `table` prints. To count how often
 something happens in a mesh, use `MeshCounters.messages` or `MeshCounters.events`: they count every message that Control
-receives, and every event of `smeg-cli watch`.
+receives, and every event of `smeg-cli watch`. A change between two snapshots needs a counter of its own, like
+`route_changes`.
 
 A label has few values, such as a mesh, a role or a reason. It is never a member or an address.
 

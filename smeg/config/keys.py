@@ -2,10 +2,11 @@
 
 To add a key:
 
-1. Add a field to `FileConfig`, with `restart=True` if only a starting actor reads it. The reader, `smeg-cli config
-   init` and `smeg-cli reload` follow from the field.
+1. Add a field to `FileConfig`. The reader, `smeg-cli config init` and `smeg-cli reload` follow from the field. Set
+   `restart=True` if a reload cannot apply it.
 2. Pass `config.<field>` to the code that needs it: in `actors/factory.py` for an actor of a mesh, or in
-   `actors/daemon.py` for an actor of the daemon.
+   `actors/daemon.py` for an actor of the daemon. A reload replaces an actor of `_optional_actors` there when one of its
+   arguments has changed.
 3. Add its row to `docs/configuration.md`, and a wrong value to `WRONG` in `tests/config/test_config.py`.
 
 The keys of the predecessor and of other programs are at the end.

@@ -2,8 +2,8 @@
 
 - The leader is the live peer with the lowest key. It starts an epoch every interval, and has no other power.
 - In calm times, while no member changes its state, epochs are further apart, because heartbeats find dead members.
-- If no epoch comes for three intervals, any node starts one as a *challenge*. If the leader does not answer it, it is
-  pruned. This is rarely needed: the failure detector finds a dead leader sooner.
+- If no epoch comes for three intervals (26 in calm times), any node starts one as a *challenge*. If the leader does not
+  answer it, it is pruned. This is rarely needed: the failure detector finds a dead leader sooner.
 - An isolated peer starts epochs itself, because the leader may be on the other side of a partition.
 
 Times are monotonic seconds.

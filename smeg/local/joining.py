@@ -1,10 +1,16 @@
-"""Joining a mesh by a token.
+"""Joining a mesh by a token, from `smeg-cli join-mesh` to the first tunnel.
+
+For the command, the Node actor starts the actors of a new mesh (`actors/meshes.py`). Then, in the Mesh actor:
 
 1. The joiner signs its own node certificate with the token's key.
 2. It sends the certificate to the token's contacts, one after another (`ContactAttempts`).
 3. A contact checks it (`smeg.membership.admission`), and answers with a countersignature or a refusal.
-4. The joiner verifies the countersignature. `core.Mesh` saves and publishes the `JoinResult`.
+4. The joiner verifies the countersignature. `smeg/local/core.py` saves and publishes the `JoinResult`.
 5. The joiner asks the same contact for all documents of the mesh (`contacts`).
+
+Gossip takes the joiner's record to all members. On each of them, and on the joiner, `MembersChanged` makes the Device
+actor add the other end to its interface. The command does not wait for a handshake, so it may return a moment before
+the tunnels work.
 """
 
 from __future__ import annotations

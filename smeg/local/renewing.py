@@ -5,7 +5,8 @@ It offers the certificates in one annex, a few at a time. A member that finds a 
 adopts it (`own_certificate`), and names it in its next record. Then the certificate leaves the annex.
 
 Of the admins whose daemons are up, the one that has been an admin for longest renews certificates. Certificates of
-nodes that are off are not renewed: these nodes have half a term to come back.
+nodes that are off are not renewed: these nodes have half a term to come back. While no admin is up, members stay
+although their certificates expire (`smeg/membership/presence.py`).
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 
 A bridge advertises into each mesh the prefixes of its other meshes, each with the meshes that the route crosses. A
 route that crosses one of this node's own meshes is a loop, and is ignored. The shortest route is used. Between equally
-short ones, `smeg.model.load_sharing` chooses for each part of the prefix. But if several members have the prefix behind
-them, and no other node depends on the choice, all of these routes are returned.
+short ones, `_split_load` chooses for each part of the prefix, by the costs of `smeg.model.load_sharing`. But if several
+members have the prefix behind them, and no other node depends on the choice, all of these routes are returned.
 
 Packets never go in a circle, not even while a change spreads, as long as that takes less than `HOLD`. Each node
 has a *distance* to a prefix: the number of meshes that its route crosses. A node that sends to another node is always
@@ -275,16 +275,20 @@ class PathVector:
 
     def _costs(self, candidate: CandidateRoute) -> list[tuple[float, int]]:
         """The cost of a route from here to each part of a prefix, infinite for the parts that it does not reach. Both
-        ends of a route compute the same cost."""
+        ends of a route compute the same cost.
+
+        It is the sum of the links in each mesh that the route crosses, and of the bridges between them. Only the link
+        in the destination's mesh differs from part to part. So of two bridges, each is the cheaper one for some parts.
+        """
         route = candidate.route
         first = route.hops[0]
         tie_breakers = sum(tie_breaker(hop.node) for hop in route.hops)
-        ends = link_costs(first.mesh, first.near) if first.mesh else _NO_COSTS
-        beyond = sum(link_costs(hop.mesh, before.far)[hop.near] for before, hop in pairwise(route.hops))
-        beyond += link_costs(candidate.mesh, route.hops[-1].far)[self._meshes[candidate.mesh].position]
+        by_part = link_costs(first.mesh, first.near) if first.mesh else _NO_COSTS
+        common = sum(link_costs(hop.mesh, before.far)[hop.near] for before, hop in pairwise(route.hops))
+        common += link_costs(candidate.mesh, route.hops[-1].far)[self._meshes[candidate.mesh].position]
         # The weight of a node with the prefix behind itself does not count, because the other end does not know it.
-        beyond += sum(bridge_cost(hop.weight) for hop in route.hops if hop.mesh)
-        return [(end + beyond if route.mask >> part & 1 else inf, tie_breakers) for part, end in enumerate(ends)]
+        common += sum(bridge_cost(hop.weight) for hop in route.hops if hop.mesh)
+        return [(cost + common if route.mask >> part & 1 else inf, tie_breakers) for part, cost in enumerate(by_part)]
 
     # Output.
 
