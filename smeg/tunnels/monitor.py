@@ -91,6 +91,8 @@ class TunnelMonitor:
         """Members that are reached by TCP, although UDP works again."""
         self._detoured: set[NodeKey] = set()
         """The peers that are reached through a third one by agreement."""
+        self._dialled: set[NodeKey] = set()
+        """The members with which a direct path was being tried or used at the last change of paths."""
         self._report = m.TunnelsSeen(self._mesh, 0, {})
         self._traffic_version = 0
 
@@ -146,6 +148,19 @@ class TunnelMonitor:
         new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._planned_by_tcp.keys())
         self._interface.reset_peers(new_by_tcp.values())
         self._trials.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
+        self._restart_dialled_spare()
+
+    def _restart_dialled_spare(self) -> None:
+        """A client restarts the tunnel with its spare relay when the two begin to try a direct path.
+
+        If relays decrypt, a handshake has to prove that path at both ends. But this tunnel has no allowed IPs and
+        carries only keepalives, so the client does not notice if the spare relay has lost their session. The spare
+        relay does not restart the tunnel, because its handshake may not get through the client's NAT."""
+        planner, planned = self._planner, self._interface.planned
+        new = planner.wireguard_keys(planner.view.dialled.keys() - self._dialled).values()
+        self._dialled = set(planner.view.dialled)
+        if planner.is_client():
+            self._interface.reset_peers(key for key in new if key in planned and not planned[key].allowed_ips)
 
     def _decrypted_members(self) -> frozenset[NodeKey]:
         return Relays(self._planner.view.members, self._planner.view.pruned).decrypted_members()

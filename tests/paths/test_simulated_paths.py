@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import permutations
 
 import pytest
@@ -11,7 +12,10 @@ from scenarios.run import play
 from scenarios.script.files import library
 from scenarios.script.reading import read
 from scenarios.simulated.internet import UDP_TEST_PORT
+from scenarios.simulated.wireguard import Tunnel
 from smeg.device.relays import Relays
+from smeg.model.record_settings import MeshSettings
+from smeg.wire import END_TO_END_SINCE
 from tests.paths.random_networks import started_stage
 
 STEP = 0.2
@@ -108,3 +112,23 @@ def test_two_peers_end_on_their_direct_path_although_a_packet_comes_between_thei
     script, _ = read(next(path for path in library() if path.stem == "peers-lose-each-other"))
     done, _ = play(Run(script, nodes=20, seed=1, world="simulated"), quiet=True)
     assert [verdict.what for verdict in done.verdicts if not verdict.held] == []
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_an_older_client_gets_a_direct_path_to_a_spare_relay_that_has_lost_their_session(
+    seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The client does not notice the loss, because the tunnel carries only keepalives. The end with the lower key has
+    to see a handshake, and the seeds give that key to either end."""
+    made = MeshSettings.own_record
+    monkeypatch.setattr(MeshSettings, "own_record", lambda *given: replace(made(*given), protocol=END_TO_END_SINCE - 1))
+    stage = started_stage({"open": 2, "walled": 1}, seed)
+    stage.tunnels.decrypting_relays = frozenset(stage.hosts)
+    stage.run(5.0)
+    (spare,) = {"open-1", "open-2"} - {stage.relay("walled-1")}
+    (client,) = stage.tunnels.devices["walled-1"].values()
+    (interface,) = stage.tunnels.devices[spare].values()
+    interface.tunnels[client.key] = Tunnel()
+    pairs = [("walled-1", spare), (spare, "walled-1")]
+    assert talk(stage, pairs, 3.0) == []
+    assert [stage.path(*pair) for pair in pairs] == ["direct", "direct"]
