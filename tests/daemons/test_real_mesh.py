@@ -40,9 +40,10 @@ def test_each_member_reaches_every_other_one_by_the_tunnels_of_its_plan(nodes: l
         partial(wait_for, f"{one.name} pings {other.name}", partial(one.pings, addresses[other.name]), 10)
         for one, other in permutations(nodes, 2)
     )
-    endpoints = [peer["endpoint"] for peer in nodes[0].call("plan", mesh=MESH)["peers"]]
-    assert sum(endpoint.startswith("[fd77::") for endpoint in endpoints) == 1
-    assert sum(endpoint.startswith("10.77.") for endpoint in endpoints) == 1
+    # The plan may have others: after a late first handshake, a tunnel takes a relay and then any address that answers.
+    members = nodes[0].members(MESH)
+    assert [endpoint[:7] for endpoint in members["n2"]["endpoints"]] == ["[fd77::"]
+    assert [endpoint[:6] for endpoint in members["n3"]["endpoints"]] == ["10.77."]
     hosts = {str(node.host.address(family)) for node in nodes for family in (4, 6)}
     for node in nodes:
         plan = node.call("plan", mesh=MESH)
