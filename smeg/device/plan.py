@@ -59,8 +59,8 @@ def plan(present: InterfaceModel, wanted: DeviceState, configured: Mapping[bytes
     routes = [(table, set(link.routes_in(table)), set(wanted.routes_in(table))) for table in Table]
     added = [AddRoute(prefix, table) for table, before, after in routes for prefix in sorted(after - before)]
     removed = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
-    # Old routes go first, because they keep packets from the route of another interface. But if this plan has new
-    # routes, the old ones go last.
+    # Old routes are removed first: until then, packets take them instead of the route of another interface. But if
+    # this plan adds routes, the old ones are removed last.
     operations += removed if not added else []
     operations += [RemovePeer(key) for key in sorted(present.peers.keys() - wanted.peers.keys())]
     operations += _set_peers(present, wanted, configured)

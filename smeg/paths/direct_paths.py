@@ -5,6 +5,8 @@
 2. Both ends send probes there (`smeg/tunnels/path_probes.py`), and so open their NATs to each other.
 3. When a probe is answered, the end with the lower key sends `DIRECT`. Both ends switch, and the relay stops.
 4. When the path falls silent or is idle, `DERIVED` takes both ends back to the relay.
+
+If relays decrypt the packets of the two, their tunnel does not use a relay. Then its handshake replaces the probes.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ KEYS_SINCE = 5
 RENEW_AFTER = 3600.0
 """Seconds for which a key is used. It is used for longer while no packets pass."""
 FRESH_FOR = 100.0
-"""Seconds after a handshake in which keys may be changed, because the next handshake is not near."""
+"""Keys may be changed for so many seconds after a handshake, because the next handshake is not near."""
 OVERDUE_AFTER = 140.0
 """Seconds after a handshake from which the next one is overdue."""
 ANSWER_TIMEOUT = 2.0

@@ -15,7 +15,7 @@ from smeg.paths.member_backoffs import MemberBackoffs
 from smeg.paths.path_messages import Kind, PathMessage
 
 RESTART_INTERVAL = 10.0
-"""The least seconds between two restarts of a tunnel, however many members ask."""
+"""The shortest time in seconds between two restarts of a tunnel, however many members ask."""
 
 
 class SilentClients:
@@ -38,7 +38,7 @@ class SilentClients:
         return [out for key in new for out in context.send_via_relays(context.new_message(Kind.SILENT, key))]
 
     def handle_request(self, message: PathMessage, now: float) -> list[Message]:
-        """Restart the tunnel with this client's relay, and that with the author if it is the spare relay."""
+        """Restart the tunnel with this client's relay. If the author is another of its relays, restart that one too."""
         context = self._context
         relays = context.client_relays(context.own)
         if relays is None:

@@ -6,7 +6,7 @@ found for a long time, or only small packets get through to it.
 1. The Device actor reports that (`smeg/tunnels/udp_tests.py`, `smeg/tunnels/meter.py`), and this node sends `TCP` to
    some peers. The first one that agrees gets the tunnel, and relays to the others.
 2. `PathsChanged.by_tcp` makes the Gossip actor open a local port for that peer (`smeg/edges/gossip/datagrams.py`),
-which becomes the peer's endpoint. The peer only has to agree, because WireGuard answers to wherever packets come from.
+   which becomes the peer's endpoint. The peer only has to agree, because WireGuard answers where packets come from.
 3. The Device actor goes on testing UDP. When it reports `udp_restored`, the tunnel by TCP ends.
 """
 

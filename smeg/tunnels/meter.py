@@ -36,7 +36,7 @@ ECHO_TIMEOUT = 5.0
 ECHOES_AVERAGED = 20
 """The number of echo requests from which the round-trip time and the loss are computed."""
 OUTAGE_ECHOES = 5
-"""So many lost requests in a row are an outage. When the path works again, they are forgotten and are no loss."""
+"""So many lost requests in a row are an outage. Once the path works again, they do not count as loss."""
 USED_FOR = 30.0
 """Seconds after the last packet for which a path counts as in use."""
 REMEMBER_SIZE_FOR = 600.0

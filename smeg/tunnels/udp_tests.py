@@ -8,7 +8,7 @@ An answer shows that packets get through both ways. Test packets go to
 - members that are reached by TCP, every few seconds, because UDP may work again.
 
 WireGuard at the other end takes the source of the test packet for this node's endpoint, until a packet comes by the
-right path. So keepalives follow each test packet. There are several, because one may overtake it or be lost.
+right path. So several keepalives follow each test packet. A single one might overtake the test packet or be lost.
 """
 
 from __future__ import annotations

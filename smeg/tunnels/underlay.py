@@ -51,7 +51,8 @@ class Underlay(Resolver, Protocol):
         """Some of the addresses in packets that have passed the interface since the last call."""
 
     def traffic_descriptor(self) -> int | None:
-        """A descriptor that can be read as soon as a packet passes the interface of `recent_addresses`, or None."""
+        """A descriptor that becomes readable when a packet passes the interface that was last given to
+        `recent_addresses`. None if this cannot be noticed."""
 
     def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
         """Send an echo request of `size` bytes through an interface."""
