@@ -316,8 +316,8 @@ class GossipActor(Actor):
                     self._lines.measured(curve, line)
                     self.outbox.hold_until(curve, now + self._limits.handshake_timeout(line, handshake_done=True))
                     members = {mesh for mesh, _ in self._switchboard.members_with(curve)}
-                    as_guest = (mesh for mesh in self._switchboard.meshes_of(curve) if mesh not in members)
-                    out += [m.LinkAccepted(mesh, curve, line) for mesh in as_guest]
+                    as_stranger = (mesh for mesh in self._switchboard.meshes_of(curve) if mesh not in members)
+                    out += [m.LinkAccepted(mesh, curve, line) for mesh in as_stranger]
                 case ClosedIdle(curve):
                     self._addresses.discovery.forget(curve)
                 case Connected(curve, endpoint):

@@ -90,7 +90,7 @@ def core(node: Node, documents: Iterable[bytes], seed: int = 1) -> Membership:
         1.0,
         tuple(documents),
     )
-    made.handle(m.Countersign(node.mesh, node.credential), 0.0)
+    made.handle(m.MayAdmit(node.mesh, node.credential), 0.0)
     return made
 
 
@@ -261,7 +261,7 @@ PAYLOADS = st.binary(max_size=100) | st.builds(
 
 @QUICK
 @given(st.lists(st.tuples(PAYLOADS, st.sampled_from([Channel.MEMBERSHIP, Channel.JOIN]), st.booleans()), max_size=10))
-def test_no_message_of_a_member_or_a_guest_raises_anything(messages: list[tuple[bytes, Channel, bool]]) -> None:
+def test_no_message_of_a_member_or_a_stranger_raises_anything(messages: list[tuple[bytes, Channel, bool]]) -> None:
     membership = core(FOUNDER, [raw for node in crowd(2) for raw in node.documents()])
     membership.begin(0.0)
     sender = crowd(2)[1]
@@ -284,7 +284,7 @@ def test_a_stranger_cannot_compare_replicas() -> None:
         assert membership.handle(received, 1.0) == []
 
 
-def test_a_refused_guest_is_told_why_and_an_admitted_one_gets_its_whole_chain() -> None:
+def test_a_refused_joiner_is_told_why_and_an_admitted_one_gets_its_whole_chain() -> None:
     membership = core(FOUNDER, FOUNDER.documents())
     membership.begin(0.0)
     keys = MESH._bare("guest", 1)

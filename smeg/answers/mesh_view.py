@@ -57,7 +57,7 @@ class MeshView:
     authority: m.AuthorityChanged | None = None
     liveness: m.LivenessChanged | None = None
     annexes: m.AnnexesChanged | None = None
-    admitted: m.Admitted | None = None
+    admitted: m.OwnCertificates | None = None
     digest: bytes = b""
     """The digest of the replica."""
     agreed: m.ReplicasCompared | None = None
@@ -115,13 +115,13 @@ class MeshView:
                 self.liveness = message
             case m.AnnexesChanged():
                 self.annexes = message
-            case m.Admitted():
+            case m.OwnCertificates():
                 self.admitted = message
             case m.AdvertisementsChanged():
                 self.advertisements = message
             case m.RoutesChanged():
                 self.routes = message
-            case m.RoleFound():
+            case m.RoleReason():
                 self.role_reason = message.why
             case m.DigestChanged():
                 self.digest = message.root

@@ -252,7 +252,7 @@ class Mesh(Scheduled):
         # nodes started at once and each asked for everything, that would move gigabytes.
         if self._context.directory.is_alone():
             self._introduction.begin(now, just_joined=self._origin is Origin.JOINED)
-        out: list[Message] = [m.Countersign(self._context.mesh, self._publishing.record.credential)]
+        out: list[Message] = [m.MayAdmit(self._context.mesh, self._publishing.record.credential)]
         if self._behaviours.alarms.removed and self._origin is Origin.RESUMED:
             out += self._end(self._behaviours.alarms.why_removed())
         return out
@@ -263,7 +263,7 @@ class Mesh(Scheduled):
         self._behaviours.rekeying.publish_request()
         stored = self._saving.stored
         started = m.MeshStarted(stored.id, stored.name, str(self._publishing.address), stored.interface)
-        return [started, m.Admitted(stored.id, stored.admission), *self._behaviours.static_clients.announce()]
+        return [started, m.OwnCertificates(stored.id, stored.admission), *self._behaviours.static_clients.announce()]
 
     def _end(self, problem: Problem | None) -> list[Message]:
         if self._progress.state is State.OVER:

@@ -69,7 +69,7 @@ class OwnCertificate(Behaviour):
     def _adopted(self, now: float) -> list[Message]:
         stored, credential = self._saving.stored, self._publishing.certified.credential
         self._rekeying.publish_request()
-        return [m.Countersign(stored.id, credential), m.Admitted(stored.id, stored.admission)]
+        return [m.MayAdmit(stored.id, credential), m.OwnCertificates(stored.id, stored.admission)]
 
     def _keep_old(self, problem: Problem, now: float) -> list[Message]:
         """The newer certificate could not be saved. Continue with the old one, and try again later."""

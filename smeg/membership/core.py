@@ -118,7 +118,7 @@ class Membership(Scheduled):
                 return self._publish(message, now)
             case m.DigestDiffers(_, member) if member in self._announced_members:
                 return self._send(member, [self.ledger.repair.opening()])
-            case m.Countersign(_, credential):
+            case m.MayAdmit(_, credential):
                 self._admission.credential = credential
             case m.LivenessChanged():
                 self._offline = message.offline

@@ -18,7 +18,7 @@ class Channel(bytes, Enum):
     MEMBERSHIP = b"M"
     HEARTBEAT = b"H"
     JOIN = b"J"
-    """A guest asks to be admitted. This is the only channel that a non-member may use."""
+    """A stranger asks to be admitted. This is the only channel that a non-member may use."""
     PATHS = b"P"
     """Agreements of two members about the path between them. Release 1 drops these messages."""
     DIAL_BACK = b"D"
@@ -26,7 +26,7 @@ class Channel(bytes, Enum):
     TUNNEL = b"T"
     """WireGuard's own packets, if UDP does not get through. No actor gets them."""
     WELCOME = b"W"
-    """The answer to a guest, from the member that it dialled."""
+    """The answer to a stranger, from the member that it dialled."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ class Received:
     mesh: str
     channel: Channel
     sender: NodeKey | None
-    """The member whose CURVE key the connection has proven; None for a guest."""
+    """The member whose CURVE key the connection has proven; None for a stranger."""
     curve: bytes
     payload: bytes
     address: str = ""

@@ -76,7 +76,7 @@ class DateChanged:
 
 
 @dataclass(frozen=True, slots=True)
-class RoleFound:
+class RoleReason:
     """Why this node is a peer or a client, for `status`. Only needed if its record does not contain the reason."""
 
     mesh: str
@@ -129,7 +129,7 @@ class Publish:
 
 
 @dataclass(frozen=True, slots=True)
-class Countersign:
+class MayAdmit:
     """From now on this node may admit others. `credential` is the hash of its own certificate."""
 
     mesh: str

@@ -61,7 +61,7 @@ class AdvertisementsChanged:
 
 
 @dataclass(frozen=True, slots=True)
-class Admitted:
+class OwnCertificates:
     """The certificates by which this node is a member of a mesh, issuers first. They prove it to nodes outside the
     mesh."""
 

@@ -98,7 +98,7 @@ class RoutingTable(Scheduled):
                     self._restore_distances(message.annexes.get(self._own, {}), now)
             case m.AuthorityChanged(mesh):
                 self._mark_changed(mesh).ipv4_network = network_of(mesh, message.admin_documents.values())
-            case m.Admitted():
+            case m.OwnCertificates():
                 self._mark_changed(message.mesh).own_certificates = message.certificates
                 for routed in self._meshes.values():
                     # The published advertisements may lack these certificates.

@@ -36,7 +36,7 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
             m.MembersChanged(mesh.id, 1, world.members(mesh.id)),
             m.LivenessChanged(mesh.id, 1, 1, None, dead),
             m.AnnexesChanged(mesh.id, 1, dict(world.annexes[mesh.id])),
-            m.Admitted(mesh.id, tuple(daemon.credentials[mesh.id].certificates)),
+            m.OwnCertificates(mesh.id, tuple(daemon.credentials[mesh.id].certificates)),
             *(each for each in (daemon.routes.get(mesh.id), daemon.advertisements.get(mesh.id)) if each is not None),
         ]
         for message in snapshots:

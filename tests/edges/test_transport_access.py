@@ -1,4 +1,4 @@
-"""The transport lets in only some nodes, and passes on only some messages of members, guests and evicted nodes."""
+"""The transport lets in only some nodes, and passes on only some messages of members, strangers and evicted nodes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from smeg.edges.gossip.events import Connected, Reason
 from smeg.edges.gossip.routers import Limits
 from tests.edges.transports import MESH, QUICK, Outside, until
 
-NO_GUESTS = replace(QUICK, max_inbound_for_guests=-1)
+NO_STRANGERS = replace(QUICK, max_inbound_for_strangers=-1)
 
 
 def test_of_an_unknown_key_only_a_join_passes(outside: Outside) -> None:
@@ -31,8 +31,8 @@ def test_of_an_unknown_key_only_a_join_passes(outside: Outside) -> None:
     assert server.count("dropped-guest-channel") == 3
 
 
-def test_a_guest_that_asks_too_often_is_not_heard(outside: Outside) -> None:
-    server = outside.node(Limits(guest_messages_rate=0.001, guest_messages_burst=3))
+def test_a_stranger_that_asks_too_often_is_not_heard(outside: Outside) -> None:
+    server = outside.node(Limits(stranger_messages_rate=0.001, stranger_messages_burst=3))
     dealer = outside.dealer(server)
     for _ in range(50):
         dealer.send_multipart([MESH.encode(), b"J", b"please"])
@@ -64,7 +64,7 @@ def test_an_answer_comes_by_whichever_connection_there_is(outside: Outside) -> N
     assert until(lambda: asker.events_of(Connected), server, asker)
     for channel in (b"H", b"W", b"M"):
         # The message goes over the connection that the sender has made. On that connection, the receiver treats the
-        # sender as a guest.
+        # sender as a stranger.
         assert server.transport.send(asker.key, MESH, channel, b"x")
 
     assert until(lambda: len(asker.messages) == 2, server, asker)
@@ -72,8 +72,8 @@ def test_an_answer_comes_by_whichever_connection_there_is(outside: Outside) -> N
     assert asker.count("dropped-guest-channel") == 1
 
 
-def test_a_guest_that_has_to_wait_gets_in_later_and_its_queued_message_arrives(outside: Outside) -> None:
-    server, curve = outside.node(NO_GUESTS), new_secret(os.urandom)
+def test_a_stranger_that_has_to_wait_gets_in_later_and_its_queued_message_arrives(outside: Outside) -> None:
+    server, curve = outside.node(NO_STRANGERS), new_secret(os.urandom)
     dealer = outside.dealer(server, curve)
     dealer.send_multipart([MESH.encode(), b"J", b"patient"])
     assert until(lambda: server.count("handshakes-later"), server)
@@ -84,7 +84,7 @@ def test_a_guest_that_has_to_wait_gets_in_later_and_its_queued_message_arrives(o
 
 
 def test_a_joiner_that_had_to_wait_connects_by_itself_once_it_is_admitted(outside: Outside) -> None:
-    server, joiner = outside.node(NO_GUESTS), outside.node()
+    server, joiner = outside.node(NO_STRANGERS), outside.node()
     joiner.dial(server)
     assert until(lambda: Reason.HANDSHAKE_TIMEOUT in joiner.reasons(), server, joiner)
 
@@ -106,7 +106,7 @@ def test_a_client_without_a_key_and_one_with_the_wrong_server_key_are_refused(ou
     assert not mistaken.events_of(Connected)
 
 
-def test_a_former_member_is_a_guest_on_the_connection_that_it_has(outside: Outside) -> None:
+def test_a_former_member_is_a_stranger_on_the_connection_that_it_has(outside: Outside) -> None:
     server, member = outside.pair()
     server.transport.admit(frozenset())
     assert member.transport.send(server.key, MESH, b"M", b"after its eviction")

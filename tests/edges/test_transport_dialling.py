@@ -243,10 +243,13 @@ def test_the_end_of_a_members_last_inbound_connection_is_reported(outside: Outsi
 
 
 def test_a_connection_that_this_node_cuts_is_not_reported_as_closed(outside: Outside) -> None:
-    server, guest = outside.node(Limits(guest_seconds=0.3)), outside.node(Limits(retry_first=50.0, retry_max=50.0))
-    guest.dial(server)
+    server, stranger = (
+        outside.node(Limits(stranger_seconds=0.3)),
+        outside.node(Limits(retry_first=50.0, retry_max=50.0)),
+    )
+    stranger.dial(server)
 
-    assert until(lambda: guest.events_of(Disconnected) and server.count("connections-in") == 0, server, guest)
+    assert until(lambda: stranger.events_of(Disconnected) and server.count("connections-in") == 0, server, stranger)
     assert not server.events_of(InboundClosed)
 
 

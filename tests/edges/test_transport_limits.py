@@ -1,4 +1,4 @@
-"""What strangers, guests and members can cost a transport at most: memory, connections, messages and bytes."""
+"""What strangers and members can cost a transport at most: memory, connections, messages and bytes."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from tests.edges.transports import MESH, QUICK, Node, Outside, drained, resident
 
 
 def test_random_bytes_and_silent_connections_are_shed_and_cost_little(outside: Outside) -> None:
-    server, member = outside.pair(Limits(silent=0.5, guest_seconds=600))
+    server, member = outside.pair(Limits(silent=0.5, stranger_seconds=600))
     before, files = resident(), len(os.listdir("/proc/self/fd"))
     noise = random.Random(5)
     with ExitStack() as stack:
@@ -90,10 +90,10 @@ def test_a_message_without_end_is_cut_before_it_fills_the_memory(outside: Outsid
     assert not server.messages
 
 
-def test_a_guest_that_stays_too_long_is_cut_and_members_stay(outside: Outside) -> None:
-    server = outside.node(Limits(guest_seconds=0.8, silent=0.4))
-    guest, member = outside.dealer(server), outside.member(server)
-    guest.send_multipart([MESH.encode(), b"J", b"x"])
+def test_a_stranger_that_stays_too_long_is_cut_and_members_stay(outside: Outside) -> None:
+    server = outside.node(Limits(stranger_seconds=0.8, silent=0.4))
+    stranger, member = outside.dealer(server), outside.member(server)
+    stranger.send_multipart([MESH.encode(), b"J", b"x"])
     member.send_multipart([MESH.encode(), b"M", b"x"])
     assert until(lambda: len(server.messages) == 2, server)
 
@@ -129,15 +129,15 @@ def test_strangers_who_hold_connections_crowd_each_other_out_and_no_member(outsi
     assert until(lambda: len(server.messages) == 3, server)
 
 
-def test_silent_connections_of_one_address_keep_neither_guests_nor_members_out(outside: Outside) -> None:
-    server = outside.node(Limits(max_inbound=60, max_inbound_for_guests=8, max_silent_per_address=30, silent=60.0))
+def test_silent_connections_of_one_address_keep_neither_strangers_nor_members_out(outside: Outside) -> None:
+    server = outside.node(Limits(max_inbound=60, max_inbound_for_strangers=8, max_silent_per_address=30, silent=60.0))
     elsewhere = outside.tcp(server, source="127.0.0.2")
     for _ in range(200):
         outside.tcp(server)
     assert until(lambda: server.count("connections-cut") == 170, server)
 
-    guest, member = outside.dealer(server), outside.member(server)
-    guest.send_multipart([MESH.encode(), b"J", b"x"])
+    stranger, member = outside.dealer(server), outside.member(server)
+    stranger.send_multipart([MESH.encode(), b"J", b"x"])
     member.send_multipart([MESH.encode(), b"M", b"x"])
     assert until(lambda: len(server.messages) == 2, server)
     elsewhere.settimeout(0.01)
@@ -151,7 +151,7 @@ def test_silent_connections_of_one_address_keep_neither_guests_nor_members_out(o
 @pytest.mark.parametrize("files", [64, 1024, 4096, 65536])
 def test_the_files_that_a_process_may_open_suffice_for_all_connections(files: int) -> None:
     limits = Limits().within(files)
-    assert 0 < limits.max_inbound_for_guests <= limits.max_inbound <= Limits().max_inbound
+    assert 0 < limits.max_inbound_for_strangers <= limits.max_inbound <= Limits().max_inbound
     assert 0 < limits.max_outbound <= Limits().max_outbound
     assert limits.max_inbound + 2 * limits.max_outbound <= max(files, 256) * 3 // 4
 
@@ -245,7 +245,7 @@ def test_the_bytes_sent_to_one_member_are_limited(outside: Outside) -> None:
 
 
 def test_a_strangers_large_message_counts_as_many(outside: Outside) -> None:
-    server = outside.node(replace(QUICK, guest_messages_rate=0.001, guest_messages_burst=20.0))
+    server = outside.node(replace(QUICK, stranger_messages_rate=0.001, stranger_messages_burst=20.0))
     dealer = outside.dealer(server)
     for _ in range(5):
         dealer.send_multipart([MESH.encode(), b"J", bytes(60_000)])
@@ -253,9 +253,9 @@ def test_a_strangers_large_message_counts_as_many(outside: Outside) -> None:
     assert len(server.messages) == 1
 
 
-def test_the_connection_of_a_former_member_has_the_timeout_of_a_guest() -> None:
+def test_the_connection_of_a_former_member_has_the_timeout_of_a_stranger() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as one:
-        connections = Connections(Limits(guest_seconds=10.0))
+        connections = Connections(Limits(stranger_seconds=10.0))
         connections.opened(one.fileno(), 0.0)
         connections.delivered(one.fileno(), 1)
         connections.authenticated(one.fileno(), b"evicted", b"link", frozenset({b"evicted"}))

@@ -76,8 +76,8 @@ def test_a_policy_that_raises_denies() -> None:
     assert reply[2:5] == [b"500", b"BROKEN", b""]
 
 
-def make_policy(rate: float = 1.0, burst: float = 2.0, room: int = 100, guest_room: int = 50) -> AccessPolicy:
-    return AccessPolicy(TokenBucket(rate, burst), room, guest_room)
+def make_policy(rate: float = 1.0, burst: float = 2.0, room: int = 100, stranger_room: int = 50) -> AccessPolicy:
+    return AccessPolicy(TokenBucket(rate, burst), room, stranger_room)
 
 
 def test_members_are_let_in_without_a_rate_limit() -> None:
@@ -86,14 +86,14 @@ def test_members_are_let_in_without_a_rate_limit() -> None:
     assert policy.decide(KEY, 0.0) is ZapStatus.ALLOW
 
 
-def test_guests_come_in_at_a_limited_rate() -> None:
+def test_strangers_come_in_at_a_limited_rate() -> None:
     policy = make_policy(rate=1.0, burst=2.0)
 
     assert [policy.decide(KEY, 0.0) for _ in range(3)] == [ZapStatus.ALLOW, ZapStatus.ALLOW, ZapStatus.LATER]
     assert policy.decide(KEY, 1.0) is ZapStatus.ALLOW
 
 
-def test_too_many_connections_keep_guests_out_before_members() -> None:
+def test_too_many_connections_keep_strangers_out_before_members() -> None:
     policy = make_policy()
     policy.members = frozenset({KEY})
     policy.active_connections = 60

@@ -139,7 +139,7 @@ def test_a_document_that_its_own_message_replaces_is_not_saved() -> None:
 def test_a_countersignature_is_saved_before_the_admitted_node_has_a_record() -> None:
     """Otherwise a restart would give the use of the token away a second time."""
     made, invite = core(), MESH.invite("one")
-    made.handle(m.Countersign(MESH.id, OWN.credential), 1.0)
+    made.handle(m.MayAdmit(MESH.id, OWN.credential), 1.0)
     joiner = MESH.joined("joiner", invite, OWN)
     certificate = joiner.credentials[-2].raw
     proof = possession(joiner.wireguard, x25519_public(OWN.curve), certificate)

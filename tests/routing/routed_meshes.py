@@ -125,13 +125,15 @@ class Meshes:
         certificates = tuple(daemon.credentials[mesh].certificates)
         if daemon.admitted.get(mesh) != certificates:
             daemon.admitted[mesh] = certificates
-            self._deliver(daemon, m.Admitted(mesh, certificates))
+            self._deliver(daemon, m.OwnCertificates(mesh, certificates))
 
     def _living(self, mesh: str) -> list[Daemon]:
         return [daemon for daemon in self.daemons.values() if daemon.alive and mesh in daemon.credentials]
 
     def _deliver(self, daemon: Daemon, message: object) -> None:
-        assert isinstance(message, m.MembersChanged | m.LivenessChanged | m.Admitted | m.MeshStarted | m.AnnexesChanged)
+        assert isinstance(
+            message, m.MembersChanged | m.LivenessChanged | m.OwnCertificates | m.MeshStarted | m.AnnexesChanged
+        )
         out = daemon.table.handle(message, self.now)
         daemon.alarms += [alarm for alarm in out if isinstance(alarm, m.Alarm)]
 

@@ -4,7 +4,7 @@ libzmq limits the size of a frame and the number of messages in a queue, but not
 message of endless frames would fill its memory, and no reader would ever see it. The kernel knows how many bytes have
 arrived on each connection. If many more have arrived than were delivered, the connection is cut.
 
-Connections of guests that stay too long are cut, too. When there are too many connections, a silent one is cut: the
+Connections of strangers that stay too long are cut, too. When there are too many connections, a silent one is cut: the
 oldest of the address that holds most. So an address that opens thousands loses its own, and a node that has just
 connected from elsewhere has time to send something. This file reads no messages.
 """
@@ -22,7 +22,7 @@ from smeg.edges.gossip.routers import Limits
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
-SWEEP_GUESTS_EVERY = 0.25
+SWEEP_STRANGERS_EVERY = 0.25
 """seconds between two checks of the connections that have not proved a member's key, while there are any."""
 SWEEP_ALL_EVERY = 2.0
 """seconds between two checks of all connections."""
@@ -97,13 +97,13 @@ class Connections:
         self._open: dict[int, _Connection] = {}
         self._open_by_key: Counter[bytes] = Counter()
         """The number of open connections of each key."""
-        self._of_guests: set[int] = set()
+        self._of_strangers: set[int] = set()
         """The open connections that have not proved a member's key."""
         self._silent = SilentConnections(limits.max_silent_per_address)
         self._max_open = limits.max_inbound
         self._max_undelivered = limits.max_undelivered + limits.receive_queue * MAX_PAYLOAD
         self._limits = limits
-        self._guests_swept_at = self._all_swept_at = -math.inf
+        self._strangers_swept_at = self._all_swept_at = -math.inf
         self.cuts = 0
         self.flooded_by = ""
         """The address whose silent connection was last cut because there were too many."""
@@ -132,7 +132,7 @@ class Connections:
         self._open[descriptor] = _Connection(now)
         origin = source(descriptor)
         self._silent.add(descriptor, origin)
-        self._of_guests.add(descriptor)
+        self._of_strangers.add(descriptor)
         surplus = self._silent.surplus(origin)
         if surplus is None and len(self._open) > self._max_open:
             surplus, origin = self._silent.oldest_of_busiest()
@@ -155,7 +155,7 @@ class Connections:
     def _forget(self, descriptor: int) -> _Connection | None:
         connection = self._open.pop(descriptor, None)
         self._silent.discard(descriptor)
-        self._of_guests.discard(descriptor)
+        self._of_strangers.discard(descriptor)
         if connection is not None:
             self._uncount(connection.curve)
         return connection
@@ -183,18 +183,18 @@ class Connections:
             self._open_by_key[curve] += 1
             connection.curve = curve
             connection.routing_id = routing_id
-            self._of_guests.add(descriptor)
-        if descriptor in self._of_guests and curve in members:
-            self._of_guests.remove(descriptor)
+            self._of_strangers.add(descriptor)
+        if descriptor in self._of_strangers and curve in members:
+            self._of_strangers.remove(descriptor)
         return is_first
 
     def set_members(self, members: Container[bytes]) -> None:
-        """Apply a new list of members. A former member is a guest from now on, and its connection may stay as long as a
-        guest's."""
+        """Apply a new list of members. A former member is a stranger from now on, and its connection may stay as long
+        as a stranger's."""
         for descriptor, connection in self._open.items():
-            if descriptor not in self._of_guests and connection.curve not in members:
-                self._of_guests.add(descriptor)
-                connection.since = max(connection.since, self._guests_swept_at)
+            if descriptor not in self._of_strangers and connection.curve not in members:
+                self._of_strangers.add(descriptor)
+                connection.since = max(connection.since, self._strangers_swept_at)
 
     def sweep(self, schedule: Schedule) -> None:
         """Cut the connections that buffer too much, and those that stay too long without being a member's."""
@@ -202,12 +202,12 @@ class Connections:
         check_members = bool(self._open) and schedule.is_due(self._all_swept_at + SWEEP_ALL_EVERY)
         if check_members:
             self._all_swept_at = now
-        elif not (self._of_guests and schedule.is_due(self._guests_swept_at + SWEEP_GUESTS_EVERY)):
+        elif not (self._of_strangers and schedule.is_due(self._strangers_swept_at + SWEEP_STRANGERS_EVERY)):
             return
-        self._guests_swept_at = now
+        self._strangers_swept_at = now
         for descriptor, connection in list(self._open.items()):
-            is_guest = descriptor in self._of_guests
-            if not is_guest and not check_members:
+            is_stranger = descriptor in self._of_strangers
+            if not is_stranger and not check_members:
                 continue
             age = now - connection.since
             measured = measure(descriptor)
@@ -215,13 +215,13 @@ class Connections:
                 self.closed(descriptor)
                 continue
             is_buffering = measured.received - connection.delivered - age * _PING_BYTES_RATE > self._max_undelivered
-            if is_buffering or (is_guest and age > self._guest_timeout(connection, measured.round_trip)):
+            if is_buffering or (is_stranger and age > self._stranger_timeout(connection, measured.round_trip)):
                 self.cut(descriptor)
 
-    def _guest_timeout(self, connection: _Connection, line: RoundTrip) -> float:
-        """seconds that the connection of a guest may stay. Before its first message, that is only as long as a
+    def _stranger_timeout(self, connection: _Connection, line: RoundTrip) -> float:
+        """seconds that the connection of a stranger may stay. Before its first message, that is only as long as a
         handshake may take."""
-        stay = self._limits.guest_seconds
+        stay = self._limits.stranger_seconds
         return stay if connection.delivered else min(stay, self._limits.first_message_timeout(line))
 
     def addresses_lost(self, addresses: Collection[str]) -> None:

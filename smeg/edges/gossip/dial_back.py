@@ -136,7 +136,7 @@ class DialBacks:
 
     def __init__(self, own: Secret) -> None:
         self._own = own
-        """This node's CURVE key. Members are let in even where guests have to wait."""
+        """This node's CURVE key. Members are let in even where strangers have to wait."""
         self._open: list[DialBackAttempt] = []
 
     def begin(self, request: m.DialBack, resolve: Resolve, now: float) -> None:

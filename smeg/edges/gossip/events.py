@@ -21,7 +21,7 @@ class Reason(StrEnum):
     NO_HANDSHAKE = "not this node, or not smegmesh"
     """The host accepts connections, but the program there holds another key or speaks another protocol."""
     HANDSHAKE_TIMEOUT = "does not let us in yet"
-    """The host accepts connections, but did not finish the handshake. The node is busy, hangs, or takes no guests
+    """The host accepts connections, but did not finish the handshake. The node is busy, hangs, or takes no strangers
     now."""
     DENIED = "refuses us"
     """The node ended the handshake with a denial."""

@@ -29,7 +29,7 @@ HELLO_ANSWER = b"!"
 JOIN = b"J"
 DIAL_BACK = b"D"
 """The sender asks to be dialled, so the address from which it connects is needed."""
-FROM_GUEST = frozenset({JOIN})
+FROM_STRANGER = frozenset({JOIN})
 """The channels on which a key that is not a member may send."""
 FROM_UNKNOWN_SERVER = frozenset({b"W", b"M"})
 """The channels on which a server that this node dialled may send before it is known as a member: the answer to a

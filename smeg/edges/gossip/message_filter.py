@@ -13,7 +13,7 @@ import zmq
 from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.documents.keys import KEY_BYTES
 from smeg.edges.gossip.budget import Budget
-from smeg.edges.gossip.frames import FROM_GUEST, FROM_UNKNOWN_SERVER, HELLO, HELLO_ANSWER
+from smeg.edges.gossip.frames import FROM_STRANGER, FROM_UNKNOWN_SERVER, HELLO, HELLO_ANSWER
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.zap import AccessPolicy
 from smeg.errors import RemoteError
@@ -54,18 +54,18 @@ class MessageFilter:
     def __init__(self, policy: AccessPolicy, dialled: Container[bytes], limits: Limits) -> None:
         self._policy = policy
         self._dialled = dialled
-        self._guests = TokenBuckets(
-            limits.guest_messages_rate,
-            limits.guest_messages_burst,
-            TokenBucket(limits.all_guests_messages_rate, limits.all_guests_messages_burst),
-            limits.max_inbound_for_guests,
+        self._strangers = TokenBuckets(
+            limits.stranger_messages_rate,
+            limits.stranger_messages_burst,
+            TokenBucket(limits.all_strangers_messages_rate, limits.all_strangers_messages_burst),
+            limits.max_inbound_for_strangers,
         )
         self._members = Budget(limits)
-        self._guest_message = limits.guest_message_bytes
+        self._stranger_message = limits.stranger_message_bytes
 
     def check_inbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
-        """Check a message of `size` bytes on a connection that `curve` made to this node. Members may send much, guests
-        only a few requests to join. A node that this node dials may also answer a request to join."""
+        """Check a message of `size` bytes on a connection that `curve` made to this node. Members may send much,
+        strangers only a few requests to join. A node that this node dials may also answer a request to join."""
         if channel == HELLO_ANSWER:
             raise RemoteError("bad-channel", "only the node that was dialled answers a hello")
         # A node that was asked to let this node in, or to recognise it again, answers over its own connection if it has
@@ -73,10 +73,10 @@ class MessageFilter:
         if curve in self._policy.members or (channel in FROM_UNKNOWN_SERVER and curve in self._dialled):
             self._spend(curve, channel, size, now)
             return
-        if channel not in FROM_GUEST and channel != HELLO:
-            raise RemoteError("guest-channel", "a guest may only ask to join")
-        if not self._guests.take(curve, now, 1 + size // self._guest_message):
-            raise RemoteError("guest-rate", "guests send too many requests")
+        if channel not in FROM_STRANGER and channel != HELLO:
+            raise RemoteError("guest-channel", "a stranger may only ask to join")
+        if not self._strangers.take(curve, now, 1 + size // self._stranger_message):
+            raise RemoteError("guest-rate", "strangers send too many requests")
 
     def check_outbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
         """Check a message of `size` bytes on a connection that this node made. Members may send much, others only the

@@ -39,8 +39,8 @@ class Limits:
 
     max_inbound: int = 4096
     """Connections that others made to this node. Above this number even members have to try again later."""
-    max_inbound_for_guests: int = 2048
-    """Connections that others made to this node. Above this number guests have to try again later."""
+    max_inbound_for_strangers: int = 2048
+    """Connections that others made to this node. Above this number strangers have to try again later."""
     max_outbound: int = 512
     """Keys that this node dials at the same time."""
     endpoints: int = 8
@@ -49,15 +49,15 @@ class Limits:
     """Messages that one `receive` takes from each socket."""
     send_queue: int = 512
     receive_queue: int = 128
-    guests_rate: float = 20.0
-    guests_burst: float = 40.0
+    strangers_rate: float = 20.0
+    strangers_burst: float = 40.0
     """Handshakes with unknown keys."""
-    guest_messages_rate: float = 2.0
-    guest_messages_burst: float = 20.0
-    """Messages of one guest. A large message counts once more for each `guest_message_bytes`."""
-    all_guests_messages_rate: float = 100.0
-    all_guests_messages_burst: float = 200.0
-    guest_message_bytes: int = 4096
+    stranger_messages_rate: float = 2.0
+    stranger_messages_burst: float = 20.0
+    """Messages of one stranger. A large message counts once more for each `stranger_message_bytes`."""
+    all_strangers_messages_rate: float = 100.0
+    all_strangers_messages_burst: float = 200.0
+    stranger_message_bytes: int = 4096
     member_bytes_rate: float = 256 * 1024.0
     member_bytes_burst: float = 16 * 1024 * 1024.0
     """Bytes of one member's messages, with `member_message_bytes` added to each message. The burst is enough for the
@@ -67,7 +67,7 @@ class Limits:
     tunnel_bytes_rate: float = 32 * 1024 * 1024.0
     tunnel_bytes_burst: float = 32 * 1024 * 1024.0
     """Bytes of one member's messages that carry WireGuard packets."""
-    guest_seconds: float = 60.0
+    stranger_seconds: float = 60.0
     """A connection on which no member has sent a message is cut after this time."""
     silent: float = 5.0
     """A connection on which nothing has arrived is cut after this time, or later on a slow line
@@ -122,8 +122,8 @@ class Limits:
         room = max(files - _OTHER_FILES, 64)
         inbound = min(self.max_inbound, room // 2)
         outbound = min(self.max_outbound, room // 4 // _FILES_PER_OUTBOUND)
-        for_guests = min(self.max_inbound_for_guests, inbound // 2)
-        return replace(self, max_inbound=inbound, max_inbound_for_guests=for_guests, max_outbound=outbound)
+        for_strangers = min(self.max_inbound_for_strangers, inbound // 2)
+        return replace(self, max_inbound=inbound, max_inbound_for_strangers=for_strangers, max_outbound=outbound)
 
 
 def make_server(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: Limits) -> zmq.Socket[bytes]:

@@ -3,7 +3,7 @@
 For every message that it hands on, the transport guarantees:
 
 - The other end has proved its key by a handshake.
-- This key may use this channel, as a member or as a guest (a key that is not a member).
+- This key may use this channel, as a member or as a stranger (a key that is not a member).
 - The frames are well-formed.
 
 It does not know which key is a member of which mesh. It never reads a payload, never waits, and belongs to one thread.
@@ -89,7 +89,9 @@ class Transport:
         self._counts: Counter[str] = Counter()
         self._events: list[Event] = []
         self._policy = AccessPolicy(
-            TokenBucket(limits.guests_rate, limits.guests_burst), limits.max_inbound, limits.max_inbound_for_guests
+            TokenBucket(limits.strangers_rate, limits.strangers_burst),
+            limits.max_inbound,
+            limits.max_inbound_for_strangers,
         )
         self._now = 0.0
         """The time of the last `receive` or `act`."""
@@ -118,7 +120,7 @@ class Transport:
         return self._poller.pending()
 
     def admit(self, members: Container[bytes]) -> None:
-        """Set the CURVE keys of the members of all meshes. Every other key is a guest.
+        """Set the CURVE keys of the members of all meshes. Every other key is a stranger.
 
         Keys are looked up one by one when needed, so `members` may be a view. Call this again when the view has
         changed.

@@ -37,21 +37,21 @@ Decide = Callable[[bytes, float], ZapStatus]
 
 
 class AccessPolicy:
-    """Members are let in while there is room. Guests are let in at a limited rate, and only while there is much
-    room. An evicted node is a guest like any other key."""
+    """Members are let in while there is room. Strangers are let in at a limited rate, and only while there is much
+    room. An evicted node is a stranger like any other key."""
 
-    def __init__(self, guests: TokenBucket, room: int, guest_room: int) -> None:
+    def __init__(self, strangers: TokenBucket, room: int, stranger_room: int) -> None:
         self.members: Container[bytes] = frozenset()
         self.active_connections = 0
         """The number of connections on which something has arrived. The owner keeps it up to date."""
-        self._guests = guests
+        self._strangers = strangers
         self._room = room
-        self._guest_room = guest_room
+        self._stranger_room = stranger_room
 
     def decide(self, curve: bytes, now: float) -> ZapStatus:
         if curve in self.members:
             return ZapStatus.ALLOW if self.active_connections <= self._room else ZapStatus.LATER
-        if self.active_connections <= self._guest_room and self._guests.take(now):
+        if self.active_connections <= self._stranger_room and self._strangers.take(now):
             return ZapStatus.ALLOW
         return ZapStatus.LATER
 
