@@ -20,9 +20,9 @@ LONGEST = (
     "debian_package", "make_install", "random_networks", "mixed_versions", "restart", "bad_links", "backends",
     "default_route", "shared_networks", "exit_closed", "real_scenarios", "page", "up", "scripts", "real_mesh",
     "exit_daemons", "offices", "nobody_answers", "pasted_pages", "first_machines", "doctor_on_hosts", "port_mapping",
-    "ring_of_meshes", "nat64", "clients", "at_home", "exits_on_hosts", "api", "api_schema", "rules_page",
+    "ring_of_meshes", "nat64", "clients", "at_home", "exits_on_hosts", "api", "api_schema",
     "watched_links", "preshared_keys", "short_names", "recovery", "bad_hosts", "names_on_hosts",
-    "killed_commands", "full_disks", "last_resort", "relay_offload", "static_clients", "hooks", "scenarios",
+    "killed_commands", "full_disks", "tcp_fallback", "relay_offload", "static_clients", "hooks", "scenarios",
     "true_verdicts", "report",
 )  # fmt: skip
 """The test files that take longest. They run first, so that no worker is idle at the end. `--quick` leaves them out."""
