@@ -104,7 +104,7 @@ class Verb:
         return type(later) is type(self) and later.only_ends
 
     def mistake(self) -> tuple[str, str] | None:
-        """What is wrong with the values of its fields, and what was expected."""
+        """The problem with the values of this verb, and the expected form. None if they are valid."""
         return None
 
 

@@ -25,7 +25,7 @@ yes_option: Callable[[_F], _F] = click.option(
 
 
 def losses_of(ask: Ask, mesh: str, node: str | None) -> list[dict[str, Any]]:
-    """What a mesh would lose without `node`: its last admin, or its root key. None stands for this node.
+    """The losses of a mesh without `node`: its last admin, or its root key. None stands for this node.
 
     The list is empty if the daemon is too old to know.
     """

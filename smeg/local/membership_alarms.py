@@ -75,7 +75,7 @@ class MembershipAlarms(Behaviour):
         self._mesh = context.mesh
         self._name = context.directory.mesh_name
         self._verdict = Verdict.MEMBER
-        """What the documents of the mesh say about this node."""
+        """This node's membership, according to the documents of the mesh."""
         self._reported_verdict = Verdict.MEMBER
         self._warning: Problem | None = None
         self._check_at: float | None = None

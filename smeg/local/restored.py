@@ -1,4 +1,4 @@
-"""What a node does after it was restored from a backup, and how it replaces the machine that made the backup.
+"""A node that was restored from a backup catches up, and replaces the machine that made the backup.
 
 The other members have the newest record and annexes of this node. So the restored node waits for these before it
 publishes anything, and copies its profile and static clients from them. Then it publishes in an annex when it was

@@ -34,7 +34,7 @@ RETRY_AFTER = 5.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
-    """What a command or a timer wants saved. If it has neither documents nor files, only the answer is sent."""
+    """The documents and files that a command or a timer saves. If there are none, only the answer is sent."""
 
     documents: tuple[bytes, ...] = ()
     """Signed documents to save and publish."""

@@ -106,7 +106,7 @@ for place, host in enumerate(sys.argv[1:], 1):
 said = {}
 while len(said) < len(sys.argv[1:]):
     zmq.zmq_poll([(transport.descriptor(), zmq.POLLIN)], 10)
-    # Who refuses is dialled again, and refuses again, while another is waited for.
+    # While the test waits for another node, the refusing node is dialled again and refuses again.
     for event in [*transport.receive(time.monotonic()).events, *transport.act(Schedule(time.monotonic()))]:
         said.setdefault(event.endpoint.host, event.reason)
 for host, reason in said.items():

@@ -1,4 +1,4 @@
-"""What strangers and members can cost a transport at most: memory, connections, messages and bytes."""
+"""The limits of a transport for strangers and members: memory, connections, messages and bytes."""
 
 from __future__ import annotations
 
