@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Mapping
 
 from scenarios.real.hosts import Host, Process
+from smeg.edges.system.pings import IDENTIFIER
 from tests.daemons import capture
 from tests.daemons.capture import READY, Seen
 from tests.nodes import wait_for
@@ -33,7 +34,8 @@ class Captures:
         found: list[str] = []
         for name in self._taps:
             seen = self.seen(name)
-            twice = Counter(one.passage for one in seen)
+            # A restarted daemon numbers its own pings from 1 again, with the same identifier.
+            twice = Counter(one.passage for one in seen if one.identifier != IDENTIFIER)
             found += [f"{name}: {passage}" for passage, times in twice.items() if times > 1]
             found += [f"{name}: {one}" for one in seen if one.kind == "exceeded"]
         return found
