@@ -22,6 +22,7 @@ class ActorKind(StrEnum):
     METRICS = "metrics"
     HOSTS = "hosts"
     EXIT = "exit"
+    EXIT_DNS = "exit-dns"
     RULES = "rules"
     MESH = "mesh"
     MEMBERSHIP = "membership"

@@ -22,6 +22,7 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
         (
             ActorKind.ROUTING,
             ActorKind.EXIT,
+            ActorKind.EXIT_DNS,
             ActorKind.RULES,
             ActorKind.PROBER,
             ActorKind.PORT_MAPPING,

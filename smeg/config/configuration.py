@@ -98,7 +98,7 @@ def _hooks(config: Config) -> Hooks:
 def _mesh_policy(config: Config) -> MeshPolicy:
     imports = PrefixFilter(config.import_routes)
     exports = PrefixFilter(config.export_routes)
-    uses_exit = config.accept_defaults if config.exit.use is None else config.exit.use
+    uses_exit = config.accept_defaults if config.exit.use_now is None else config.exit.use_now
     return MeshPolicy(config.advertise_routes, uses_exit, imports, exports, config.exit.node if config.exit.use else "")
 
 

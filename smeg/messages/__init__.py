@@ -11,6 +11,7 @@ classes by itself, so that they can be written as `m.Tick`.
 from smeg.messages.configuration import *
 from smeg.messages.device import *
 from smeg.messages.gossip import *
+from smeg.messages.host import *
 from smeg.messages.life import *
 from smeg.messages.liveness import *
 from smeg.messages.membership import *

@@ -18,6 +18,8 @@ class SharedHere:
     """The networks, and whether the addresses of members are translated there."""
     ipv4_for_all: bool = False
     """Whether this node asks all members to have IPv4 addresses."""
+    both_ways: frozenset[IPv4Network | IPv6Network] = frozenset()
+    """The networks whose machines may begin connections into the meshes."""
 
     def shared(self, asked: Mapping[str, object]) -> SharedHere:
         """The settings after a `share` request. Raises `LocalError` (`bad-argument`)."""
@@ -32,6 +34,8 @@ class SharedHere:
             raise LocalError("too-many-shares", f"a node can share at most {MAX_SHARES} networks", hint)
         check(network, site)
         chosen = _read_range(str(asked["range"]), network) if asked.get("range") else 0
+        if asked.get("both_ways") is True:
+            others = replace(others, both_ways=others.both_ways | {network})
         if isinstance(network, IPv6Network):
             return replace(others, ipv6={**others.ipv6, network: translated})
         return replace(others, ipv4=(*others.ipv4, Share(network, site, chosen, translated)))
@@ -50,6 +54,7 @@ class SharedHere:
             self,
             ipv4=tuple(each for each in self.ipv4 if each.network != network),
             ipv6={each: translated for each, translated in self.ipv6.items() if each != network},
+            both_ways=self.both_ways - {network},
         )
 
     def fields(self) -> dict[str, object]:
@@ -57,6 +62,7 @@ class SharedHere:
             "ipv4": [share.fields() for share in self.ipv4],
             "ipv6": {str(network): translated for network, translated in self.ipv6.items()},
             "ipv4_for_all": self.ipv4_for_all,
+            "both_ways": sorted(map(str, self.both_ways)),
         }
 
 
@@ -66,7 +72,9 @@ def read_shared_here(value: object) -> SharedHere:
     match value:
         case {"ipv4": list(ipv4), "ipv6": dict(ipv6), "ipv4_for_all": bool(for_all)}:
             networks = {IPv6Network(text): translated is True for text, translated in ipv6.items()}
-            return SharedHere(read_shares(ipv4), networks, for_all)
+            listed = value.get("both_ways")
+            both_ways = frozenset(ip_network(str(each)) for each in listed) if isinstance(listed, list) else frozenset()
+            return SharedHere(read_shares(ipv4), networks, for_all, both_ways)
     raise ValueError("no shared networks")
 
 

@@ -38,5 +38,7 @@ def _parse(fields: object) -> ExitSwitch:
             "or_direct": bool(direct),
             "offer": bool() | None as offer,
         }:
-            return ExitSwitch(use, node, direct, offer)
+            until = fields.get("paused_until")
+            paused_until = until if isinstance(until, int) else 0
+            return ExitSwitch(use, node, direct, offer, fields.get("local_names") is True, paused_until)
     raise ValueError("exit.json lacks a field, or one has the wrong type")

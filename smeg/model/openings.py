@@ -1,0 +1,28 @@
+"""The packets that the firewalls of other programs have to let pass for a mesh."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from ipaddress import IPv4Network, IPv6Network
+
+PACKET_FILTER = "packet-filter"
+"""The code of the problem that a firewall drops such packets."""
+
+
+@dataclass(frozen=True, slots=True)
+class Opening:
+    """The packets of one family, 4 or 6, that pass through the interface of one mesh."""
+
+    interface: str
+    family: int
+    between_members: bool = False
+    """Packets that come from one mesh interface and leave by one."""
+    beyond: bool = False
+    """Packets from members to networks outside the meshes, and the answers."""
+    behind: tuple[IPv4Network | IPv6Network, ...] = ()
+    """The networks from which machines may begin connections into the mesh."""
+    routed: tuple[IPv4Network | IPv6Network, ...] = ()
+    """The networks that are reached through the interface, without default routes. firewalld cannot match
+    interfaces."""
+    dns_port: int = 0
+    """The port of this host to which the DNS queries of members are redirected, by UDP and TCP; 0 for none."""
