@@ -82,6 +82,7 @@ class Config(FileConfig):
             ipv4=bool(self.exit.use or self.exit.offer or self.shared.ipv4_for_all),
             shares=self.shared.ipv4,
             ipv4_for_all=self.shared.ipv4_for_all,
+            paused_until=self.exit.paused_until,
         )
 
 

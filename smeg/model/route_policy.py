@@ -72,6 +72,8 @@ class RoutePolicy:
     """The IPv4 networks that this node is to share. They have no ranges yet."""
     ipv4_for_all: bool = False
     """Whether this node asks all members to have IPv4 addresses."""
+    paused_until: int = 0
+    """The end of `exit off --for`, in seconds since 1970; 0 if there is no such pause."""
 
     def of(self, mesh: str, name: str) -> MeshPolicy:
         return of_mesh(self.meshes, mesh, name) or self.general
