@@ -19,6 +19,8 @@ Slot = tuple[ActorKind, str]
 MESH_ACTORS = (ActorKind.DEVICE, ActorKind.PATHS, ActorKind.MEMBERSHIP, ActorKind.HEARTBEAT, ActorKind.MESH)
 """The actors that every mesh has, in the order in which they are started."""
 
+_ZONE_KEEPERS = (ActorKind.DNS, ActorKind.HOSTS, ActorKind.EXIT_DNS)
+"""The actors that know the names and networks of the meshes."""
 NAME_SERVICES = (ActorKind.DNS, ActorKind.HOSTS)
 """The actors that make names known on this host."""
 
@@ -76,7 +78,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.OwnCertificates: (ActorKind.ROUTING, ActorKind.CONTROL),
     m.Reconfigured: (ActorKind.ROUTING, ActorKind.CONTROL),
     m.SelfConfigured: (ActorKind.MESH,),
-    m.AuthorityChanged: (ActorKind.MESH, ActorKind.CONTROL, ActorKind.ROUTING, *NAME_SERVICES, ActorKind.RULES),
+    m.AuthorityChanged: (ActorKind.MESH, ActorKind.CONTROL, ActorKind.ROUTING, *_ZONE_KEEPERS, ActorKind.RULES),
     m.RulesEnforced: (ActorKind.MESH, ActorKind.CONTROL),
     m.HistoryAsked: (ActorKind.MEMBERSHIP,),
     m.DocumentsLost: (ActorKind.MEMBERSHIP,),
@@ -137,7 +139,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.SaveFailed: (ActorKind.MESH,),
     m.Publish: (ActorKind.MEMBERSHIP,),
     m.MayAdmit: (ActorKind.MEMBERSHIP,),
-    m.MeshStarted: (ActorKind.NODE, ActorKind.CONTROL, ActorKind.ROUTING, ActorKind.RULES, *NAME_SERVICES),
+    m.MeshStarted: (ActorKind.NODE, ActorKind.CONTROL, ActorKind.ROUTING, ActorKind.RULES, *_ZONE_KEEPERS),
     m.MeshStopped: (
         ActorKind.NODE,
         ActorKind.CONTROL,

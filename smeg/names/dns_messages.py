@@ -94,14 +94,11 @@ class Responder:
         return query[:2] + answer
 
     def _make_answer(self, raw: bytes, tcp: bool) -> bytes | None:
-        if len(raw) < _HEADER_SIZE:
-            return None
-        flags = dns.flags.Flag(int.from_bytes(raw[2:4], "big"))
-        if flags & dns.flags.QR:
-            # This is a response. If it got one, two servers could answer each other for ever.
+        flags = query_flags(raw)
+        if flags is None:
             return None
         if dns.opcode.from_flags(flags) != dns.opcode.QUERY:
-            return _error_header(flags, dns.rcode.NOTIMP)
+            return error_header(flags, dns.rcode.NOTIMP)
         try:
             query = dns.message.from_wire(raw)
             # Padding is only for encrypted transports (RFC 7830, 6). dnspython adds it after truncating, so the answer
@@ -109,7 +106,7 @@ class Responder:
             response = dns.message.make_response(query, our_payload=MAX_UDP_SIZE, pad=0)
             self._fill(response, query)
         except (dns.exception.DNSException, ValueError):
-            return _error_header(flags, dns.rcode.FORMERR)
+            return error_header(flags, dns.rcode.FORMERR)
         max_size = MAX_TCP_SIZE if tcp else min(max(DEFAULT_UDP_SIZE, query.payload), MAX_UDP_SIZE)
         return response.to_wire(max_size=max_size, prefer_truncation=True, want_shuffle=False)
 
@@ -167,11 +164,18 @@ class Responder:
         return dns.rrset.from_rdata(_name(apex), TTL, soa)
 
 
-def _error_header(query_flags: dns.flags.Flag, rcode: dns.rcode.Rcode) -> bytes:
+def query_flags(raw: bytes) -> dns.flags.Flag | None:
+    """The flags of a query. None if the bytes are too few, or are a response: if that got an answer, two servers could
+    answer each other for ever."""
+    flags = dns.flags.Flag(int.from_bytes(raw[2:4], "big"))
+    return None if len(raw) < _HEADER_SIZE or flags & dns.flags.QR else flags
+
+
+def error_header(flags: dns.flags.Flag, rcode: dns.rcode.Rcode) -> bytes:
     """The answer to a query that cannot be read: only a header, with the error code."""
     response = dns.message.Message(id=0)
-    response.flags = dns.flags.QR | (query_flags & dns.flags.RD)
-    response.set_opcode(dns.opcode.from_flags(query_flags))
+    response.flags = dns.flags.QR | (flags & dns.flags.RD)
+    response.set_opcode(dns.opcode.from_flags(flags))
     response.set_rcode(rcode)
     return response.to_wire()
 

@@ -27,12 +27,15 @@ Address = IPv4Address | IPv6Address
 @dataclass(slots=True)
 class Connection:
     socket: socket.socket
+    client: Address
     since: float
     """When its timeout began."""
     unread: bytearray = field(default_factory=bytearray)
     unsent: bytearray = field(default_factory=bytearray)
     ended: bool = False
     """Whether nothing more is read. The connection is closed when everything has been sent."""
+    awaited: int = 0
+    """The number of requests that are still to be answered with `TcpServer.send`."""
 
     @property
     def is_reading(self) -> bool:
@@ -40,6 +43,7 @@ class Connection:
 
     def abort(self) -> None:
         self.ended = True
+        self.awaited = 0
         self.unsent.clear()
 
 
@@ -47,9 +51,9 @@ class TcpServer:
     """Listens from construction to `close`. With `port` 0 a free port is taken. Raises `OSError`.
 
     A connection is closed `timeout` seconds after its `since`. Beyond `max_connections`, the one with the oldest
-    `since` is closed."""
+    `since` is closed. With an `interface`, only connections that arrive there are accepted, of both families."""
 
-    def __init__(self, address: Address, port: int, max_connections: int, timeout: float) -> None:
+    def __init__(self, address: Address, port: int, max_connections: int, timeout: float, interface: str = "") -> None:
         self._max_connections = max_connections
         self._timeout = timeout
         self._connections: dict[int, Connection] = {}
@@ -57,6 +61,8 @@ class TcpServer:
         self._listener = socket.socket(family_of(address), socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         try:
             self._listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if interface:
+                bind_to_interface(self._listener, interface)
             self._listener.bind((str(address), port))
             self._listener.listen(_BACKLOG)
         except OSError:
@@ -85,6 +91,13 @@ class TcpServer:
             self._paused_until = None
             self._epoll.register(self._listener, select.EPOLLIN)
 
+    def send(self, connection: Connection, answer: bytes) -> None:
+        """Send an answer that was `awaited`, unless the connection is closed by now."""
+        if self._connections.get(connection.socket.fileno()) is connection:
+            connection.awaited -= 1
+            connection.unsent += answer
+            self._write(connection)
+
     def close(self) -> None:
         for connection in self.connections:
             self._disconnect(connection)
@@ -99,6 +112,8 @@ class TcpServer:
             elif (connection := self._connections.get(descriptor)) is not None:
                 if events & ~select.EPOLLOUT and connection.is_reading and _read(connection):
                     received(connection)
+                elif events & (select.EPOLLERR | select.EPOLLHUP):
+                    connection.abort()
                 self._write(connection)
 
     def _accept(self, is_allowed: Callable[[Address], bool], now: float) -> None:
@@ -119,7 +134,7 @@ class TcpServer:
             sock.setblocking(False)
             if len(self._connections) >= self._max_connections:
                 self._disconnect(min(self.connections, key=lambda each: each.since))
-            self._connections[sock.fileno()] = Connection(sock, now)
+            self._connections[sock.fileno()] = Connection(sock, source_address(host), now)
             self._epoll.register(sock, select.EPOLLIN)
 
     def _write(self, connection: Connection) -> None:
@@ -130,7 +145,7 @@ class TcpServer:
             pass
         except OSError:
             connection.abort()
-        if connection.ended and not connection.unsent:
+        if connection.ended and not connection.unsent and not connection.awaited:
             self._disconnect(connection)
             return
         events = (select.EPOLLIN if connection.is_reading else 0) | (select.EPOLLOUT if connection.unsent else 0)
@@ -153,6 +168,12 @@ def _read(connection: Connection) -> bool:
     connection.ended = not data
     connection.unread += data
     return bool(data)
+
+
+def bind_to_interface(one: socket.socket, interface: str) -> None:
+    """Let an IPv6 socket take the packets of both families that arrive at this interface, and no others."""
+    one.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+    one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
 
 
 def family_of(address: Address) -> socket.AddressFamily:

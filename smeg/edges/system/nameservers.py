@@ -16,6 +16,7 @@ from smeg.edges.system.sockets import family_of, underlay_socket
 
 _FILES = (Path("/etc/resolv.conf"), Path("/run/systemd/resolve/resolv.conf"))
 """resolv.conf(5). The second one has the servers that systemd-resolved asks. The first then names only itself."""
+_PORT = 53
 _TIMEOUT = 2.0
 _MAX_SERVERS = 3
 """servers that are asked, as in the C library."""
@@ -25,6 +26,12 @@ def nameservers() -> list[IPv4Address | IPv6Address]:
     """The DNS servers that this host is set to ask. Servers on other hosts come before those on this one."""
     found = [address for file in _FILES for address in _listed(file)]
     return sorted(dict.fromkeys(found), key=lambda address: address.is_loopback)
+
+
+def program_resolvers(file: Path = _FILES[0]) -> list[tuple[str, int]]:
+    """The addresses and ports that the programs of this host ask now, in order. Link-local addresses have their zone.
+    If none is listed, they ask this host itself."""
+    return [(host, _PORT) for host in dict.fromkeys(_hosts(file))] or [("127.0.0.1", _PORT)]
 
 
 def resolve_bypassing_exit(name: str) -> tuple[str, ...]:
@@ -45,9 +52,13 @@ def resolve_bypassing_exit(name: str) -> tuple[str, ...]:
 
 
 def _listed(file: Path) -> Iterator[IPv4Address | IPv6Address]:
+    return (ip_address(host.partition("%")[0]) for host in _hosts(file))
+
+
+def _hosts(file: Path) -> Iterator[str]:
     with suppress(OSError):
         for line in file.read_text(errors="replace").splitlines():
             match line.split():
                 case ["nameserver", address, *_]:
                     with suppress(ValueError):
-                        yield ip_address(address.partition("%")[0])
+                        yield str(ip_address(address))

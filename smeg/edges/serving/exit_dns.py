@@ -1,0 +1,95 @@
+"""The sockets at which an exit gets the DNS queries of its users: UDP and TCP of both families, at one interface.
+
+They are bound to the interface, not to an address. So only members reach them, even without a packet filter, and they
+work for addresses that the interface gets later. They never wait, and do not interpret queries or answers.
+"""
+
+from __future__ import annotations
+
+import select
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from ipaddress import IPv6Address
+
+from smeg.edges.serving.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUERY, UDP_BATCH
+from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, bind_to_interface, source_address
+
+_ANY = IPv6Address("::")
+_PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
+"""bytes of a `struct in6_pktinfo` as ancillary data."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReceivedQuery:
+    raw: bytes
+    client: Address
+    tcp: bool
+    reply: Callable[[bytes | None], None]
+    """Sends the answer. It has to be called once, now or later; with None if the query gets no answer."""
+
+
+class ExitDnsListener(TcpServer):
+    """Raises `OSError`."""
+
+    def __init__(self, interface: str, port: int) -> None:
+        self._udp = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        try:
+            bind_to_interface(self._udp, interface)
+            self._udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+            self._udp.bind((str(_ANY), port))
+            super().__init__(_ANY, port, MAX_CONNECTIONS, IDLE_TIMEOUT, interface)
+        except OSError:
+            self._udp.close()
+            raise
+        self._epoll.register(self._udp, select.EPOLLIN)
+
+    def receive(self, now: float) -> list[ReceivedQuery]:
+        """The queries that have arrived. Their number is limited, so that the actor's other messages get their turn."""
+        queries = self._receive_udp()
+        self._poll(lambda connection: queries.extend(self._split(connection, now)), lambda _: True, now)
+        return queries
+
+    def close(self) -> None:
+        super().close()
+        self._udp.close()
+
+    def _receive_udp(self) -> list[ReceivedQuery]:
+        queries = []
+        with suppress(BlockingIOError):
+            for _ in range(UDP_BATCH):
+                raw, arrival, _, source = self._udp.recvmsg(MAX_QUERY, _PACKET_INFO_SIZE)
+                reply = partial(self._reply_udp, arrival, source)
+                queries.append(ReceivedQuery(raw, source_address(source[0]), False, reply))
+        return queries
+
+    def _reply_udp(self, arrival: list[tuple[int, int, bytes]], source: tuple[str, int], answer: bytes | None) -> None:
+        """`arrival` has the address to which the query was sent. The answer has to come from there."""
+        if answer is not None:
+            # If the answer cannot be sent, the client will ask again.
+            with suppress(OSError):
+                self._udp.sendmsg([answer], arrival, 0, source)
+
+    def _split(self, connection: Connection, now: float) -> list[ReceivedQuery]:
+        """The complete queries that a connection has received. Each begins with its length."""
+        queries, unread = [], connection.unread
+        while len(unread) >= 2:
+            size = int.from_bytes(unread[:2])
+            if size > MAX_QUERY:
+                connection.ended = True
+            if size > MAX_QUERY or len(unread) < 2 + size:
+                break
+            reply = partial(self._reply_tcp, connection)
+            queries.append(ReceivedQuery(bytes(unread[2 : 2 + size]), connection.client, True, reply))
+            del unread[: 2 + size]
+            connection.awaited += 1
+            connection.since = now
+        return queries
+
+    def _reply_tcp(self, connection: Connection, answer: bytes | None) -> None:
+        if answer is None:
+            # Otherwise the client would wait for an answer.
+            connection.ended = True
+        self.send(connection, b"" if answer is None else len(answer).to_bytes(2) + answer)

@@ -1,0 +1,114 @@
+"""Decides how an exit treats a DNS query of one of its users. No query and no answer raises an exception.
+
+| Query | Answer |
+|---|---|
+| for `localhost` | The exit gives it itself (RFC 6761, 6.3). `smeg-cli exit use` asks for this name. |
+| for a name in another mesh of the exit | NXDOMAIN. The host's resolver may know the name, but the user may not. |
+| a zone transfer, an update, a class other than IN | an error |
+| any other | That of the host's resolvers, unchanged. SERVFAIL with `NO_RESOLVER` if none of them answers. |
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from ipaddress import IPv4Network, IPv6Network, ip_address
+
+import dns.edns
+import dns.exception
+import dns.flags
+import dns.message
+import dns.name
+import dns.opcode
+import dns.rcode
+import dns.rrset
+from dns.rdataclass import RdataClass
+from dns.rdatatype import RdataType
+
+from smeg.documents.addresses import overlay_prefix
+from smeg.names.dns_messages import MAX_UDP_SIZE, TTL, error_header, query_flags
+from smeg.names.zone import SHORT, Zone, reverse_zone
+
+LOCALHOST = dns.name.from_text("localhost")
+NO_RESOLVER = dns.edns.EDEOption(dns.edns.EDECode.NETWORK_ERROR, "no DNS server of the exit answers")
+"""An extended error (RFC 8914). It tells this failure from a SERVFAIL that a resolver has sent."""
+_LOOPBACK = {RdataType.A: "127.0.0.1", RdataType.AAAA: "::1"}
+
+
+@dataclass(frozen=True, slots=True)
+class OtherMeshes:
+    """The names and addresses that the users in one mesh may not learn from the exit."""
+
+    zones: tuple[dns.name.Name, ...] = ()
+    networks: tuple[IPv4Network | IPv6Network, ...] = ()
+
+    def has_name(self, name: dns.name.Name) -> bool:
+        return any(name.is_subdomain(zone) for zone in self.zones)
+
+
+def other_meshes(zone: Zone, mesh: str) -> OtherMeshes:
+    """The meshes in `zone` as the members of `mesh` may not see them. Short names lead into any mesh."""
+    others = [each for each in zone.started() if each != mesh]
+    names = {name for other in others for name in zone.mesh_zones(other)}
+    networks = tuple(network for network, zones in zone.zones_by_network().items() if names.issuperset(zones))
+    names |= {".".join(reverse_zone(overlay_prefix(other))) for other in others}
+    names.add(".".join((SHORT, *zone.apex)))
+    return OtherMeshes(tuple(map(dns.name.from_text, sorted(names))), networks)
+
+
+def read_query(raw: bytes, hidden: OtherMeshes) -> dns.message.Message | bytes | None:
+    """The query if the host's resolvers have to answer it. Otherwise the answer, or None if there is to be none."""
+    flags = query_flags(raw)
+    if flags is None:
+        return None
+    if dns.opcode.from_flags(flags) != dns.opcode.QUERY:
+        return raw[:2] + error_header(flags, dns.rcode.NOTIMP)[2:]
+    try:
+        query = dns.message.from_wire(raw)
+        (question,) = query.question
+    except (dns.exception.DNSException, ValueError):
+        return raw[:2] + error_header(flags, dns.rcode.FORMERR)[2:]
+    if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
+        return _response(query, dns.rcode.REFUSED).to_wire()
+    if hidden.has_name(question.name):
+        return _response(query, dns.rcode.NXDOMAIN).to_wire()
+    if question.name == LOCALHOST:
+        response = _response(query, dns.rcode.NOERROR)
+        if address := _LOOPBACK.get(question.rdtype):
+            response.answer = [dns.rrset.from_text(question.name, TTL, RdataClass.IN, question.rdtype, address)]
+        return response.to_wire()
+    return query
+
+
+def final_answer(query: dns.message.Message, answer: bytes | None, hidden: OtherMeshes) -> bytes:
+    """The bytes for the user. `answer` is that of a resolver, or None if none has answered."""
+    if answer is None:
+        response = _response(query, dns.rcode.SERVFAIL)
+        if query.edns >= 0:
+            response.use_edns(0, payload=MAX_UDP_SIZE, options=[NO_RESOLVER])
+        return response.to_wire()
+    if _reveals(query, answer, hidden):
+        return _response(query, dns.rcode.NXDOMAIN).to_wire()
+    return query.id.to_bytes(2) + answer[2:]
+
+
+def _reveals(query: dns.message.Message, answer: bytes, hidden: OtherMeshes) -> bool:
+    """Whether an answer tells of another mesh. Resolvers also answer from /etc/hosts, which has the short names of
+    members, and names for their addresses."""
+    question = query.question[0]
+    is_short = len(question.name.labels) == 2
+    if not hidden.networks or not (is_short or question.rdtype == RdataType.PTR):
+        return False
+    try:
+        records = [record for rrset in dns.message.from_wire(answer).answer for record in rrset]
+    except (dns.exception.DNSException, ValueError):
+        # A truncated answer may end in the middle of a record. The user asks again by TCP.
+        return False
+    targets = [record.target for record in records if record.rdtype in (RdataType.PTR, RdataType.CNAME)]
+    addresses = [ip_address(record.address) for record in records if record.rdtype in (RdataType.A, RdataType.AAAA)]
+    return any(map(hidden.has_name, targets)) or any(each in net for each in addresses for net in hidden.networks)
+
+
+def _response(query: dns.message.Message, rcode: dns.rcode.Rcode) -> dns.message.Message:
+    response = dns.message.make_response(query, recursion_available=True, our_payload=MAX_UDP_SIZE, pad=0)
+    response.set_rcode(rcode)
+    return response

@@ -1,0 +1,122 @@
+"""The queries that an exit answers itself, and the names that it hides from its users."""
+
+from __future__ import annotations
+
+import dns.message
+import dns.rcode
+import dns.reversename
+import dns.update
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from smeg import messages as m
+from smeg.documents.addresses import overlay_prefix
+from smeg.model.ipv4 import network_of
+from smeg.names.exit_queries import NO_RESOLVER, OtherMeshes, final_answer, other_meshes, read_query
+from smeg.names.zone import Zone
+from tests.edges.resolvers import giving, records
+
+HOME, WORK = "a" * 26, "b" * 26
+AT_HOME, AT_WORK = (str(overlay_prefix(mesh)[5]) for mesh in (HOME, WORK))
+AT_WORK_4 = str(network_of(WORK).network[5])
+
+
+def hidden_from_home() -> OtherMeshes:
+    zone = Zone((), lambda: 0, ("internal",))
+    for mesh, name in ((HOME, "home"), (WORK, "work")):
+        zone.update(m.MeshStarted(mesh, name, "", f"smeg-{name}"))
+    return other_meshes(zone, HOME)
+
+
+def own_answer(query: dns.message.Message) -> dns.message.Message | None:
+    """None if the query is passed on."""
+    found = read_query(query.to_wire(), hidden_from_home())
+    if isinstance(found, dns.message.Message):
+        return None
+    assert found is not None
+    answer = dns.message.from_wire(found)
+    assert answer.id == query.id
+    return answer
+
+
+@pytest.mark.parametrize(
+    ("name", "is_hidden"),
+    [
+        ("db.Work.internal", True),
+        (f"db.{WORK}.internal", True),
+        ("db._short.internal", True),
+        (str(dns.reversename.from_address(AT_WORK)), True),
+        (str(dns.reversename.from_address(AT_HOME)), False),
+        ("nas.home.internal", False),
+        ("wiki.company.internal", False),
+        ("work.example.org", False),
+    ],
+)
+def test_only_names_in_other_meshes_are_kept_from_the_resolvers(name: str, is_hidden: bool) -> None:
+    answer = own_answer(dns.message.make_query(name, "AAAA"))
+    assert (answer.rcode() if answer is not None else None) == (dns.rcode.NXDOMAIN if is_hidden else None)
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "record", "is_hidden"),
+    [
+        ("db", "AAAA", AT_WORK, True),
+        ("db", "A", AT_WORK_4, True),
+        (str(dns.reversename.from_address(AT_WORK_4)), "PTR", "db.work.internal.", True),
+        ("nas", "AAAA", AT_HOME, False),
+        ("printer", "A", "192.168.1.9", False),
+        ("db.example.org", "AAAA", AT_WORK, False),
+    ],
+)
+def test_answers_from_the_hosts_file_about_other_meshes_are_hidden(
+    name: str, kind: str, record: str, is_hidden: bool
+) -> None:
+    query = dns.message.make_query(name, kind)
+    (response,) = giving(record, kind=kind)(query, False)
+    answer = dns.message.from_wire(final_answer(query, response.to_wire(), hidden_from_home()))
+    assert records(answer) == ([] if is_hidden else [record])
+
+
+def test_localhost_needs_no_resolver() -> None:
+    answer = own_answer(dns.message.make_query("localhost", "A"))
+    assert answer is not None
+    assert records(answer) == ["127.0.0.1"]
+
+
+@pytest.mark.parametrize(
+    ("query", "rcode"),
+    [
+        (dns.message.make_query("example.org", "AXFR"), dns.rcode.REFUSED),
+        (dns.message.make_query("version.bind", "TXT", "CH"), dns.rcode.REFUSED),
+        (dns.update.UpdateMessage("example.org"), dns.rcode.NOTIMP),
+        (dns.message.Message(), dns.rcode.FORMERR),
+    ],
+)
+def test_only_ordinary_queries_reach_the_resolvers(query: dns.message.Message, rcode: dns.rcode.Rcode) -> None:
+    answer = own_answer(query)
+    assert answer is not None
+    assert answer.rcode() == rcode
+
+
+def test_a_response_gets_no_answer() -> None:
+    response = dns.message.make_response(dns.message.make_query("example.org", "A"))
+    assert read_query(response.to_wire(), OtherMeshes()) is None
+
+
+def test_the_failure_says_that_no_resolver_has_answered() -> None:
+    answer = dns.message.from_wire(
+        final_answer(dns.message.make_query("example.org", "A", use_edns=0), None, OtherMeshes())
+    )
+    assert (answer.rcode(), list(answer.options)) == (dns.rcode.SERVFAIL, [NO_RESOLVER])
+
+
+@given(st.dictionaries(st.integers(0, 30), st.integers(0, 255), max_size=4), st.integers(0, 40), st.binary(max_size=40))
+def test_no_damaged_query_or_answer_raises(changes: dict[int, int], length: int, answer: bytes) -> None:
+    raw = bytearray(dns.message.make_query("db", "A", use_edns=0).to_wire())
+    for place, byte in changes.items():
+        raw[place] = byte
+    query = read_query(bytes(raw[:length]), hidden_from_home())
+    if isinstance(query, dns.message.Message):
+        assert final_answer(query, answer, hidden_from_home())
+        assert final_answer(query, None, hidden_from_home())
