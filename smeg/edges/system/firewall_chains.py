@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import re
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -26,6 +26,8 @@ _DROPS = re.compile(r'"(?:drop|reject)":|"name":"(?:DROP|REJECT)"|-j (?:DROP|REJ
 _HAS_CONDITION = re.compile(r'"(?:match|vmap)":|"type":"match","name":"(?!comment)|(?: !)? -[^mjA-] |-m (?!comment )')
 """Matches a rule that applies only to some packets."""
 _JUMP_TARGET = re.compile(r'"(?:jump|goto)":\{"target":"([^"]+)"|-[jg] (\S+)')
+_COUNTED = re.compile(r'"packets":\d+,"bytes":\d+')
+"""Matches the values of a counter. Without them, the text of a rule stays the same while packets pass."""
 _COMMENT = re.compile(r'--comment (?:"([^"]*)"|(\S+))')
 
 
@@ -53,6 +55,13 @@ class FilterChain:
     rules: tuple[FilterRule, ...] = field(repr=False)
     reachable_rules: tuple[str, ...] = field(repr=False)
     """The text of all rules that may apply to a packet, including those in the chains to which this one jumps."""
+
+    @property
+    def families(self) -> tuple[int, ...]:
+        """The families of the routed packets that it sees. Chains for bridges and ARP see none."""
+        if self.program == "nft":
+            return {"ip": (4,), "ip6": (6,), "inet": (4, 6)}.get(self.name.partition(" ")[0], ())
+        return (6,) if self.program.startswith("ip6") else (4,)
 
     @property
     def drops(self) -> bool:
@@ -114,14 +123,10 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
             # read them any more.
             iptables_tables.add("ip filter" if family == 4 else "ip6 filter")
     if find_program("nft"):
-        listing = run(["nft", "-j", "list", "ruleset"])
-        if listing.worked:
-            for chain in _read_nftables(listing.output, families):
-                table, _, _ = chain.name.rpartition(" ")
-                if table not in iptables_tables:
-                    chains.append(chain)
-        else:
-            unreadable.append(listing.error)
+        skipped = {name for name, family in (("ip", 4), ("ip6", 6)) if family not in families}
+        found, errors = _read_nftables(hooks, skipped | iptables_tables)
+        chains += found
+        unreadable += errors
     return [chain for chain in chains if chain.hook in hooks], unreadable
 
 
@@ -130,22 +135,59 @@ def has_legacy(family: int) -> bool:
     return "filter" in read_kernel_file("/proc/net/ip_tables_names" if family == 4 else "/proc/net/ip6_tables_names")
 
 
-def _read_nftables(listed: str, families: Collection[int]) -> Iterator[FilterChain]:
-    entries: list[Mapping[str, Any]] = orjson.loads(listed).get("nftables") or []
+def _read_nftables(hooks: Collection[str], skipped: Collection[str]) -> tuple[list[FilterChain], list[str]]:
+    """The filter chains at these hooks, and errors. `skipped` names families (`ip`) and tables (`ip filter`).
+
+    Only tables with such chains are listed. That is quicker than the whole ruleset, and nft 1.0.6 prints broken JSON or
+    crashes when it comes to a table with flags, as one of smegmesh's has.
+    """
+    entries, error = _list_nftables("chains")
+    tables: dict[str, list[Mapping[str, Any]]] = defaultdict(list)
+    for chain in (entry["chain"] for entry in entries if "chain" in entry):
+        table = f"{chain['family']} {chain['table']}"
+        if not (chain["table"].startswith(MESH_PREFIX) or chain["family"] in skipped or table in skipped):
+            tables[table].append(chain)
+    found: list[FilterChain] = []
+    errors = [error] if error else []
+    for table, chains in tables.items():
+        filters = [chain for chain in chains if chain.get("type") == "filter" and chain["hook"] in hooks]
+        rules, error = _rules_of_table(table, chains) if filters else ({}, "")
+        if error:
+            errors.append(error)
+            continue
+        for chain in filters:
+            name, policy = _chain_name(chain, chain["name"]), chain.get("policy", "accept")
+            reachable_rules = _reachable_rules(name, rules, partial(_chain_name, chain))
+            found.append(FilterChain("nft", name, chain["hook"], policy, tuple(rules.get(name, ())), reachable_rules))
+    return found, errors
+
+
+def _rules_of_table(table: str, chains: Iterable[Mapping[str, Any]]) -> tuple[dict[str, list[FilterRule]], str]:
+    """The rules of a table of nftables by the full names of their chains, or why they could not be read."""
+    entries, error = _list_nftables(f"table {table}")
+    if error:
+        # The table may have flags. They are not printed with its single chains.
+        for chain in chains:
+            more, error = _list_nftables(f"chain {table} {chain['name']}")
+            if error:
+                return {}, error
+            entries += more
     rules: dict[str, list[FilterRule]] = defaultdict(list)
     for rule in (entry["rule"] for entry in entries if "rule" in entry):
-        text = orjson.dumps(rule.get("expr") or []).decode()
+        text = _COUNTED.sub("", orjson.dumps(rule.get("expr") or []).decode())
         rules[_chain_name(rule, rule["chain"])].append(FilterRule(text, rule.get("comment", ""), rule["handle"]))
-    ignored = {name for name, family in (("ip", 4), ("ip6", 6)) if family not in families}
-    for chain in (entry["chain"] for entry in entries if "chain" in entry):
-        is_own = chain["table"].startswith(MESH_PREFIX)
-        if chain.get("type") != "filter" or chain["family"] in ignored or is_own:
-            continue
-        name = _chain_name(chain, chain["name"])
-        reachable_rules = _reachable_rules(name, rules, partial(_chain_name, chain))
-        yield FilterChain(
-            "nft", name, chain["hook"], chain.get("policy", "accept"), tuple(rules[name]), reachable_rules
-        )
+    return rules, ""
+
+
+def _list_nftables(subject: str) -> tuple[list[Mapping[str, Any]], str]:
+    """The entries that `nft list` prints, or an error. The elements of named sets, often many, are left out."""
+    listing = run(["nft", "--json", "--terse", f"list {subject}"])
+    if not listing.worked:
+        return [], listing.error
+    try:
+        return orjson.loads(listing.output).get("nftables") or [], ""
+    except orjson.JSONDecodeError:
+        return [], f"`nft --json list {subject}` printed no valid JSON"
 
 
 def _chain_name(table: Mapping[str, Any], chain: str) -> str:

@@ -9,12 +9,13 @@ the meshes.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
-from ipaddress import IPv6Network
+from collections.abc import Collection, Iterable, Mapping
+from ipaddress import IPv4Network, IPv6Network, collapse_addresses
 from itertools import product
 
 from smeg.edges.system.commands import run
 from smeg.model.forwarding import Need
+from smeg.model.openings import Opening
 
 POLICY = "smegmesh"
 _CREATE = (
@@ -23,7 +24,94 @@ _CREATE = (
     ["--permanent", f"--policy={POLICY}", "--add-egress-zone=ANY"],
 )
 RELOAD = "--reload"
-_MAX_RULES = 64
+_TIMEOUT = 20.0
+"""Seconds for a command. firewalld answers none while it reloads."""
+_MAX_RULES = 256
+"""firewalld becomes slow with many rules. Further ones are left to the user."""
+Network = IPv4Network | IPv6Network
+
+
+class Policy:
+    """The rules of smegmesh's policy. Permanent rules in it are the owner's, and stay."""
+
+    def __init__(self) -> None:
+        self._added: set[str] = set()
+        self._missing: dict[Opening, list[str]] = {}
+        self._outside_zones: set[str] = set()
+
+    def ensure(self, openings: Collection[Opening], manage: bool, is_alone: bool) -> str:
+        """Accept the packets of `openings` and no others. Returns an error message, which is empty on success.
+
+        The rules have no comments. So those of an earlier daemon are removed only if this one `is_alone` on the host.
+        """
+        needed = {opening: rules_for(opening, openings) for opening in openings}
+        wanted = list(dict.fromkeys(rule for rules in needed.values() for rule in rules)) if manage else []
+        present, error = self._set_rules(set(wanted[:_MAX_RULES]), manage and is_alone)
+        self._missing = {opening: [rule for rule in rules if rule not in present] for opening, rules in needed.items()}
+        interfaces = {opening.interface for opening, rules in needed.items() if rules and manage}
+        failures = {interface: failure for interface in sorted(interfaces) if (failure := add_to_zone(interface))}
+        self._outside_zones = set(failures)
+        return error or next(iter(failures.values()), "")
+
+    def commands_for_user(self, opening: Opening) -> list[str]:
+        """The commands that add what the last `ensure` has left missing for an opening."""
+        missing = self._missing.get(opening)
+        found = commands(missing) if missing else []
+        if opening.interface in self._outside_zones:
+            found.append(f"firewall-cmd --add-interface={opening.interface}")
+        return found
+
+    def _set_rules(self, wanted: set[str], remove_unknown: bool) -> tuple[set[str], str]:
+        """Returns the rules that the policy has afterwards, and an error message."""
+        listing = [f"--policy={POLICY}", "--list-rich-rules"]
+        listed = run(["firewall-cmd", *listing], timeout=_TIMEOUT)
+        if not listed.worked:
+            if not wanted:
+                return set(), ""
+            if error := _make_policy():
+                return set(), error
+        present = _rules_in(listed.output)
+        obsolete = (present & self._added) - wanted
+        if remove_unknown and (unknown := present - self._added - wanted):
+            permanent = run(["firewall-cmd", "--permanent", *listing], timeout=_TIMEOUT)
+            obsolete |= unknown - _rules_in(permanent.output) if permanent.worked else set()
+        self._added = obsolete | (self._added & wanted) | (wanted - present)
+        # One command cannot both add and remove rules. Adding comes first, so that no packet is dropped in between.
+        if error := _change_rules("--add-rich-rule", wanted - present):
+            return present, error
+        return present | wanted, _change_rules("--remove-rich-rule", obsolete)
+
+
+def rules_for(opening: Opening, openings: Iterable[Opening]) -> list[str]:
+    """The rich rules that accept the packets of one opening. All `openings` tell which networks are in meshes."""
+    own = _collapsed(opening.routed)
+    pairs: list[tuple[Network, Network | None]] = []
+    if opening.between_members:
+        routed = [network for other in openings if other.family == opening.family for network in other.routed]
+        inside = _collapsed(routed)
+        pairs += [*product(inside, own), *product(own, inside)]
+        if any(network.prefixlen == 0 for network in routed):
+            pairs += product(own, [None])
+    if opening.beyond:
+        pairs += product(own, [None])
+    pairs += product(_collapsed(opening.behind), own)
+    to_anywhere = {source for source, to in pairs if to is None}
+    return list(
+        dict.fromkeys(_accepting(source, to) for source, to in pairs if to is None or source not in to_anywhere)
+    )
+
+
+def _collapsed(networks: Collection[Network]) -> list[Network]:
+    """The fewest networks with the same addresses, without default routes."""
+    return [
+        *collapse_addresses(each for each in networks if isinstance(each, IPv4Network) and each.prefixlen),
+        *collapse_addresses(each for each in networks if isinstance(each, IPv6Network) and each.prefixlen),
+    ]
+
+
+def _change_rules(option: str, rules: Collection[str]) -> str:
+    changes = [f"{option}={rule}" for rule in sorted(rules)]
+    return run(["firewall-cmd", f"--policy={POLICY}", *changes], timeout=_TIMEOUT).error if changes else ""
 
 
 def rich_rules(needs: Mapping[str, Need], routed: Mapping[str, Iterable[IPv6Network]]) -> list[str]:
@@ -103,7 +191,7 @@ def _make_policy() -> str:
                 return error
     if _has_unsaved_changes():
         return "firewalld has to be reloaded, which would undo changes that were not made permanent"
-    return run(["firewall-cmd", RELOAD]).error
+    return run(["firewall-cmd", RELOAD], timeout=_TIMEOUT).error
 
 
 def _has_unsaved_changes() -> bool:
@@ -126,7 +214,7 @@ def _settings(listed: str) -> dict[str, list[str]]:
     return found
 
 
-def _accepting(source: IPv6Network, to: IPv6Network | None) -> str:
+def _accepting(source: Network, to: Network | None) -> str:
     # Spelled as firewalld lists it, so that the two can be compared.
     destination = f' destination address="{to}"' if to is not None else ""
-    return f'rule family="ipv6" source address="{source}"{destination} accept'
+    return f'rule family="ipv{source.version}" source address="{source}"{destination} accept'
