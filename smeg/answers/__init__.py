@@ -7,6 +7,7 @@ The daemon computes its answers from the newest snapshots of the actors, so none
     mesh_view.py         the snapshots of one mesh
     problems.py          what makes `status` unhealthy
     notes.py             what `status` only mentions
+    withheld.py          why a member does not offer its exit or a network at the moment
     members.py           the rows of `members` and `list-meshes`
     path_reports.py      the path to each member, for all answers that show it
     path_history.py      when a path changed, and which endpoints failed

@@ -25,6 +25,7 @@ from smeg.answers.route_reports import RouteReports
 from smeg.answers.rules import RulesReport
 from smeg.answers.short_names import clashes_of_others, long_names, short_name_notes
 from smeg.answers.why import Tracer
+from smeg.answers.withheld import with_reasons, withheld_notes
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
@@ -162,9 +163,8 @@ class Dashboard:
         """The route policy, without the networks that this node does not reach at the moment."""
         reached = not self.policy.probed or (self._uplink is not None and self._uplink.reached)
         behind = self.policy.behind - self._unrouted if reached else frozenset()
-        return replace(
-            self.policy, probed=False, behind=behind, shares=reachable_shares(self.policy.shares, self._unrouted)
-        )
+        shares = reachable_shares(self.policy.shares, self._unrouted)
+        return replace(self.policy, probed=False, awaits_host=False, behind=behind, shares=shares)
 
     def rules(self, text: object, wall: int) -> RulesReport:
         """The report on the rules of a mesh. Raises `LocalError`."""
@@ -219,10 +219,13 @@ class Dashboard:
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
         """Problems make the daemon unhealthy. Notes do not."""
         reported = self._journal.problems.of([view.id for view in views])
-        problems = [problem for problem in reported if problem.code not in _HOST_NOTES]
+        problems = [
+            with_reasons(each, views, self.node, self.policy) for each in reported if each.code not in _HOST_NOTES
+        ]
         problems += [problem for view in views for problem in name_conflicts(view, self.node)]
         problems += [problem for view in views for problem in path_problems(view, self.node, now)]
         notes = all_notes(views, self.node, self._keys_without_backup, self.policy)
+        notes += withheld_notes(views, self.node, self.policy)
         notes += short_name_notes(self._short_names_in_force, self._name)
         for code in _HOST_NOTES:
             notes += [problem for problem in reported if problem.code == code][:1]

@@ -2,34 +2,84 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from smeg.answers.mesh_view import MeshView
+from smeg.answers.withheld import withheld_in
+from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
 from smeg.model.advertised_routes import may_advertise
+from smeg.model.exit_chains import ExitChain, chain_of
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import RoutePolicy
 from smeg.routing.advertisement_labels import advertised
 
+Chains = Mapping[NodeKey, ExitChain]
+
 
 def exits(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> dict[str, Any]:
-    """`uses` and `offers` say what this node is set to do. `ipv4` says whether an exit carries IPv4, too.
-    `may_offer` says whether this node's certificate allows it to be an exit in a mesh."""
+    """`uses` and `offers` say what this node is set to do, and `uses_exits` has the ids of the exits that it may use.
+    In a row, `uses` has those to which that exit may pass its traffic on, and `ipv4` says whether it carries IPv4, too.
+    `withheld` has the members that are set to be an exit, but cannot be one at the moment. `may_offer` says whether
+    this node's certificate allows it to be an exit in a mesh."""
+    chains = {view.id: _chains(view) for view in views}
     return {
         "uses": policy.uses_exit,
+        "uses_exits": sorted({each for view in views for each in _used_here(view, chains[view.id], own, policy)}),
         "offers": policy.is_exit,
-        "exits": [row for view in views for row in _exits(view, own)],
+        "exits": [row for view in views for row in _exits(view, chains[view.id], own)],
+        "withheld": [row for view in views for row in _withheld(view, chains[view.id], own)],
         "meshes": [{**view.reference, "may_offer": own in view.table and _may_be_exit(view, own)} for view in views],
     }
 
 
-def _exits(view: MeshView, own: NodeKey) -> Iterator[dict[str, Any]]:
-    used, annexes = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}, view.member_annexes
-    for key in sorted(annexes):
-        if key != own and key in view.table and _may_be_exit(view, key) and DEFAULT in advertised(annexes[key]):
-            yield {**view.advertiser(key), "used": key in used, "ipv4": ipv4.LABEL in annexes[key]}
+def _chains(view: MeshView) -> Chains:
+    """The chain of each member that is set to be an exit."""
+    annexes = view.member_annexes
+    keys = {each.node for each in withheld_in(view) if each.prefix == DEFAULT}
+    keys |= {key for key in annexes.keys() & view.table.keys() if _advertises(view, key)}
+    return {key: chain_of(annexes[key]) for key in sorted(keys)}
+
+
+def _exits(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[dict[str, Any]]:
+    used = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}
+    for key in chains:
+        if key != own and _advertises(view, key):
+            has_ipv4 = ipv4.LABEL in view.member_annexes[key]
+            yield {**view.advertiser(key), "used": key in used, "ipv4": has_ipv4, "uses": _used_by(key, chains)}
+
+
+def _withheld(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[dict[str, Any]]:
+    for each in withheld_in(view):
+        if each.prefix == DEFAULT:
+            member = view.advertiser(each.node) | ({"state": "self"} if each.node == own else {})
+            yield {**member, "reason": each.reason, "uses": _used_by(each.node, chains)}
+
+
+def _used_by(key: NodeKey, chains: Chains) -> list[str]:
+    chain, user = chains[key], node_id(key)
+    if chain.named or not chain.is_open:
+        return list(chain.named)
+    return [node_id(other) for other, each in chains.items() if each.may_be_used_by(user, uses_any=True)]
+
+
+def _used_here(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePolicy) -> list[str]:
+    settings = policy.of(view.id, view.name)
+    if not (policy.uses_exit and settings.accept_defaults):
+        return []
+    if settings.exit:
+        return [settings.exit]
+    return [
+        node_id(key)
+        for key, chain in chains.items()
+        if key != own and (not policy.is_exit or chain.may_be_used_by(node_id(own), uses_any=True))
+    ]
+
+
+def _advertises(view: MeshView, key: NodeKey) -> bool:
+    return _may_be_exit(view, key) and DEFAULT in advertised(view.member_annexes[key])
 
 
 def _may_be_exit(view: MeshView, key: NodeKey) -> bool:

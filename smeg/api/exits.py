@@ -30,6 +30,14 @@ class Exit(NodeName):
     state: Literal["alive", "pruned", "unknown"]
     used: bool
     ipv4: bool = Field(False, description="Whether it carries IPv4, too.")
+    uses: list[str] = Field([], description="The ids of the exits to which it may pass its traffic on.")
+
+
+class WithheldExit(NodeName):
+    mesh: str
+    state: Literal["alive", "unknown", "self"]
+    reason: str = Field(description="Why it is no exit at the moment, in its own words.")
+    uses: list[str] = Field(description="The ids of the exits to which it would pass its traffic on.")
 
 
 class MeshOfExit(MeshName):
@@ -39,7 +47,9 @@ class MeshOfExit(MeshName):
 class Exits(BaseModel):
     uses: bool = Field(description="Whether this node is set to use an exit.")
     offers: bool = Field(description="Whether this node is set to be one.")
+    uses_exits: list[str] = Field([], description="The ids of the exits that this node may use.")
     exits: list[Exit]
+    withheld: list[WithheldExit] = Field([], description="Members that are set to be an exit, but cannot be one now.")
     meshes: list[MeshOfExit]
 
 

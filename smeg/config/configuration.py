@@ -72,6 +72,7 @@ class Config(FileConfig):
         behind = {*self.advertise, *self.shared.ipv6, *([DEFAULT] if is_exit else [])}
         meshes = {mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
         shard_bits = self.shards.bit_length() - 1
+        both_ways = self.shared.both_ways
         return RoutePolicy(
             frozenset(behind),
             self.weight,
@@ -80,9 +81,12 @@ class Config(FileConfig):
             _mesh_policy(self),
             meshes,
             ipv4=bool(self.exit.use or self.exit.offer or self.shared.ipv4_for_all),
-            shares=self.shared.ipv4,
+            shares=tuple(replace(each, both_ways=each.network in both_ways) for each in self.shared.ipv4),
             ipv4_for_all=self.shared.ipv4_for_all,
             paused_until=self.exit.paused_until,
+            both_ways=both_ways,
+            chains_exits=self.exit.use_now is True,
+            or_direct=self.exit.or_direct,
         )
 
 

@@ -113,7 +113,7 @@ def _choice(*words: str) -> ValueType:
 
 _BOOLEAN = ValueType("true or false", truth)
 _COMMANDS = ValueType("a command line that begins with a program's absolute path, or a list of them", hook)
-_RULES = ValueType("an IPv6 prefix, with ! before it to exclude it, or a list of them", read_prefix_rule)
+_RULES = ValueType("an IPv6 or IPv4 prefix, with ! before it to exclude it, or a list of them", read_prefix_rule)
 
 
 # fmt: off
@@ -228,10 +228,12 @@ class FileConfig:
         "Whether to send IPv6 traffic to the internet through an exit of the mesh only. IPv4 still leaves directly.",
         each_mesh=True)] = False
     import_routes: Annotated[tuple[PrefixRule, ...], Key(
-        _RULES, f"Which routes of others to use. The first rule that contains a route decides. At most {MAX_RULES}.",
+        _RULES, "Which routes and shared networks of others to use. The first rule that contains one decides, and each "
+        f"family has its own rules. At most {MAX_RULES}.",
         max_values=MAX_RULES, each_mesh=True)] = ()
     export_routes: Annotated[tuple[PrefixRule, ...], Key(
-        _RULES, "Which routes to advertise, by the same rules.", max_values=MAX_RULES, each_mesh=True)] = ()
+        _RULES, "Which routes and shared networks to advertise, by the same rules.",
+        max_values=MAX_RULES, each_mesh=True)] = ()
     weight: Annotated[int, Key(
         _number(1, MAX_WEIGHT),
         "This node's share of the traffic, relative to other bridges or exits for the same destination.")] = 1

@@ -271,11 +271,14 @@ def _prefix_suggestion(text: str) -> str:
 
 
 def read_prefix_rule(value: str | None) -> PrefixRule:
-    """`2001:db8::/32` lets routes to this prefix, or within it, pass. `!2001:db8::/32` stops them."""
+    """`2001:db8::/32` lets routes to this prefix, or within it, pass. `!2001:db8::/32` stops them. The same goes for
+    an IPv4 network, and a single IPv4 address stands for a /32, as in `smeg-cli share`."""
     text = normalised_text(value)
     if text.lower() == "none":
         raise ValueError("is 'none', which could mean no rules or no routes (leave the line out, or write \"!::/0\")")
-    return PrefixRule(prefix(text.removeprefix("!").lstrip()), not text.startswith("!"))
+    network = text.removeprefix("!").lstrip()
+    length = "/32" if re.fullmatch(r"([0-9]+\.){3}[0-9]+", network) else ""
+    return PrefixRule(granted_prefix(network + length), not text.startswith("!"))
 
 
 def probe_target(value: str | None) -> PublicEndpoint:

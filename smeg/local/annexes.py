@@ -19,7 +19,7 @@ from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import MAX_COUNTER
 from smeg.errors import LocalError, Problem
 from smeg.local.record import OwnRecordWriter
-from smeg.model import ipv4, shares
+from smeg.model import exit_chains, ipv4, shares, withheld_offers
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies as bodies_of_advertisements
@@ -35,6 +35,17 @@ MAX_WITHDRAWN = 64
 """The most withdrawn labels that are kept. If there are more, the floor is raised above them."""
 MAX_WITH_BODY = MAX_ANNEXES - MAX_WITHDRAWN
 """The most labels with contents. With the withdrawn labels, that makes as many as other nodes keep."""
+
+
+def bodies_beside_routes(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
+    """The bodies, by label, for everything in the message but the advertised routes."""
+    bodies = {
+        ipv4.LABEL: ipv4.body(advertised.number) if advertised.number else b"",
+        shares.LABEL: shares.body(advertised.shares) if advertised.shares or advertised.ipv4_for_all else b"",
+        exit_chains.LABEL: exit_chains.body(advertised.chain),
+        withheld_offers.LABEL: withheld_offers.body(advertised.withheld),
+    }
+    return {label: body for label, body in bodies.items() if body}
 
 
 class OwnAnnexes:
@@ -113,11 +124,7 @@ class OwnAnnexes:
         advertised = self._advertised
         assert self._writer is not None and advertised is not None
         self._changed = False
-        bodies = {label: body for label, body in self._bodies.items() if body}
-        if advertised.number:
-            bodies[ipv4.LABEL] = ipv4.body(advertised.number)
-        if advertised.shares or advertised.ipv4_for_all:
-            bodies[shares.LABEL] = shares.body(advertised.shares)
+        bodies = {label: body for label, body in self._bodies.items() if body} | bodies_beside_routes(advertised)
         chosen = choose(self._mesh, advertised.advertisements, advertised.foreign_proofs, MAX_WITH_BODY - len(bodies))
         self._left_out = chosen.left_out
         bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)

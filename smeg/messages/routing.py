@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.errors import Problem
 from smeg.model.advertised_routes import Advertisement
+from smeg.model.exit_chains import ExitChain
 from smeg.model.shares import Share
+from smeg.model.withheld_offers import Withheld
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +29,7 @@ class RoutesChanged:
     address: IPv4Interface | None = None
     """This node's IPv4 address, and the IPv4 network of the mesh. None if this node has no IPv4 address there."""
     shares: tuple[Share, ...] = ()
-    """The IPv4 networks that this node shares, with their ranges."""
+    """The IPv4 networks that this node is to share, with their ranges. Those that are not set up yet are included."""
     beyond: tuple[IPv4Network, ...] = ()
     """The networks that are reached through other members, without their ranges."""
 
@@ -58,6 +60,10 @@ class AdvertisementsChanged:
     """The IPv4 networks that it shares, with their ranges."""
     ipv4_for_all: bool = False
     """Whether it asks all members to have IPv4 addresses."""
+    chain: ExitChain = field(default_factory=ExitChain)
+    """The exits that it uses while it is one itself."""
+    withheld: Withheld = field(default_factory=dict)
+    """The offers that it does not advertise, because they do not work."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv6Network
+from ipaddress import IPv4Network, IPv6Network
 
+from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.mesh_settings import of_mesh
 from smeg.model.shares import Share
@@ -19,7 +20,7 @@ from smeg.model.shares import Share
 class PrefixRule:
     """Whether prefixes within this one pass."""
 
-    prefix: IPv6Network
+    prefix: IPv4Network | IPv6Network
     passes: bool
 
     def __str__(self) -> str:
@@ -29,13 +30,15 @@ class PrefixRule:
 @dataclass(frozen=True, slots=True)
 class PrefixFilter:
     """Rules in order. The first rule whose prefix contains a route decides. A route that no rule contains passes only
-    if there is no rule that lets something pass."""
+    if there is no rule that lets something pass. Each family has its own rules: the others are ignored."""
 
     rules: tuple[PrefixRule, ...] = ()
 
-    def passes(self, prefix: IPv6Network) -> bool:
-        found = next((rule.passes for rule in self.rules if prefix.subnet_of(rule.prefix)), None)
-        return not any(rule.passes for rule in self.rules) if found is None else found
+    def passes(self, prefix: IPv4Network | IPv6Network) -> bool:
+        rules = [rule for rule in self.rules if rule.prefix.version == prefix.version]
+        around = (rule for rule in rules if rule.prefix.prefixlen <= prefix.prefixlen)
+        found = next((rule.passes for rule in around if prefix.network_address in rule.prefix), None)
+        return not any(rule.passes for rule in rules) if found is None else found
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +53,10 @@ class MeshPolicy:
     exports: PrefixFilter = PrefixFilter()
     exit: str = ""
     """The id of the only node whose default route is used. Empty for any."""
+
+    def accepts_exit(self, node: str) -> bool:
+        """Whether this node is set to use the exit with this id."""
+        return self.accept_defaults and self.exit in ("", node)
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +81,14 @@ class RoutePolicy:
     """Whether this node asks all members to have IPv4 addresses."""
     paused_until: int = 0
     """The end of `exit off --for`, in seconds since 1970; 0 if there is no such pause."""
+    both_ways: frozenset[IPv4Network | IPv6Network] = frozenset()
+    """The networks that were shared with `--both-ways`."""
+    chains_exits: bool = False
+    """Whether this node uses an exit even if it is one itself. Only `smeg-cli exit use` asks for that."""
+    or_direct: bool = False
+    """Whether traffic may leave directly while there is no exit."""
+    awaits_host: bool = False
+    """Whether a new offer is advertised only after `OffersChecked` has said that the host is set up for it."""
 
     def of(self, mesh: str, name: str) -> MeshPolicy:
         return of_mesh(self.meshes, mesh, name) or self.general
@@ -85,10 +100,21 @@ class RoutePolicy:
         return bool(self.behind or self.shares) or any(policy.bridge for policy in policies)
 
     @property
+    def offers(self) -> frozenset[IPv6Network]:
+        """The networks behind this node of both families. Those of IPv4 are mapped prefixes."""
+        return self.behind.union(mapped(share.network) for share in self.shares)
+
+    @property
     def is_exit(self) -> bool:
         return DEFAULT in self.behind
 
     @property
     def uses_exit(self) -> bool:
-        """Whether this node may use an exit in any mesh. An exit uses no other."""
-        return not self.is_exit and any(each.accept_defaults for each in (self.general, *self.meshes.values()))
+        """Whether this node may use an exit in any mesh."""
+        accepts = any(each.accept_defaults for each in (self.general, *self.meshes.values()))
+        return accepts and (self.chains_exits or not self.is_exit)
+
+    @property
+    def is_chained_exit(self) -> bool:
+        """Whether this node is an exit that passes the traffic on to another one."""
+        return self.is_exit and self.uses_exit

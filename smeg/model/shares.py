@@ -52,6 +52,8 @@ class Share:
     range: Range = 0
     translated: bool = True
     """Whether the member translates the addresses of others. Then the network needs no route back to the mesh."""
+    both_ways: bool = False
+    """Whether the machines in the network may begin connections into the mesh."""
 
     @property
     def location(self) -> Location:
@@ -59,7 +61,8 @@ class Share:
 
     def fields(self) -> dict[str, object]:
         part = self.range if isinstance(self.range, int) else str(self.range)
-        return {"network": str(self.network), "site": self.site, "range": part, "translated": self.translated}
+        always = {"network": str(self.network), "site": self.site, "range": part, "translated": self.translated}
+        return {**always, "both_ways": True} if self.both_ways else always
 
 
 Range = int | IPv4Network
@@ -97,7 +100,8 @@ def _read_share(value: object) -> Share:
             "range": int() | str() as part,
             "translated": bool(translated),
         }:
-            share = Share(IPv4Network(network), site, IPv4Network(part) if isinstance(part, str) else part, translated)
+            chosen = IPv4Network(part) if isinstance(part, str) else part
+            share = Share(IPv4Network(network), site, chosen, translated, value.get("both_ways") is True)
             if share.network.prefixlen >= WIDEST and is_label(site) and _has_valid_range(share):
                 return share
     raise ValueError("this is no shared network")

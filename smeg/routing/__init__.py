@@ -6,6 +6,8 @@ member_advertisements      verifies the advertisements of one member, hop by hop
 foreign_members            verifies the bridges in meshes to which this node does not belong
 path_vector                chooses among the advertised routes, without loops at any moment
 routed_mesh                the routes and this node's advertisements in one mesh, until they are sent
+own_offers                 which of this node's own networks are held back, because they do not work
+across_meshes              the questions that concern several meshes at once
 mesh_ipv4                  IPv4 addresses and shared networks in one mesh
 advertisement_budget       which advertisements a bridge publishes if not all fit
 advertisement_labels       the annexes in which advertisements travel

@@ -5,8 +5,9 @@
 1. `_receive` verifies the advertisements in the members' annexes, and passes the valid ones to the `PathVector`. The
    advertisements of a member that counts as dead are left out, so the death of a bridge is like a withdrawal.
 2. The `PathVector` chooses the shortest routes. To prevent loops, it waits a second before it takes a longer one.
-3. `RoutesChanged` gives the routes to the Device actor, which sets them in WireGuard and the kernel.
-4. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them.
+3. `_update_offers` holds back those of this node's own networks that do not work (`own_offers.py`).
+4. `RoutesChanged` gives the routes to the Device actor, which sets them in WireGuard and the kernel.
+5. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them.
 
 A node in several meshes has an address in each. Packets from its address in a mesh have to take the route that an
 ordinary member of that mesh with this address would take, because other nodes accept them only on that route. So there
@@ -16,10 +17,8 @@ this node's own advertisements in it.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Collection, Container, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import replace
 from ipaddress import IPv6Network
 
 from smeg import messages as m
@@ -30,14 +29,15 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
-from smeg.model.advertised_routes import MAX_NAME, AdvertisedRoute, Advertisement, memberships
 from smeg.model.ipv4 import network_of
-from smeg.model.load_sharing import part_of
+from smeg.model.load_sharing import DEFAULT, part_of
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached
+from smeg.routing.across_meshes import ambiguous_names, bridged_by_others, hop_proofs, own_chain, with_names
 from smeg.routing.advertisement_labels import advertised, read_advertisement
+from smeg.routing.own_offers import LOOP, NO_EXIT, Reached
 from smeg.routing.path_vector import PathVector
-from smeg.routing.problems import advertise_refused, bridged_around, name_doubled
+from smeg.routing.problems import advertise_refused, bridged_around, exit_loop, name_doubled
 from smeg.routing.received_advertisements import AFTER_START
 from smeg.routing.routed_mesh import RoutedMesh
 from smeg.schedule import Schedule, Scheduled
@@ -64,14 +64,15 @@ class RoutingTable(Scheduled):
         self._wall = wall
         self._verifier = verifier or Verifier()
         self._meshes: dict[str, RoutedMesh] = {}
-        self._uplink_works = False
-        self._behind = frozenset() if policy.probed else policy.behind
+        self._reached = Reached()
+        self._behind = self._reached.behind(policy)
         """The prefixes behind this node that it can reach now."""
-        self._lost: frozenset[IPv6Network] = frozenset()
-        """Networks behind this node to which its host has no route."""
         self._table = PathVector(own, self._behind, policy.weight)
+        self._table.set_chained_exit(policy.is_chained_exit)
         self._changed_meshes: set[str] = set()
         """The meshes whose input has changed."""
+        self._early_reports: dict[str, m.OffersChecked] = {}
+        """The reports about meshes that are not known yet. A restarted actor gets its snapshots in any order."""
         self._overlays: frozenset[IPv6Network] = frozenset()
         self._version = 0
         self._expiry_at: float | None = None
@@ -95,6 +96,7 @@ class RoutingTable(Scheduled):
                 routed.received.annexes = message.annexes
                 if not routed.has_restored_distances:
                     routed.has_restored_distances = True
+                    routed.offers.inherit(message.annexes.get(self._own, {}))
                     self._restore_distances(message.annexes.get(self._own, {}), now)
             case m.AuthorityChanged(mesh):
                 self._mark_changed(mesh).ipv4_network = network_of(mesh, message.admin_documents.values())
@@ -116,12 +118,16 @@ class RoutingTable(Scheduled):
                     routed.withdraw_routes_through(message.mesh)
                 return self._set_policies()
             case m.UplinkChanged():
-                self._uplink_works = message.reached
+                self._reached.uplink = message.reached
                 self._update_behind()
             case m.NetworksLost():
-                self._lost = message.networks
+                self._reached.lost = message.networks
                 self._changed_meshes |= self._meshes.keys()
                 self._update_behind()
+            case m.OffersChecked(mesh) if mesh in self._meshes:
+                self._meshes[mesh].offers.set_report(message)
+            case m.OffersChecked(mesh):
+                self._early_reports[mesh] = message
             case m.Reconfigured():
                 return self._reconfigure(message.routes)
         return []
@@ -131,7 +137,8 @@ class RoutingTable(Scheduled):
         self._changed_meshes = self._meshes_to_recheck(schedule)
         out += self._check_bridges()
         self._update_own_tables()
-        self._update_routes(self._table.settle(schedule))
+        changed = self._table.settle(schedule)
+        self._update_routes(changed | self._update_offers())
         for routed in self._meshes.values():
             routed.update_own_routes(schedule, self._policy.shard_bits)
         meshes = sorted(self._meshes)
@@ -146,7 +153,7 @@ class RoutingTable(Scheduled):
     def _reconfigure(self, policy: RoutePolicy) -> list[Message]:
         # If probing is only turned on now, the uplink counts as working until a probe fails.
         if not (self._policy.probed and policy.probed):
-            self._uplink_works = True
+            self._reached.uplink = True
         for routed in self._meshes.values():
             if policy.ipv4_for_all != self._policy.ipv4_for_all:
                 routed.must_publish = True
@@ -156,20 +163,23 @@ class RoutingTable(Scheduled):
         self._changed_meshes |= self._meshes.keys()
         self._update_behind()
         self._table.set_weight(policy.weight)
+        self._table.set_chained_exit(policy.is_chained_exit)
         return self._set_policies()
 
     def _restore_distances(self, own: Mapping[str, Annex], now: float) -> None:
         """Take over the distances in this node's advertisements from before its start. Other nodes use them until they
         are withdrawn."""
         for prefix, annex in advertised(own).items():
+            if prefix == DEFAULT and self._policy.is_chained_exit:
+                # The chains of exits keep loops out, and a wait would cost the packets of this exit's users.
+                continue
             with suppress(RemoteError):
                 self._table.restore_distance(
                     prefix, read_advertisement(prefix, annex).length - 1, now + WITHDRAWN_WITHIN
                 )
 
     def _update_behind(self) -> None:
-        reached = self._uplink_works or not self._policy.probed
-        self._behind = self._policy.behind - self._lost if reached else frozenset()
+        self._behind = self._reached.behind(self._policy)
         for table in self._tables():
             table.set_behind(self._behind)
 
@@ -186,11 +196,13 @@ class RoutingTable(Scheduled):
         self._changed_meshes.add(mesh)
         if mesh not in self._meshes:
             self._meshes[mesh] = RoutedMesh(mesh, self._own, self._verifier)
+            if report := self._early_reports.pop(mesh, None):
+                self._meshes[mesh].offers.set_report(report)
         return self._meshes[mesh]
 
     def _set_policies(self) -> list[Message]:
         """Find the policy of each mesh."""
-        ambiguous = _ambiguous_names(self._meshes.values(), self._policy.meshes)
+        ambiguous = ambiguous_names(self._meshes.values(), self._policy.meshes)
         for mesh, routed in self._meshes.items():
             policy = self._policy.of(mesh, "" if mesh in ambiguous else routed.name)
             if policy != routed.policy:
@@ -238,7 +250,8 @@ class RoutingTable(Scheduled):
         routed.position = part_of(routed.received.members[self._own].address)
         self._table.join(mesh, routed.position, routed.policy.bridge)
         routed.update_static_clients(self._wall())
-        routed.update_ipv4(reached(self._policy.shares, self._lost), self._policy.ipv4, now)
+        routed.update_ipv4(reached(self._policy.shares, self._reached.lost), self._policy.ipv4, now)
+        routed.received.find_loops(routed.policy, self._policy.is_chained_exit)
         changed = routed.received.update(routed.policy, self._overlays, self._grant, self._wall(), now)
         for node, advertisements in changed.items():
             self._table.receive(mesh, node, advertisements)
@@ -254,7 +267,7 @@ class RoutingTable(Scheduled):
 
     def _check_bridges(self) -> list[Message]:
         """Raise an alarm when other nodes begin to bridge meshes that this node keeps apart."""
-        before, self._bridged_by_others = self._bridged_by_others, _bridged_by_others(self._meshes.values())
+        before, self._bridged_by_others = self._bridged_by_others, bridged_by_others(self._meshes.values())
         return [m.Alarm(pair[0], self._bridge_problem(*pair)) for pair in sorted(self._bridged_by_others - before)]
 
     def _bridge_problem(self, apart: str, bridged: str) -> Problem:
@@ -267,6 +280,21 @@ class RoutingTable(Scheduled):
             routed.update_own_table(self._behind, has_other_addresses=len(joined) > 1)
 
     # Routes and own advertisements.
+
+    def _update_offers(self) -> set[IPv6Network]:
+        """Decide in each mesh which offers to hold back. Returns the prefixes for which that has changed."""
+        exit_failure = ""
+        if self._lacks_exit() and not self._policy.or_direct:
+            exit_failure = LOOP if any(routed.received.looping for routed in self._meshes.values()) else NO_EXIT
+        chain = own_chain(self._own, self._policy, self._meshes)
+        changed: set[IPv6Network] = set()
+        for routed in self._meshes.values():
+            changed |= routed.update_offers(self._policy, self._reached, exit_failure, chain)
+        return changed
+
+    def _lacks_exit(self) -> bool:
+        """Whether this node is an exit that is set to use another one, and has none."""
+        return self._policy.is_chained_exit and not self._table.chosen(DEFAULT)
 
     def _update_routes(self, changed: Iterable[IPv6Network]) -> None:
         """Update the routes to these prefixes, and the advertisements for them."""
@@ -283,21 +311,10 @@ class RoutingTable(Scheduled):
         if advertisement is None:
             routed.refused.discard(prefix)
         elif routed.may_advertise(advertisement):
-            advertisement = self._with_names(advertisement, routed)
+            advertisement = with_names(advertisement, routed.received.members[self._own].record.name, self._meshes)
         else:
             advertisement = None
         routed.set_advertisement(prefix, advertisement)
-
-    def _with_names(self, advertisement: Advertisement, routed: RoutedMesh) -> Advertisement:
-        """Add the names of this node and of the mesh that the route crosses. People in other meshes cannot find them
-        out."""
-        own = routed.received.members[self._own].record.name
-        routes = []
-        for route in advertisement.routes:
-            *before, last = route.hops
-            crossed = self._meshes[last.mesh].name if last.mesh else ""
-            routes.append(AdvertisedRoute((*before, replace(last, name=own[:MAX_NAME], mesh_name=crossed[:MAX_NAME]))))
-        return Advertisement(advertisement.prefix, tuple(routes))
 
     # Messages.
 
@@ -329,26 +346,15 @@ class RoutingTable(Scheduled):
                 mesh,
                 self._version,
                 advertisements,
-                self._hop_proofs(mesh, advertisements.values()),
+                hop_proofs(self._own, mesh, advertisements.values(), self._meshes),
                 routed.ipv4.number,
-                routed.ipv4.shares,
-                self._policy.ipv4_for_all,
+                routed.ipv4.offered,
+                # The members keep their IPv4 addresses while a share is held back.
+                self._policy.ipv4_for_all or routed.ipv4.shares != routed.ipv4.offered,
+                routed.chain,
+                routed.withheld,
             )
         ]
-
-    def _hop_proofs(
-        self, into: str, advertisements: Iterable[Advertisement]
-    ) -> dict[tuple[str, NodeKey], tuple[bytes, ...]]:
-        """The certificates that prove the hops of advertisements to the members of `into`, by mesh and bridge."""
-        proofs: dict[tuple[str, NodeKey], tuple[bytes, ...]] = {}
-        for route in (route for advertisement in advertisements for route in advertisement.routes):
-            for mesh, node in memberships(route, into):
-                if node == self._own:
-                    proofs[mesh, node] = self._meshes[mesh].own_certificates
-                elif (mesh, node) not in proofs:
-                    *_, advertiser, own = route.hops
-                    proofs[mesh, node] = self._meshes[own.mesh].received.certificates(advertiser.node, mesh, node)
-        return proofs
 
     def _report_problems(self, mesh: str) -> list[Message]:
         """Report the present problems if they have changed, but no more than a person would read."""
@@ -358,8 +364,10 @@ class RoutingTable(Scheduled):
         found += [
             self._bridge_problem(apart, other) for apart, other in sorted(self._bridged_by_others) if apart == mesh
         ]
-        if mesh in _ambiguous_names(self._meshes.values(), self._policy.meshes):
+        if mesh in ambiguous_names(self._meshes.values(), self._policy.meshes):
             found.append(name_doubled(routed.name, mesh))
+        if routed.received.looping and self._lacks_exit():
+            found.append(exit_loop(routed.received.members[node].record.name for node in routed.received.looping))
         problems = (*found, *routed.received.refused())[:MOST_PROBLEMS]
         if problems == routed.problems:
             return []
@@ -372,29 +380,3 @@ class RoutingTable(Scheduled):
         assert routed.started_at is not None
         starting = any(each.position is None for each in self._meshes.values())
         return not starting or schedule.is_due(routed.started_at + GRACE)
-
-
-def _ambiguous_names(meshes: Collection[RoutedMesh], configured: Container[str]) -> frozenset[str]:
-    """The ids of the meshes that share a name for which there are settings. These apply to neither mesh, because the
-    founder of a mesh can choose any name."""
-    names = Counter(mesh.name for mesh in meshes)
-    return frozenset(mesh.id for mesh in meshes if mesh.name and names[mesh.name] > 1 and mesh.name in configured)
-
-
-def _bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, str]]:
-    """The pairs of meshes that other nodes bridge, but this node does not: a mesh that it keeps apart, and one that it
-    bridges. This node cannot tell their packets apart when both pass through it."""
-    joined = [mesh for mesh in meshes if mesh.position is not None]
-    apart = {mesh.id for mesh in joined if not mesh.policy.bridge}
-    bridged = [mesh for mesh in joined if mesh.policy.bridge]
-    if not apart or len(bridged) < 2:
-        return frozenset()
-    return frozenset(
-        (hop.mesh, mesh.id)
-        for mesh in bridged
-        for advertisements in mesh.received.valid().values()
-        for advertisement in advertisements.values()
-        for route in advertisement.routes
-        for hop in route.hops
-        if hop.mesh in apart
-    )

@@ -6,14 +6,15 @@ while any member shares a network or asks for IPv4.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from ipaddress import IPv4Interface, IPv4Network
+from collections.abc import Collection, Container, Mapping
+from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model import ipv4, shares
 from smeg.model.members import Members, Ranks
+from smeg.model.route_policy import PrefixFilter
 from smeg.model.shares import Share
 
 TAKEOVER_DELAY = 3.0
@@ -31,7 +32,11 @@ class MeshIpv4:
         self.number = 0
         """The number of this node's address; 0 if it needs none."""
         self.shares: tuple[Share, ...] = ()
-        """The networks that this node shares, with their ranges."""
+        """The networks that this node is to share, with their ranges."""
+        self.offered: tuple[Share, ...] = ()
+        """The `shares` that it publishes."""
+        self.imports = PrefixFilter()
+        """The user's filter for the networks of other members."""
         self.refused: frozenset[IPv4Network] = frozenset()
         """The networks that it should share, but that its certificate does not allow."""
         self._published: Mapping[NodeKey, int] = {}
@@ -79,7 +84,18 @@ class MeshIpv4:
         self._gateways = shares.routes(
             mesh.network, self._own, shared, lambda node: node not in pruned, self._gateways, stopped
         )
+        self._gateways = {network: node for network, node in self._gateways.items() if self._accepts(network)}
         return own_before != (self.number, self.shares), routes_before != (self._network, self._numbers, self._gateways)
+
+    def _accepts(self, network: IPv4Network) -> bool:
+        """The filter is not about the mesh's own network: a range in it takes no address away from this host."""
+        return network.subnet_of(self._network) or self.imports.passes(network)
+
+    def hold_back(self, prefixes: Container[IPv6Network]) -> bool:
+        """Offer all `shares` but these, which are mapped prefixes. Returns whether that changes anything."""
+        before = self.offered
+        self.offered = tuple(share for share in self.shares if ipv4.mapped(share.network) not in prefixes)
+        return before != self.offered
 
     def _choose_ranges(
         self, members: Members, annexes: Annexes, wanted: Collection[Share]
@@ -87,11 +103,16 @@ class MeshIpv4:
         """Returns the networks that each member shares, including this node."""
         shared = shares.shares(members, annexes)
         if self.shares:
-            shared[self._own] = self.shares
+            shared[self._own] = self.offered
+        ranges = shares.holders(shared)
+        for share in self.shares:
+            # The others do not know the range of a share that is held back, so it lasts only until one takes it.
+            ranges.setdefault(share.range, share.location)
+        ranges.pop(0, None)
         grant = members.table[self._own].certified.grant
         allowed = [share for share in wanted if shares.may_share(grant, share)]
         self.refused = frozenset(share.network for share in wanted) - {share.network for share in allowed}
-        self.shares = shares.with_ranges(allowed, shares.holders(shared))
+        self.shares = shares.with_ranges(allowed, ranges)
         return shared | {self._own: self.shares}
 
     def _choose_number(self, members: Members, annexes: Annexes) -> None:

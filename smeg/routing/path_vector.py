@@ -102,6 +102,7 @@ class PathVector:
         self._own = own
         self._weight = weight
         self._behind = frozenset(behind)
+        self._is_chained_exit = False
         self._meshes: dict[str, _OwnMesh] = {}
         self._overlays: dict[IPv6Network, str] = {}
         """The prefixes of the own meshes."""
@@ -139,6 +140,12 @@ class PathVector:
         if before != self._behind:
             self._formerly_own |= before
             self._topology_changed = True
+
+    def set_chained_exit(self, is_chained: bool) -> None:
+        """Set whether this node chooses a default route although it has that prefix behind itself. The advertisements
+        that would make a loop of it must not be received (`smeg.model.exit_chains`)."""
+        self._is_chained_exit = is_chained
+        self.recompute_all()
 
     def set_weight(self, weight: int) -> None:
         self._weight = weight
@@ -210,7 +217,8 @@ class PathVector:
 
     def candidates(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All advertised routes to a prefix that are not loops."""
-        if prefix in self._behind or prefix in self._overlays:
+        ends_here = prefix in self._behind and not (self._is_chained_exit and prefix == DEFAULT)
+        if ends_here or prefix in self._overlays:
             return []
         meshes = self._meshes
         advertisements = self._advertisements(prefix)

@@ -10,6 +10,7 @@ from smeg.model.ipv4 import free_range, plain
 from smeg.model.load_sharing import DEFAULT
 
 EXIT_GONE = "exit-gone"
+EXIT_LOOP = "exit-loop"
 IPV4_CLASH = "ipv4-clash"
 
 
@@ -44,6 +45,13 @@ def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
     free = free_range(taken) or "RANGE"
     hint = f"to move the mesh to another network, run `smeg-cli ipv4 on --range {free}` on an admin's machine"
     return Problem(IPV4_CLASH, message, hint)
+
+
+def exit_loop(names: Iterable[str]) -> Problem:
+    """`names` are the exits that this one is set to use, but does not."""
+    message = f"this exit does not use {' or '.join(sorted(names)[:3])}, because the traffic could come back here"
+    hint = "on one of these exits, choose another one with `smeg-cli exit use NODE`, or run `smeg-cli exit off`"
+    return Problem(EXIT_LOOP, message, hint)
 
 
 def exit_gone(name: str, blocks_ipv4: bool) -> Problem:

@@ -1,7 +1,7 @@
 """The verified advertisements of the members of one mesh. They are the input of the path vector.
 
 An advertisement counts if its author is a live member, every hop is signed and proven (`member_advertisements`), and
-the user's filter accepts it.
+the user's filter accepts it. An exit does not count if it would lead back to this node.
 
 A node that comes back may still advertise outdated routes over other bridges, which could now form a loop. So these
 routes count only after the node has had time to withdraw them.
@@ -19,7 +19,9 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
+from smeg.model import exit_chains
 from smeg.model.advertised_routes import Advertisements
+from smeg.model.exit_chains import ExitChain
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
 from smeg.model.route_policy import MeshPolicy
@@ -47,6 +49,10 @@ class ReceivedAdvertisements:
         self._scanned: Mapping[NodeKey, Mapping[str, Annex]] = {}
         self._advertising: frozenset[NodeKey] = frozenset()
         """The nodes that advertise something in the annexes `_scanned`."""
+        self.chains: Mapping[NodeKey, ExitChain] = {}
+        """The chains of the other exits that use exits. Empty unless this node is such an exit, too."""
+        self.looping: frozenset[NodeKey] = frozenset()
+        """The exits that this node is set to use, but that would lead back to it."""
         self._verified: dict[NodeKey, MemberAdvertisements] = {}
         self._valid: dict[NodeKey, Advertisements] = {}
         self._returned: dict[NodeKey, float] = {}
@@ -61,6 +67,20 @@ class ReceivedAdvertisements:
         self._returned = {node: at for node, at in self._returned.items() if node not in pruned and at > now}
         self._returned |= {node: now + AFTER_RETURN for node in self.pruned - pruned if node in self._verified}
         self.pruned = pruned
+
+    def find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
+        """Update `chains` and `looping`. The next `update` leaves these exits out."""
+        self.chains = {
+            node: exit_chains.chain_of(annexes)
+            for node, annexes in (self.annexes.items() if is_chained_exit else ())
+            if exit_chains.LABEL in annexes and node != self._own
+            if node in self.members and self.members[node].certified.grant.exit
+        }
+        self.looping = frozenset(
+            node
+            for node, chain in self.chains.items()
+            if policy.accepts_exit(node_id(node)) and not chain.may_be_used_by(node_id(self._own), not policy.exit)
+        )
 
     def update(
         self, policy: MeshPolicy, overlays: frozenset[IPv6Network], own_grant: OwnGrant, wall: int, now: float
@@ -136,17 +156,17 @@ class ReceivedAdvertisements:
             self.proofs_changed = True
         if node in self.pruned:
             return {}
-        advertisements = _filtered(verified.advertisements, node, policy)
+        advertisements = _filtered(verified.advertisements, node, policy, node in self.looping)
         if node not in self._returned:
             return advertisements
         return {prefix: advertisement for prefix, advertisement in advertisements.items() if advertisement.length == 1}
 
 
-def _filtered(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy) -> Advertisements:
+def _filtered(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy, is_looping: bool) -> Advertisements:
     """The advertisements of a member that the user's policy accepts."""
     if not policy.imports.rules and DEFAULT not in advertisements:
         return advertisements
-    is_accepted_exit = policy.accept_defaults and policy.exit in ("", node_id(node))
+    is_accepted_exit = policy.accepts_exit(node_id(node)) and not is_looping
     return {
         prefix: advertisement
         for prefix, advertisement in advertisements.items()

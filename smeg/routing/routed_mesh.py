@@ -14,12 +14,15 @@ from smeg.documents.records import Route
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
 from smeg.model.advertised_routes import Advertisement, may_advertise
-from smeg.model.ipv4 import network_of
+from smeg.model.exit_chains import ExitChain
+from smeg.model.ipv4 import network_of, plain
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy
+from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
 from smeg.model.static_clients import static_clients
+from smeg.model.withheld_offers import Withheld
 from smeg.routing.mesh_ipv4 import MeshIpv4
+from smeg.routing.own_offers import OwnOffers, Reached
 from smeg.routing.path_vector import PathVector
 from smeg.routing.problems import advertise_refused
 from smeg.routing.received_advertisements import ReceivedAdvertisements
@@ -54,6 +57,11 @@ class RoutedMesh:
         """Prefixes whose advertisements have changed since then."""
         self.must_publish = True
         """Whether to publish although no advertisement has changed: at first, or for new certificates or IPv4."""
+        self.offers = OwnOffers(mesh)
+        self.withheld: Withheld = {}
+        """The offers that this node would advertise in this mesh if they worked."""
+        self.chain = ExitChain()
+        """The exits that this node uses while it is one in this mesh."""
         self.refused: set[IPv6Network] = set()
         """Prefixes behind this node that its certificate does not allow."""
         self._alarmed: set[IPv6Network] = set()
@@ -100,6 +108,8 @@ class RoutedMesh:
     def update_ipv4(self, wanted: Collection[Share], needed: bool, now: float) -> None:
         """Update the IPv4 addresses and the shared networks: see `MeshIpv4.update`."""
         members, annexes, pruned = self.received.members, self.received.annexes, self.received.pruned
+        wanted = [share for share in wanted if self.policy.exports.passes(share.network)]
+        self.ipv4.imports = self.policy.imports
         own_changed, routes_changed = self.ipv4.update(self.ipv4_network, members, annexes, pruned, wanted, needed, now)
         if own_changed:
             self.must_publish = True
@@ -107,9 +117,7 @@ class RoutedMesh:
             self._routes_changed = True
 
     def _exits(self) -> list[NodeKey]:
-        """The exits that this node uses for IPv4. It uses none if it is one itself."""
-        if DEFAULT in self.advertisements:
-            return []
+        """The exits that this node uses for IPv4."""
         return [route.via for route in self._routes.get(DEFAULT, ()) if route.prefix == DEFAULT]
 
     def next_check(self) -> float | None:
@@ -155,8 +163,27 @@ class RoutedMesh:
             if _set_routes(self._own_routes, prefix, routes):
                 self._routes_changed = True
 
+    def update_offers(
+        self, policy: RoutePolicy, reached: Reached, exit_failure: str, chain: ExitChain
+    ) -> frozenset[IPv6Network]:
+        """Decide which offers to hold back: see `OwnOffers.update`. Returns the IPv6 prefixes whose advertisements have
+        to be updated."""
+        changed = self.offers.update(policy, reached, exit_failure)
+        before = self.withheld, self.chain
+        self.withheld = {prefix: why for prefix, why in self.offers.failures.items() if self._may_offer(prefix)}
+        self.chain = chain if self._may_offer(DEFAULT) else ExitChain()
+        if self.ipv4.hold_back(self.offers.held_back) or before != (self.withheld, self.chain):
+            self.must_publish = True
+        return changed & policy.behind
+
+    def _may_offer(self, prefix: IPv6Network) -> bool:
+        granted = self.grant(self._own)
+        is_exported = prefix == DEFAULT or self.policy.exports.passes(plain(prefix))
+        return is_exported and granted is not None and may_advertise(granted, prefix)
+
     def may_advertise(self, advertisement: Advertisement) -> bool:
-        """Whether the user's filter and this node's certificate allow it. Updates `refused`."""
+        """Whether the user's filter and this node's certificate allow it, and it is not held back. Updates
+        `refused`."""
         prefix = advertisement.prefix
         first = advertisement.routes[0].hops[0]
         is_behind = not first.mesh and first.node == self._own
@@ -171,7 +198,7 @@ class RoutedMesh:
             self.refused.add(prefix)
         else:
             self.refused.discard(prefix)
-        return allowed
+        return allowed and not (is_behind and prefix in self.offers.held_back)
 
     def alarms(self) -> list[m.Alarm]:
         """An alarm for each prefix that was refused since the last call."""
@@ -184,9 +211,6 @@ class RoutedMesh:
         if advertisement == self.advertisements.get(prefix):
             return
         self.unpublished.add(prefix)
-        if prefix == DEFAULT:
-            # An exit has no IPv4 route to another exit.
-            self._routes_changed = True
         if advertisement is None:
             del self.advertisements[prefix]
         else:

@@ -17,7 +17,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey, node_key
 from smeg.documents.signing import document_hash
-from smeg.model import ipv4, shares
+from smeg.local.annexes import bodies_beside_routes
 from smeg.model.advertised_routes import Advertisement
 from smeg.model.members import Members
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
@@ -158,10 +158,7 @@ class Meshes:
 
     def _publish(self, daemon: Daemon, message: m.AdvertisementsChanged) -> bool:
         found = bodies(message.mesh, message.advertisements, message.foreign_proofs, secret(f"person/{daemon.label}"))
-        if message.number:
-            found[ipv4.LABEL] = ipv4.body(message.number)
-        if message.shares or message.ipv4_for_all:
-            found[shares.LABEL] = shares.body(message.shares)
+        found |= bodies_beside_routes(message)
         before = self.annexes[message.mesh].get(daemon.key, {})
         if {label: annex.body for label, annex in before.items()} == found:
             return False

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, IPv6Network
 
 import pytest
 
 from smeg import messages as m
+from smeg.config.configuration import parse
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
 from smeg.routing.mesh_ipv4 import TAKEOVER_DELAY
 from tests.builders import grant
@@ -120,3 +121,45 @@ def test_ipv4_can_be_asked_for_without_a_shared_network() -> None:
     world.add("two", "a", RoutePolicy(ipv4_for_all=True, ipv4=True), MAY)
     world.settle()
     assert None not in addresses(world)
+
+
+def filtering(key: str, *rules: str) -> MeshPolicy:
+    return parse(f"{key}: {list(rules)}", "node.yaml").routes.general
+
+
+@pytest.mark.parametrize(
+    ("rules", "accepted"),
+    [
+        (["!192.168.1.0/24"], {"192.168.2.0/24", "192.168.77.0/24"}),
+        (["192.168.2.0/24"], {"192.168.2.0/24"}),
+        (["!192.168.77.0/24", "192.168.0.0/16"], {"192.168.1.0/24", "192.168.2.0/24"}),
+        (["!0.0.0.0/0"], set()),
+        (["!192.168.1.20"], {"192.168.1.0/24", "192.168.2.0/24", "192.168.77.0/24"}),
+        (["!::/0"], {"192.168.1.0/24", "192.168.2.0/24", "192.168.77.0/24"}),
+        (["2001:db8::/32"], {"192.168.1.0/24", "192.168.2.0/24", "192.168.77.0/24"}),
+    ],
+)
+def test_a_member_can_decline_shared_networks_and_keeps_the_ranges_in_the_mesh(
+    rules: list[str], accepted: set[str]
+) -> None:
+    world = Meshes("a")
+    one = world.add("one", "a", RoutePolicy(general=filtering("importRoutes", *rules)))
+    store = Share(IPv4Network("192.168.2.0/24"), "store", IPv4Network("192.168.77.0/24"))
+    world.add("gate", "a", RoutePolicy(shares=(Share(OFFICE, "office"), store)), MAY)
+    world.settle()
+    assert set(map(str, one.routes[world["a"].id].beyond)) == accepted
+    (part,) = through(world, one).keys() - accepted
+    assert IPv4Network(part).subnet_of(ipv4.network_of(world["a"].id).network)
+
+
+def test_rules_for_ipv4_say_nothing_about_ipv6() -> None:
+    assert filtering("importRoutes", "192.168.2.0/24", "!0.0.0.0/0").imports.passes(IPv6Network("2001:db8::/32"))
+
+
+def test_a_network_is_not_shared_in_a_mesh_to_which_it_is_not_exported() -> None:
+    world = Meshes("a", "b")
+    policy = RoutePolicy(shares=(Share(OFFICE, "office"),), meshes={"a": filtering("exportRoutes", f"!{OFFICE}")})
+    gate = world.add("gate", "ab", policy, MAY)
+    world.settle()
+    assert [len(gate.advertisements[world[mesh].id].shares) for mesh in "ab"] == [0, 1]
+    assert not gate.problems

@@ -1,0 +1,79 @@
+"""Tells the users of an exit or a shared network why its member does not offer it at the moment."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, replace
+from ipaddress import IPv6Network
+
+from smeg.answers.mesh_view import MeshView
+from smeg.answers.wording import MAX_NAMED, first_few
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.model.ipv4 import plain
+from smeg.model.load_sharing import DEFAULT
+from smeg.model.route_policy import RoutePolicy
+from smeg.model.withheld_offers import withheld_offers
+from smeg.routing.problems import EXIT_GONE
+
+OFFER_WITHHELD = "offer-withheld"
+MAX_NOTES = 8
+
+
+@dataclass(frozen=True, slots=True)
+class WithheldOffer:
+    node: NodeKey
+    prefix: IPv6Network
+    """A mapped prefix for an IPv4 network, and `DEFAULT` for the exit."""
+    reason: str
+
+
+def withheld_in(view: MeshView) -> list[WithheldOffer]:
+    """The offers that members withhold, those of this node included. A dead member's reasons are outdated."""
+    return [
+        WithheldOffer(node, prefix, reason)
+        for node, offers in withheld_offers(view.table, view.member_annexes).items()
+        for prefix, reason in offers.items()
+        if node not in view.pruned
+    ]
+
+
+def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[Problem]:
+    """A note for each member and reason, about the offers that this node would use or make."""
+    notes = []
+    for view in views:
+        groups: dict[tuple[NodeKey, str], list[str]] = {}
+        for each in _of_concern(view, own, policy):
+            what = "its exit" if each.prefix == DEFAULT else str(plain(each.prefix))
+            groups.setdefault((each.node, each.reason), []).append(what)
+        for (node, reason), offers in groups.items():
+            name = "this node" if node == own else view.display_name(node)
+            message = f"{name} does not offer {first_few(offers)} in {view.name} at the moment: {reason}"
+            where = "" if node == own else f"run `smeg-cli status` on {name}; "
+            notes.append(Problem(OFFER_WITHHELD, message, f"{where}the offer comes back by itself once that is mended"))
+    return notes[:MAX_NOTES]
+
+
+def with_reasons(problem: Problem, views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> Problem:
+    """If the problem is that there is no exit, add the reasons of the exits that have withdrawn."""
+    if problem.code != EXIT_GONE:
+        return problem
+    reasons = {
+        f"; {view.display_name(each.node)} has withdrawn: {each.reason}"
+        for view in views
+        for each in _of_concern(view, own, policy)
+        if each.prefix == DEFAULT and each.node != own
+    }
+    return replace(problem, message=problem.message + "".join(sorted(reasons)[:MAX_NAMED]))
+
+
+def _of_concern(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[WithheldOffer]:
+    settings = policy.of(view.id, view.name)
+    for each in withheld_in(view):
+        if each.prefix == DEFAULT:
+            is_wanted = policy.uses_exit and settings.accepts_exit(node_id(each.node))
+        else:
+            is_wanted = settings.imports.passes(plain(each.prefix))
+        if is_wanted or each.node == own:
+            yield each

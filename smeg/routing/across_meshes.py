@@ -1,0 +1,79 @@
+"""The questions of the routing table that concern several of its meshes at once."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Container, Iterable, Mapping
+from dataclasses import replace
+
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.model.advertised_routes import MAX_NAME, AdvertisedRoute, Advertisement, memberships
+from smeg.model.exit_chains import ExitChain, chain_through
+from smeg.model.route_policy import RoutePolicy
+from smeg.routing.routed_mesh import RoutedMesh
+
+
+def ambiguous_names(meshes: Collection[RoutedMesh], configured: Container[str]) -> frozenset[str]:
+    """The ids of the meshes that share a name for which there are settings. These apply to neither mesh, because the
+    founder of a mesh can choose any name."""
+    names = Counter(mesh.name for mesh in meshes)
+    return frozenset(mesh.id for mesh in meshes if mesh.name and names[mesh.name] > 1 and mesh.name in configured)
+
+
+def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, str]]:
+    """The pairs of meshes that other nodes bridge, but this node does not: a mesh that it keeps apart, and one that it
+    bridges. This node cannot tell their packets apart when both pass through it."""
+    joined = [mesh for mesh in meshes if mesh.position is not None]
+    apart = {mesh.id for mesh in joined if not mesh.policy.bridge}
+    bridged = [mesh for mesh in joined if mesh.policy.bridge]
+    if not apart or len(bridged) < 2:
+        return frozenset()
+    return frozenset(
+        (hop.mesh, mesh.id)
+        for mesh in bridged
+        for advertisements in mesh.received.valid().values()
+        for advertisement in advertisements.values()
+        for route in advertisement.routes
+        for hop in route.hops
+        if hop.mesh in apart
+    )
+
+
+def with_names(advertisement: Advertisement, own_name: str, meshes: Mapping[str, RoutedMesh]) -> Advertisement:
+    """Add the names of this node and of the mesh that the route crosses. People in other meshes cannot find them
+    out."""
+    routes = []
+    for route in advertisement.routes:
+        *before, last = route.hops
+        crossed = meshes[last.mesh].name if last.mesh else ""
+        routes.append(AdvertisedRoute((*before, replace(last, name=own_name[:MAX_NAME], mesh_name=crossed[:MAX_NAME]))))
+    return Advertisement(advertisement.prefix, tuple(routes))
+
+
+def hop_proofs(
+    own: NodeKey, into: str, advertisements: Iterable[Advertisement], meshes: Mapping[str, RoutedMesh]
+) -> dict[tuple[str, NodeKey], tuple[bytes, ...]]:
+    """The certificates that prove the hops of advertisements to the members of `into`, by mesh and bridge."""
+    proofs: dict[tuple[str, NodeKey], tuple[bytes, ...]] = {}
+    for route in (route for advertisement in advertisements for route in advertisement.routes):
+        for mesh, node in memberships(route, into):
+            if node == own:
+                proofs[mesh, node] = meshes[mesh].own_certificates
+            elif (mesh, node) not in proofs:
+                *_, advertiser, own_hop = route.hops
+                proofs[mesh, node] = meshes[own_hop.mesh].received.certificates(advertiser.node, mesh, node)
+    return proofs
+
+
+def own_chain(own: NodeKey, policy: RoutePolicy, meshes: Mapping[str, RoutedMesh]) -> ExitChain:
+    """The exits through which this node passes on the traffic that it gets as an exit."""
+    if not policy.is_chained_exit:
+        return ExitChain()
+    named = policy.general.exit
+    if not named:
+        return ExitChain(is_open=True)
+    known = (each for mesh in sorted(meshes) for each in meshes[mesh].received.chains.items())
+    return chain_through(
+        node_id(own), named, next((chain for key, chain in known if node_id(key) == named), ExitChain())
+    )
