@@ -22,6 +22,7 @@ class Forecast:
     table: RoutingTable
     routes: Mapping[str, m.RoutesChanged]
     """By mesh."""
+    policy: RoutePolicy
 
 
 def forecast(
@@ -33,7 +34,7 @@ def forecast(
         for message in _snapshots(view, frozenset(without)):
             table.handle(message, 0.0)
     routes = {message.mesh: message for message in table.settle(0.0) if isinstance(message, m.RoutesChanged)}
-    return Forecast(table, routes)
+    return Forecast(table, routes, policy)
 
 
 def _snapshots(view: MeshView, without: frozenset[NodeKey]) -> list[Message]:

@@ -21,8 +21,9 @@ from smeg.routing.advertisement_labels import networks_behind
 
 def shares_answer(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, networks: object) -> dict[str, Any]:
     """For each mesh, the answer says whether all members have IPv4 addresses, whether this node may ask for that, and
-    whether it may share all of `networks`. `withheld` has the networks that members are set to share, but cannot at
-    the moment. Raises `LocalError` if one of `networks` is invalid."""
+    whether it may share all of `networks`. `exported` says whether `exportRoutes` lets the first of them in.
+    `withheld` has the networks that members are set to share, but cannot at the moment. Raises `LocalError` if one of
+    `networks` is invalid."""
     wanted = [read_network(str(each)) for each in networks] if isinstance(networks, list) else []
     meshes = [
         {
@@ -30,6 +31,7 @@ def shares_answer(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy
             "prefix": str(overlay_prefix(view.id)),
             "ipv4_network": str(view.ipv4.network),
             "may_share": _may_share(view, own, wanted),
+            "exported": not wanted or policy.of(view.id, view.name).exports.passes(wanted[0]),
             "ipv4_for_all": view.ipv4.for_all or policy.ipv4_for_all,
             "may_ask_for_ipv4": own in view.table and may_ask_for_ipv4(view.table[own].certified.grant),
         }

@@ -13,14 +13,16 @@ from typing import Any
 from smeg.answers.mesh_view import MeshView, find_memberships
 from smeg.answers.path_reports import PathReport, no_relay_reason, pruned_reason
 from smeg.answers.route_reports import RouteReports, Views
+from smeg.answers.withheld import why_withheld
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import host_prefix, overlay_prefix
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.membership.device_names import find_device
-from smeg.model.ipv4 import EVERYTHING, plain
+from smeg.model.ipv4 import EVERYTHING, mapped, plain
 from smeg.model.load_sharing import DEFAULT, part_of
+from smeg.model.shares import shares
 from smeg.public_addresses import is_public
 from smeg.routing.advertisement_labels import advertised
 from smeg.routing.path_vector import CandidateRoute
@@ -73,7 +75,7 @@ class Tracer:
             if route.via in view.table
         ]
         if not routes:
-            return {**answer, "problem": f"no member shares a network with {to}; see `smeg-cli shares`"}
+            return {**answer, "problem": self._why_no_share(to)}
         _, mesh, network, via = max(routes)
         view = self._views[mesh]
         sharer = view.table[via].address
@@ -82,6 +84,18 @@ class Tracer:
             rule = f"{view.display_name(via)} shares {network}"
             found["steps"].append(_step("", view.display_name(via), str(to), rule))
         return {**found, "destination": str(to)}
+
+    def _why_no_share(self, to: IPv4Address) -> str:
+        if reason := why_withheld(self._views.values(), mapped(IPv4Network(to)).network_address):
+            return reason
+        for view in self._views.values():
+            imports = self._routes.forecast.policy.of(view.id, view.name).imports
+            for node, found in shares(view.table, view.member_annexes).items():
+                for share in (each for each in found if to in each.network and not imports.passes(each.network)):
+                    return (
+                        f"{view.display_name(node)} shares {share.network}, but importRoutes of this node declines it"
+                    )
+        return f"no member shares a network with {to}; see `smeg-cli shares`"
 
     def _check_first_hop(self, steps: list[dict[str, str]], to: IPv6Address) -> None:
         """Raise `_Unreached` if the first tunnel on the path does not answer."""
@@ -244,6 +258,8 @@ class Tracer:
         containing = [prefix for prefix in table.prefixes() if to in prefix]
         if containing:
             return f"{containing[-1]} is advertised, but there is no usable route to it now"
+        if reason := why_withheld(self._views.values(), to):
+            return reason
         if is_public(to) and self._knows_an_exit():
             return f"nobody advertises {to}, and this node does not use an exit; run `smeg-cli exit use` to use one"
         return f"no member of this node's meshes advertises a prefix that contains {to}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
-from ipaddress import IPv6Network
+from ipaddress import IPv6Address, IPv6Network
 
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.wording import MAX_NAMED, first_few
@@ -66,6 +66,17 @@ def with_reasons(problem: Problem, views: Collection[MeshView], own: NodeKey, po
         if each.prefix == DEFAULT and each.node != own
     }
     return replace(problem, message=problem.message + "".join(sorted(reasons)[:MAX_NAMED]))
+
+
+def why_withheld(views: Collection[MeshView], to: IPv6Address) -> str:
+    """Why the network with this address is not offered; empty if none is withheld. An IPv4 address is mapped."""
+    found = (
+        f"{view.display_name(each.node)} does not offer {plain(each.prefix)} at the moment: {each.reason}"
+        for view in views
+        for each in withheld_in(view)
+        if each.prefix != DEFAULT and to in each.prefix
+    )
+    return next(found, "")
 
 
 def _of_concern(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[WithheldOffer]:

@@ -9,7 +9,7 @@ from pydantic import BaseModel, Field
 
 from smeg.api.bodies import Body
 from smeg.api.daemon import DaemonParam
-from smeg.api.models import MeshName, NodeName
+from smeg.api.models import MeshName, NodeName, Problem
 from smeg.api.notations import (
     Label,
     MeshInPath,
@@ -46,6 +46,9 @@ class Sharing(Body):
         description="Without it, machines there see the members' own addresses, and need a route back.",
         examples=[True],
     )
+    both_ways: Truth = Field(
+        False, description="Let machines there begin connections to members and other shares.", examples=[False]
+    )
 
 
 class Share(NodeName):
@@ -56,17 +59,41 @@ class Share(NodeName):
     site: str
     translated: bool = Field(description="Whether the network needs no route back to the mesh.")
     used: bool
+    both_ways: bool = Field(False, description="For IPv6 this is known only of this node's own networks.")
+    declined: bool = Field(False, description="Whether `importRoutes` keeps this node from using it.")
+
+
+class WithheldShare(NodeName):
+    network: str
+    mesh: str
+    state: str
+    reason: str = Field(description="Why the member does not offer it at the moment, in its own words.")
 
 
 class MeshOfShare(MeshName):
     may_share: bool = Field(description="Whether this node may share the network that was asked about there.")
     may_ask_for_ipv4: bool = Field(description="Whether it may give all members IPv4 addresses.")
     ipv4_for_all: bool = Field(description="Whether an admin has done so, or this node asks for it.")
+    exported: bool = Field(True, description="Whether `exportRoutes` lets the network that was asked about in.")
+    prefix: str = Field("", description="The IPv6 network of the mesh.")
+    ipv4_network: str = Field("", description="Its IPv4 network.")
 
 
 class Shares(BaseModel):
     shares: list[Share]
+    withheld: list[WithheldShare] = Field([], description="Networks that members are set to share, but cannot now.")
     meshes: list[MeshOfShare]
+
+
+class RouterRoute(BaseModel):
+    mesh: str
+    to: str = Field(description="The network of the mesh.")
+    via: str = Field(description="The address of this host in the shared network. Empty if it is not known.")
+
+
+class Shared(Shares):
+    problems: list[Problem] = Field(description="Empty if the members reach the network. The setting stays anyway.")
+    router_routes: list[RouterRoute] = Field(description="For `both_ways`, unless this host is the network's router.")
 
 
 @router.get("/shares", response_model=Shares)
@@ -75,11 +102,11 @@ def shares(daemon: DaemonParam) -> Response:
     return json(daemon.ask("shares"))
 
 
-@router.put("/shares", response_model=Shares)
+@router.put("/shares", response_model=Shared)
 def share(daemon: DaemonParam, body: Sharing) -> Response:
     """Let all members reach a network through this host."""
-    share_network(daemon.ask, body.network, body.site, body.translate, body.also_as or "")
-    return shares(daemon)
+    result = share_network(daemon.ask, body.network, body.site, body.translate, body.also_as or "", body.both_ways)
+    return json({**result, **daemon.ask("shares")})
 
 
 @router.delete("/shares", response_model=Shares)

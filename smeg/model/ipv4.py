@@ -36,7 +36,7 @@ PRIVATE = tuple(map(IPv4Network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16
 SETTING = "ipv4"
 """The name of the setting for the whole mesh. Its value is a network, or `NONE`."""
 NONE = "none"
-_LENGTH = 16
+MESH_LENGTH = 16
 """The prefix length of a mesh's network."""
 _NUMBERS = 1 << 15
 _STATIC_CLIENTS = (1 << 14) - 2
@@ -63,21 +63,21 @@ def network_of(mesh: str, admin_documents: Iterable[AdminDocument] = ()) -> Mesh
 
 def _default(mesh: str) -> IPv4Network:
     second = blake2b(mesh.encode(), digest_size=1, person=b"smeg-ipv4-net").digest()
-    return IPv4Network((bytes((10, *second, 0, 0)), _LENGTH))
+    return IPv4Network((bytes((10, *second, 0, 0)), MESH_LENGTH))
 
 
 def read_range(text: str) -> IPv4Network:
     """A network that a mesh can have. Raises `ValueError`."""
     network = IPv4Network(text)
-    if network.prefixlen != _LENGTH or not is_private(network):
-        raise ValueError(f"{network} is not a /{_LENGTH} in {', '.join(map(str, PRIVATE))}")
+    if network.prefixlen != MESH_LENGTH or not is_private(network):
+        raise ValueError(f"{network} is not a /{MESH_LENGTH} in {', '.join(map(str, PRIVATE))}")
     return network
 
 
 def free_range(taken: Collection[IPv4Network], mesh: str = "") -> IPv4Network | None:
     """A network that a mesh could have because it overlaps none of these. With the id of a mesh, the choice depends on
     it, so that the meshes of one host get different ones."""
-    ranges = (network for private in PRIVATE for network in reversed(list(private.subnets(new_prefix=_LENGTH))))
+    ranges = (network for private in PRIVATE for network in reversed(list(private.subnets(new_prefix=MESH_LENGTH))))
     free = [network for network in ranges if not any(map(network.overlaps, taken))]
     drawn = int.from_bytes(blake2b(mesh.encode(), digest_size=4).digest()) if mesh else 0
     return free[drawn % len(free)] if free else None

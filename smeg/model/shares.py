@@ -214,6 +214,20 @@ def range_of(mesh: IPv4Network, share: Share) -> IPv4Network | None:
     return IPv4Network((start + (int(share.network.network_address) & 0xFF), share.network.prefixlen))
 
 
+def without_ranges(mesh: IPv4Network) -> tuple[IPv4Network, IPv4Network]:
+    """The parts of a mesh's network that have the addresses of members, and of static clients."""
+    members, upper = mesh.subnets()
+    return members, list(upper.subnets())[-1]
+
+
+def first_sites(shared: Mapping[NodeKey, Collection[Share]]) -> dict[IPv4Network, str]:
+    """The site that the plain addresses of each network stand for: the one whose name comes first in the alphabet."""
+    found: dict[IPv4Network, str] = {}
+    for each in (share for of_member in shared.values() for share in of_member):
+        found[each.network] = min(each.site, found.get(each.network, each.site))
+    return found
+
+
 def held_range(mesh: IPv4Network, share: Share, holders: Mapping[Range, Location]) -> IPv4Network | None:
     """The same as `range_of`, but None if another site keeps the range."""
     return range_of(mesh, share) if holders.get(share.range) == share.location else None
@@ -236,9 +250,7 @@ def routes(
     """
     ranges = holders(shared)
     gateways: dict[IPv4Network, list[NodeKey]] = {}
-    first_site: dict[IPv4Network, str] = {}
-    for each in (share for found in shared.values() for share in found):
-        first_site[each.network] = min(each.site, first_site.get(each.network, each.site))
+    first_site = first_sites(shared)
     for node in sorted(shared.keys() - {own}):
         for share in shared[node]:
             if part := held_range(mesh, share, ranges):

@@ -12,9 +12,12 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property
+from ipaddress import IPv4Network
 from itertools import product, starmap
 
 from smeg.documents.keys import NodeKey
+from smeg.model.ipv4 import MESH_LENGTH
+from smeg.model.shares import without_ranges
 from smeg.rules.entities import Entity, Kind, Network, as_network, contains
 from smeg.rules.reading import ALL, INTERNET, Rule, Rules
 from smeg.rules.services import EVERYTHING, Service, Services, overlap, read_service, united
@@ -157,7 +160,7 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     the addresses of all members and phones."""
     hosts = access.where(lambda entity: entity.kind in (Kind.MEMBER, Kind.PHONE))
     phones = access.where(lambda entity: entity.kind is Kind.PHONE and own in entity.via)
-    of_all_hosts = frozenset(mesh_networks)
+    of_all_hosts = frozenset(part for network in mesh_networks for part in _of_hosts(network))
 
     @cache
     def addresses(bitmap: int) -> Sources:
@@ -166,13 +169,19 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
         if bitmap & hosts == hosts:
             networks = of_all_hosts
             bitmap &= ~hosts
-        return networks.union(*(access.entities[index].networks for index in indexes(bitmap)))
+        return networks.union(*(access.entities[index].sources_at(own) for index in indexes(bitmap)))
 
     protected = [(index, entity) for index, entity in enumerate(access.entities) if own in entity.via]
     protected.sort(key=lambda each: (-_longest_prefix(each[1]), each[1].id))
     found = tuple(_target(access, index, phones, addresses) for index, _ in protected)
     is_exit = any(entity.kind is Kind.INTERNET for _, entity in protected)
     return found if is_exit else (*found, Target(()))
+
+
+def _of_hosts(network: Network) -> tuple[Network, ...]:
+    """A network of the mesh without the ranges of sites: a rule for all members does not let their machines in."""
+    has_ranges = isinstance(network, IPv4Network) and network.prefixlen == MESH_LENGTH
+    return without_ranges(IPv4Network(network)) if has_ranges else (network,)
 
 
 def _longest_prefix(entity: Entity) -> int:

@@ -16,7 +16,7 @@ from smeg.documents.signed_settings import newest
 from smeg.model import ipv4
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
-from smeg.model.shares import held_range, holders, shares
+from smeg.model.shares import first_sites, held_range, holders, shares
 from smeg.model.static_clients import static_clients
 from smeg.model.tags import tags_of_members
 from smeg.routing.advertisement_labels import advertised, networks_behind
@@ -52,11 +52,19 @@ class Entity:
     alias: str = ""
     tags: frozenset[str] = frozenset()
     site: str = ""
+    both_ways: bool = False
+    """Whether a member shares this IPv4 network with `--both-ways`."""
+    is_hidden: bool = False
+    """Whether the plain addresses of this IPv4 network stand for another site, where they come through the mesh."""
 
     @property
     def can_initiate(self) -> bool:
-        """Whether it can begin connections to others. Machines in shared IPv4 networks cannot."""
-        return any(isinstance(network, IPv6Network) for network in self.networks)
+        """Whether it can begin connections to others. Machines in shared IPv4 networks need `both_ways`."""
+        return self.both_ways or any(isinstance(network, IPv6Network) for network in self.networks)
+
+    def sources_at(self, node: NodeKey) -> tuple[Network, ...]:
+        """The addresses by which a member can tell that a packet is from this entity."""
+        return self.networks[1:] if self.is_hidden and node not in self.via else self.networks
 
     def is_called(self, name: str) -> bool:
         """Whether a person may mean this entity by `name`."""
@@ -117,7 +125,8 @@ def _ipv4(mesh: IPv4Network, number: int) -> tuple[IPv4Network, ...]:
 def _networks(mesh: IPv4Network, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> Iterable[Entity]:
     """The networks behind members. Members that share one network at the same site replace each other."""
     shared = shares(members, annexes)
-    ranges = holders(shared)
+    ranges, first_site = holders(shared), first_sites(shared)
+    both_ways = {share.location for found in shared.values() for share in found if share.both_ways}
     through: dict[tuple[str, tuple[Network, ...]], set[NodeKey]] = {}
     for node, found in shared.items():
         for share in found:
@@ -129,7 +138,10 @@ def _networks(mesh: IPv4Network, members: Members, annexes: Mapping[NodeKey, Map
             through.setdefault(("", (network,)), set()).add(node)
     for (site, networks), nodes in sorted(through.items(), key=str):
         name = str(networks[0])
-        yield Entity(Kind.NETWORK, name, name, networks, frozenset(nodes), site=site)
+        entity = Entity(Kind.NETWORK, name, name, networks, frozenset(nodes), site=site)
+        if isinstance(plain := networks[0], IPv4Network):
+            entity = replace(entity, both_ways=(site, plain) in both_ways, is_hidden=first_site[plain] != site)
+        yield entity
 
 
 def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]) -> tuple[Entity, ...]:

@@ -220,7 +220,8 @@ def _warnings(access: Access, rules: Rules) -> Remarks:
     for rule in rules.allow:
         for name in rule.sources:
             if access.bitmap(name) and not access.bitmap(name) & access.initiators:
-                found.append((rule.line, f"{name}: machines there cannot begin connections to members"))
+                message = f"{name}: machines there cannot begin connections to members, unless it is shared --both-ways"
+                found.append((rule.line, message))
     for name, line in rules.lines.items():
         if name.startswith(("tag:", "site:")) and name not in tags | sites:
             near = get_close_matches(name, sorted(tags | sites), 1)

@@ -1,4 +1,4 @@
-"""`smeg-cli share` says what is missing before it changes anything."""
+"""`smeg-cli share` says what is missing before it changes anything, and "done" only if members reach the network."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_a_network_gets_other_addresses_unless_they_lead_elsewhere(daemon: Canne
     daemon.answers["grant"] = Problem("no-admin-key", "this node is no admin")
     result = run(daemon, "share", OFFICE, "--as", "10.9.131.0/24")
     assert f"--prefix {OFFICE} --prefix 10.9.131.0/24" in result.stderr
-    answer(daemon, True, row("a", "paris"))
+    answer(daemon, True, row("a", "paris") | {"range": "10.9.131.0/24"})
     assert run(daemon, "share", OFFICE, "--as", "10.9.131.0/24").exit_code == 0
     assert asked(daemon, "share")[0]["range"] == "10.9.131.0/24"
 
@@ -129,9 +129,54 @@ def test_the_reason_is_shown_if_members_do_not_reach_the_network(daemon: CannedD
     problem = {"code": "network-lost", "message": f"this host has no route to {OFFICE}", "hint": "restore the link"}
     daemon.answers["status"] = {"node": "a" * 52, "name": "paris", "problems": [problem, {**problem, "message": "no"}]}
     result = run(daemon, "share", OFFICE)
-    assert result.exit_code == 0
+    assert result.exit_code == 3
     assert "no route to" in result.stderr
+    assert "done" not in result.stderr
     assert result.stderr.count("restore the link") == 1
+
+
+def test_a_share_that_is_withheld_or_only_there_with_earlier_options_is_not_done(
+    daemon: CannedDaemon, monkeypatch
+) -> None:
+    monkeypatch.setattr(sharing, "PUBLISH_TIMEOUT", 0.0)
+    answer(daemon, True, row("a", "oslo"))
+    result = run(daemon, "share", OFFICE)
+    assert (result.exit_code, "done" in result.stderr, "not published" in result.stderr) == (3, False, True)
+    withheld = {"network": OFFICE, "node": "a" * 52, "name": "paris", "mesh": "home", "reason": "nft is missing"}
+    daemon.answers["shares"] |= {"shares": [], "withheld": [withheld]}
+    result = run(daemon, "share", OFFICE)
+    assert (result.exit_code, "nft is missing" in result.stderr) == (3, True)
+    listed = run(daemon, "shares")
+    assert (OFFICE in listed.stdout, "nft is missing" in listed.stderr) == (False, True)
+
+
+def test_a_share_fails_if_the_host_cannot_be_set_up(daemon: CannedDaemon) -> None:
+    answer(daemon, True, row("a", "paris"))
+    daemon.answers["share"] = Problem("no-nftables", "nft is missing")
+    result = run(daemon, "share", OFFICE)
+    assert (result.exit_code, "done" in result.stderr, "nft is missing" in result.stderr) == (1, False, True)
+
+
+def test_a_share_that_no_mesh_would_get_is_refused(daemon: CannedDaemon) -> None:
+    answer(daemon, True)
+    daemon.answers["shares"]["meshes"][0]["exported"] = False
+    result = run(daemon, "share", OFFICE)
+    assert (result.exit_code, asked(daemon, "share"), "exportRoutes" in result.stderr) == (1, [], True)
+
+
+@pytest.mark.parametrize(
+    ("net", "route"), [("127.0.0.0/24", "10.9.0.0/16 via 127.0.0.1"), ("fd07::/64", "fd09::/64 via")]
+)
+def test_both_ways_prints_the_route_that_the_router_needs(daemon: CannedDaemon, net: str, route: str) -> None:
+    answer(daemon, True, {**row("a", "paris"), "network": net, "both_ways": True})
+    assert "does not know --both-ways" in run(daemon, "share", net, "--both-ways").stderr
+    daemon.answers["shares"]["meshes"][0] |= {"ipv4_network": "10.9.0.0/16", "prefix": "fd09::/64"}
+    result = run(daemon, "share", net, "--both-ways")
+    assert result.exit_code == 0
+    assert [request["both_ways"] for request in asked(daemon, "share")] == [True]
+    assert route in result.stderr
+    assert "if this machine is that router" in result.stderr
+    assert "both ways" in run(daemon, "shares").stderr
 
 
 def test_an_invalid_network_is_refused_with_an_example(daemon: CannedDaemon) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import orjson
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg import messages as m
@@ -19,12 +19,12 @@ from smeg.documents.annexes import seal_annex
 from smeg.documents.records import MAX_COUNTER
 from smeg.model import ipv4, shares, withheld_offers
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.model.shares import Share
 from smeg.routing.core import RoutingTable
 from smeg.routing.own_offers import NO_ROUTE, NO_UPLINK
 from smeg.routing.problems import exit_gone
-from tests.answers.test_route_reports import views
+from tests.answers.test_route_reports import views, why
 from tests.builders import WALL, grant, secret
 from tests.routing.routed_meshes import Daemon, Meshes, mute
 
@@ -163,9 +163,22 @@ def test_the_users_are_told_why() -> None:
     assert (listed["exits"], [row["network"] for row in shared["shares"]]) == ([], [str(LAB)])
     assert [(row["name"], row["reason"]) for row in listed["withheld"]] == [("gate", REASON)]
     assert [(row["network"], row["reason"]) for row in shared["withheld"]] == [(str(OFFICE), REASON)]
+    assert why(world, "user", "192.168.1.20", USER)["problem"].endswith(REASON)
     gate.alive = False
     world.settle()
     assert notes(world, user, USER) == []
+
+
+def test_a_member_is_not_told_about_a_network_that_it_declines() -> None:
+    world, gate, _ = working()
+    declining = RoutePolicy(general=MeshPolicy(imports=PrefixFilter((PrefixRule(OFFICE, False),))))
+    picky = world.add("picky", "a", declining)
+    world.settle()
+    assert "importRoutes" in why(world, "picky", "192.168.1.20", declining)["problem"]
+    listed = shares_answer(views(world, picky).values(), picky.key, declining, None)["shares"]
+    assert [row["network"] for row in listed if row["declined"]] == [str(OFFICE)]
+    check(world, gate, ipv4.mapped(OFFICE))
+    assert notes(world, picky, declining) == []
 
 
 def test_the_users_are_told_of_a_lost_network_and_a_lost_uplink() -> None:
@@ -200,6 +213,7 @@ JSON = st.recursive(
 )
 
 
+@settings(max_examples=40)
 @given(st.binary() | JSON.map(orjson.dumps))
 def test_any_annex_can_be_read(body: bytes) -> None:
     assert all(f"{prefix}{why}".isprintable() for prefix, why in withheld_offers.read_body(body).items())

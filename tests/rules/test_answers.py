@@ -10,7 +10,11 @@ from scenarios.simulated.simulation import World
 from smeg.answers.rules import RulesReport
 from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.errors import LocalError
-from tests.builders import older, secret
+from smeg.model.ipv4 import network_of
+from smeg.model.shares import range_of
+from tests.answers.test_route_reports import views
+from tests.builders import WALL, older, secret
+from tests.rules.test_both_ways import offices
 
 RULES = """allow:
   - {from: host2}
@@ -67,3 +71,13 @@ def test_why_knows_other_meshes_and_the_internet(world: World, source, destinati
 def test_why_does_not_answer_for_another_mesh(world: World) -> None:
     with pytest.raises(LocalError, match="neither in demo nor shared there"):
         report(world).why("host2", "mesh:work", "80")
+
+
+def test_why_answers_for_a_machine_in_a_network_that_is_shared_both_ways() -> None:
+    meshes = offices(east=True, west=False)
+    mesh = meshes["a"].id
+    found = RulesReport(views(meshes, meshes.daemons["server"])[mesh], {}, WALL)
+    for site, allowed in (("east", True), ("west", False)):
+        (share,) = meshes.daemons[site].routes[mesh].shares
+        for source in (f"site:{site}", str(range_of(network_of(mesh).network, share)[20])):
+            assert found.why(source, "server", "22")["allowed"] is allowed

@@ -5,7 +5,7 @@ import { table } from "./lookups.js";
 import { h } from "./words.js";
 
 export async function shares(client, changed) {
-  const { shares: rows, meshes } = await client.get("/shares");
+  const { shares: rows, withheld = [], meshes } = await client.get("/shares");
   const button = (label, method, path, message) =>
     requestButton(
       label,
@@ -23,6 +23,7 @@ export async function shares(client, changed) {
       ? button("Stop sharing", "DELETE", `/shares?network=${encodeURIComponent(network)}`, `${network} is not shared`)
       : null;
   const networkInput = { name: "network", required: true, placeholder: "192.168.1.0/24", autocomplete: "off" };
+  const bothWays = h("input", { type: "checkbox" });
   open(
     "Shared networks",
     [
@@ -30,6 +31,9 @@ export async function shares(client, changed) {
       rows.length
         ? table(rows, ["network", "range", "name", "site", "mesh", "state"], stopButton)
         : h("p", { class: "hint" }, "No member shares a network."),
+      ...(withheld.length
+        ? [h("p", {}, "Not offered at the moment:"), table(withheld, ["network", "name", "mesh", "reason"], stopButton)]
+        : []),
       ...meshes.map(ipv4Button),
       field("Share a network of this host", h("input", networkInput)),
       field(
@@ -42,12 +46,15 @@ export async function shares(client, changed) {
         h("input", { name: "site", pattern: LABEL, autocomplete: "off" }),
         "A name for the location. Machines that share the same network at the same site take over from each other.",
       ),
+      h("label", { class: "check" }, bothWays, "Let machines there begin connections to members"),
     ],
     "Share",
     async ({ network, range, site }) => {
-      await client.request("PUT", "/shares", { network, as: range || null, site: site || null });
+      const body = { network, as: range || null, site: site || null, both_ways: bothWays.checked };
+      const { problems, router_routes: routes } = await client.request("PUT", "/shares", body);
+      const needed = routes.map(({ to, via }) => `. Its router needs the route ${to} via ${via || "this host"}`);
       close();
-      changed(`The members can reach ${network}`);
+      changed(problems.length ? `Saved, but ${problems[0].message}` : `The members can reach ${network}${needed.join("")}`);
     },
   );
 }

@@ -1,0 +1,67 @@
+"""The rules decide what the machines of a network reach that is shared both ways, by its addresses and by its range."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from ipaddress import IPv4Network
+
+import pytest
+
+from smeg.config.configuration import parse
+from smeg.documents.addresses import overlay_prefix
+from smeg.model import ipv4
+from smeg.model.shared_here import SharedHere
+from smeg.model.shares import range_of
+from smeg.rules.access import targets
+from smeg.rules.entities import known_entities
+from smeg.rules.services import Service
+from smeg.rules.signed_rules import check
+from tests.builders import WALL, grant
+from tests.routing.routed_meshes import Meshes
+
+OFFICE = IPv4Network("192.168.1.0/24")
+SSH = Service("tcp", 22, 22)
+
+
+def offices(**both_ways: bool) -> Meshes:
+    """A server, and for each site a member that shares `OFFICE` there."""
+    world = Meshes("a")
+    world.add("server", "a")
+    for site, goes_both_ways in both_ways.items():
+        request = {"network": str(OFFICE), "site": site, "translated": True, "both_ways": goes_both_ways}
+        config = replace(parse("backend: dry-run", "node.yaml"), shared=SharedHere().shared(request))
+        world.add(site, "a", config.routes, grant(prefixes=(str(ipv4.mapped(OFFICE)),)))
+    world.settle()
+    return world
+
+
+def let_in(world: Meshes, sources: str) -> set[str]:
+    """The sites from whose ranges the server accepts SSH by a rule for these sources, and `plain` if it does from the
+    addresses of `OFFICE`."""
+    mesh = world["a"].id
+    network = ipv4.network_of(mesh).network
+    entities = known_entities(mesh, world.members(mesh), world.annexes[mesh], (), WALL)
+    checked = check(f"allow: [{{from: [{sources}], to: server, ports: ssh}}]", entities, {})
+    assert not checked.mistakes
+    found = targets(checked.signed.access(entities), world.daemons["server"].key, [overlay_prefix(mesh), network])
+    (own,) = (target for target in found if target.is_self)
+    shared = (share for daemon in world.daemons.values() for share in daemon.routes[mesh].shares)
+    networks = {"plain": OFFICE} | {share.site: range_of(network, share) for share in shared}
+    return {name for name, each in networks.items() if own.allows(IPv4Network(each[20]), SSH)}
+
+
+@pytest.mark.parametrize("source", ["site:east", str(OFFICE), "192.168.1.20", "192.168.0.0/16", "all"])
+def test_a_rule_lets_a_network_in_only_if_it_is_shared_both_ways(source: str) -> None:
+    assert let_in(offices(east=True), source) == {"east", "plain"}
+    assert let_in(offices(east=False), source) == set()
+
+
+@pytest.mark.parametrize("sources", ["server, east", "192.168.1.21"])
+def test_a_rule_for_every_member_or_for_another_machine_does_not_let_it_in(sources: str) -> None:
+    assert let_in(offices(east=True), sources) == set()
+
+
+def test_a_site_does_not_get_the_rights_of_another_with_the_same_addresses() -> None:
+    world = offices(east=True, west=True)
+    assert let_in(world, "site:east") == {"east", "plain"}
+    assert let_in(world, "site:west") == {"west"}
