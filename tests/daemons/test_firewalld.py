@@ -9,11 +9,16 @@ from __future__ import annotations
 
 import json
 import subprocess
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+from ipaddress import IPv4Network
 from pathlib import Path
 
 import pytest
 
 from scenarios.real.hosts import Host
+from tests.edges.gateway import DNS_PORT, HOME, OFFICE, WORK, Gateway, address, network, opening
 from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 
 pytestmark = pytest.mark.long
@@ -109,12 +114,12 @@ def test_clients_reach_each_other_through_a_peer_with_firewalld_which_opens_noth
         all_at_once(node.start for node in (peer, *clients))
         form_mesh([peer, *clients], MESH)
         x.host.run(["nft", "-f", "-"], input=APART.format(y.host.address(4), y.host.address(6)))
-        address = y.address(MESH)
-        wait_for("clients ping each other", lambda: x.pings(address), 40)
+        of_y = y.address(MESH)
+        wait_for("clients ping each other", lambda: x.pings(of_y), 40)
 
         for reload in ("--reload", "--complete-reload"):
             assert firewall_cmd(peer.host, reload) == "success"
-            wait_for(f"they do so again after {reload}", lambda: x.pings(address), 40)
+            wait_for(f"they do so again after {reload}", lambda: x.pings(of_y), 40)
         assert firewall_cmd(peer.host, "--permanent", "--list-all-zones") == zones
         peer.host.start(["python3", "-m", "http.server", "8080", "--bind", "::"])
         url = f"http://[{peer.address(MESH)}]:8080/"
@@ -129,3 +134,58 @@ def test_clients_reach_each_other_through_a_peer_with_firewalld_which_opens_noth
         assert firewall_cmd(peer.host, "--list-ports") == "51800/tcp 51820/udp"
         peer.stop()
         assert firewall_cmd(peer.host, "--policy=smegmesh", "--list-rich-rules") == ""
+
+
+@pytest.fixture
+def gateway(unpacked: Path) -> Iterator[Gateway]:
+    with make_world() as world, closing(Gateway(world)) as made:
+        start_firewalld(made.host, unpacked)
+        yield made
+
+
+@pytest.mark.parametrize("zone", ["", "internal"], ids=["office in no zone", "office in a zone"])
+def test_firewalld_passes_ipv4_for_shares_and_exits_and_nothing_else(gateway: Gateway, zone: str) -> None:
+    if zone:
+        firewall_cmd(gateway.host, f"--zone={zone}", f"--add-interface={OFFICE}")
+    gateway.serve_dns()
+    assert gateway.blocks(HOME, OFFICE, 4)
+    share = opening(4, beyond=True, dns_port=DNS_PORT)
+    assert gateway.ensure(share) == {}
+    assert gateway.passes(HOME, OFFICE, 4)
+    assert gateway.answers(HOME, 4, 53, 30) == ["udp", "tcp"]
+    assert gateway.answers(HOME, 4, DNS_PORT, 0.2) == []
+    assert gateway.blocks(HOME, OFFICE, 6)
+    if zone:
+        # Within a zone, firewalld itself forwards packets.
+        assert firewall_cmd(gateway.host, f"--get-zone-of-interface={OFFICE}") == zone
+        assert gateway.blocks(OFFICE, HOME, 4)
+
+    both_ways = opening(4, beyond=True, behind=(network(OFFICE, 4),))
+    assert gateway.ensure(both_ways) == {}
+    assert gateway.passes(OFFICE, HOME, 4)
+    gateway.sh("nft add table ip another")
+    assert gateway.ensure(both_ways) == {}
+    assert not any("firewall-cmd" in command[0] for command in gateway.started)
+
+    assert gateway.ensure(restarted=True) == {}
+    assert gateway.blocks(HOME, OFFICE, 4)
+    assert gateway.failures == []
+
+
+def test_an_exit_with_firewalld_passes_packets_on_to_the_exit_that_it_uses(gateway: Gateway) -> None:
+    firewall_cmd(gateway.host, "--zone=internal", f"--add-interface={WORK}")
+    gateway.sh(f"ip route add default via {address(WORK, 4)}")
+    gateway.machines[WORK].run(["ip", "address", "add", "192.0.2.1/32", "dev", "lo"])
+    to_exit = replace(opening(4, WORK, between_members=True), routed=(network(WORK, 4), IPv4Network("0.0.0.0/0")))
+    for wanted in ([opening(4, beyond=True)], [opening(4, between_members=True), to_exit]):
+        assert gateway.ensure(*wanted) == {}
+        gateway.machines[HOME].run(["ping", "-c1", "-w20", "192.0.2.1"])
+
+
+def test_the_rules_that_the_owner_adds_to_firewalld_open_it_and_stay(gateway: Gateway) -> None:
+    share = opening(4, beyond=True)
+    gateway.sh(gateway.ensure(share, manage=False)[share].hint.split("`")[1])
+    assert gateway.ensure(share, manage=False) == {}
+    assert gateway.passes(HOME, OFFICE, 4)
+    gateway.ensure(restarted=True)
+    assert gateway.passes(HOME, OFFICE, 4)

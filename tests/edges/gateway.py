@@ -89,6 +89,9 @@ class Gateway:
             routes = "; ".join(f"ip -{each} route replace default via {address(link, each, 1)}" for each in (4, 6))
             machine.run(["sh", "-ec", f"{_addresses(link, 2, 'eth0')}; {routes}"])
 
+    def close(self) -> None:
+        self._caller.communicate()
+
     def sh(self, script: str, stdin: str | None = None) -> str:
         return self.host.run(["sh", "-ec", script], input=stdin, env=SYSTEM).stdout
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 
 import pytest
@@ -88,8 +89,8 @@ print(len(firewalls.ensure(*request)), is_past)
 @pytest.fixture(scope="module")
 def shared_gateway() -> Iterator[Gateway]:
     need("nft", "iptables", "ss")
-    with make_world() as world:
-        yield Gateway(world)
+    with make_world() as world, closing(Gateway(world)) as made:
+        yield made
 
 
 @pytest.fixture
@@ -106,8 +107,8 @@ def gateway(shared_gateway: Gateway) -> Gateway:
 def unused_gateway() -> Iterator[Gateway]:
     """A gateway on which legacy iptables was never loaded."""
     need("nft", "iptables", "ss")
-    with make_world() as world:
-        yield Gateway(world)
+    with make_world() as world, closing(Gateway(world)) as made:
+        yield made
 
 
 def set_up(gateway: Gateway, firewall: str) -> None:

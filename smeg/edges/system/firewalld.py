@@ -1,20 +1,19 @@
 """Makes firewalld accept the packets that this host forwards for members, with a policy that does nothing else.
 
 firewalld lets no other program change its rules. The policy is for forwarded packets only: services of this host stay
-as open as they are, and no interface changes its zone. firewalld learns of a new policy only when it is reloaded, which
-would undo changes that were never made permanent. So the policy is empty and permanent, and its rules come and go with
-the meshes.
+as open as they are, and the same zone applies to each interface. firewalld learns of a new policy only when it is
+reloaded, which would undo changes that were never made permanent. So the policy is empty and permanent, and its rules
+come and go with the meshes.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses
 from itertools import product
 
 from smeg.edges.system.commands import run
-from smeg.model.forwarding import Need
 from smeg.model.openings import Opening
 
 POLICY = "smegmesh"
@@ -48,18 +47,21 @@ class Policy:
         wanted = list(dict.fromkeys(rule for rules in needed.values() for rule in rules)) if manage else []
         present, error = self._set_rules(set(wanted[:_MAX_RULES]), manage and is_alone)
         self._missing = {opening: [rule for rule in rules if rule not in present] for opening, rules in needed.items()}
-        interfaces = {opening.interface for opening, rules in needed.items() if rules and manage}
-        failures = {interface: failure for interface in sorted(interfaces) if (failure := add_to_zone(interface))}
-        self._outside_zones = set(failures)
-        return error or next(iter(failures.values()), "")
+        interfaces = sorted({opening.interface for opening, rules in needed.items() if rules})
+        outside = [interface for interface in interfaces if not _is_in_zone(interface)]
+        # firewalld 2 applies policies only between interfaces that were added to a zone.
+        failures = {each: _add_to_zone(each) for each in outside} if manage else {}
+        still_outside = [each for each in outside if not manage or failures[each]]
+        self._outside_zones = set(still_outside) if still_outside and _needs_zones() else set()
+        return error or next(filter(None, failures.values()), "")
 
     def commands_for_user(self, opening: Opening) -> list[str]:
-        """The commands that add what the last `ensure` has left missing for an opening."""
-        missing = self._missing.get(opening)
-        found = commands(missing) if missing else []
-        if opening.interface in self._outside_zones:
-            found.append(f"firewall-cmd --add-interface={opening.interface}")
-        return found
+        """The commands that add permanently what the last `ensure` has left missing for an opening."""
+        missing, interface = self._missing.get(opening), opening.interface
+        found = _commands_for_rules(missing) if missing else []
+        if interface in self._outside_zones:
+            found.append(f"firewall-cmd --permanent --zone={zone_of(interface)} --add-interface={interface}")
+        return [*found, f"firewall-cmd {RELOAD}"] if found else []
 
     def _set_rules(self, wanted: set[str], remove_unknown: bool) -> tuple[set[str], str]:
         """Returns the rules that the policy has afterwards, and an error message."""
@@ -114,63 +116,24 @@ def _change_rules(option: str, rules: Collection[str]) -> str:
     return run(["firewall-cmd", f"--policy={POLICY}", *changes], timeout=_TIMEOUT).error if changes else ""
 
 
-def rich_rules(needs: Mapping[str, Need], routed: Mapping[str, Iterable[IPv6Network]]) -> list[str]:
-    """The rules that accept the packets in `needs`. `routed` has the prefixes that each interface leads to."""
-    inside = sorted({each for prefixes in routed.values() for each in prefixes if each.prefixlen})
-    rules: dict[str, None] = {}
-    for interface, need in needs.items():
-        own = sorted(each for each in routed.get(interface, ()) if each.prefixlen)
-        if need.between_members:
-            pairs = [*product(inside, own), *product(own, inside)]
-            rules |= dict.fromkeys(_accepting(source, to) for source, to in pairs)
-        if need.beyond:
-            rules |= dict.fromkeys(_accepting(source, None) for source in own)
-            behind = (each for each in need.behind if each.prefixlen)
-            rules |= dict.fromkeys(_accepting(source, to) for source, to in product(behind, own))
-    return list(rules)[:_MAX_RULES]
+def _is_in_zone(interface: str) -> bool:
+    return run(["firewall-cmd", f"--get-zone-of-interface={interface}"], timeout=_TIMEOUT).worked
 
 
-def set_rules(rules: Iterable[str]) -> str:
-    """Make the policy contain exactly these rules. Returns an error message, which is empty on success."""
-    wanted = set(rules)
-    listed = run(["firewall-cmd", f"--policy={POLICY}", "--list-rich-rules"])
-    if not listed.worked:
-        if not wanted:
-            return ""
-        if error := _make_policy():
-            return error
-    before = _rules_in(listed.output)
-    # One command cannot both add and remove rules.
-    for option, changed in (("--remove-rich-rule", before - wanted), ("--add-rich-rule", wanted - before)):
-        changes = [f"{option}={rule}" for rule in sorted(changed)]
-        if changes and (error := run(["firewall-cmd", f"--policy={POLICY}", *changes]).error):
-            return error
-    return ""
+def _needs_zones() -> bool:
+    return not run(["firewall-cmd", "--version"], timeout=_TIMEOUT).output.startswith(("0.", "1."))
 
 
-def add_to_zone(interface: str) -> str:
-    """Add an interface to the default zone, whose rules apply to it anyway. Returns an error message, which is empty on
-    success.
-
-    firewalld 2 applies policies only between interfaces that were added to a zone.
-    """
-    if run(["firewall-cmd", f"--get-zone-of-interface={interface}"]).worked:
-        return ""
-    return run(["firewall-cmd", f"--zone={zone_of(interface)}", f"--add-interface={interface}"]).error
+def _add_to_zone(interface: str) -> str:
+    """Add an interface to the default zone, whose rules apply to it anyway. Returns an error message, or nothing."""
+    return run(["firewall-cmd", f"--add-interface={interface}"], timeout=_TIMEOUT).error
 
 
-def lacks(rules: Iterable[str]) -> bool:
-    """Whether one of these rules is missing from the policy."""
-    listed = run(["firewall-cmd", f"--policy={POLICY}", "--list-rich-rules"]).output
-    return not set(rules) <= _rules_in(listed)
-
-
-def commands(rules: Iterable[str]) -> list[str]:
-    """The commands with which the user adds these rules permanently."""
+def _commands_for_rules(rules: Iterable[str]) -> list[str]:
     made = run(["firewall-cmd", "--permanent", f"--info-policy={POLICY}"]).worked
     create = [] if made else [f"firewall-cmd {' '.join(arguments)}" for arguments in _CREATE]
     added = " ".join(f"--add-rich-rule='{rule}'" for rule in rules)
-    return [*create, f"firewall-cmd --permanent --policy={POLICY} {added}", f"firewall-cmd {RELOAD}"]
+    return [*create, f"firewall-cmd --permanent --policy={POLICY} {added}"]
 
 
 def zone_of(interface: str) -> str:
@@ -191,7 +154,19 @@ def _make_policy() -> str:
                 return error
     if _has_unsaved_changes():
         return "firewalld has to be reloaded, which would undo changes that were not made permanent"
-    return run(["firewall-cmd", RELOAD], timeout=_TIMEOUT).error
+    zones = _zones_of_interfaces()
+    if error := run(["firewall-cmd", RELOAD], timeout=_TIMEOUT).error:
+        return error
+    # A reload forgets the zones of interfaces, unless they are permanent or NetworkManager knows them.
+    for interface, zone in sorted(zones.items() - _zones_of_interfaces().items()):
+        error = error or run(["firewall-cmd", f"--zone={zone}", f"--change-interface={interface}"]).error
+    return error
+
+
+def _zones_of_interfaces() -> dict[str, str]:
+    listed = run(["firewall-cmd", "--get-active-zones"]).output
+    sections = re.findall(r"^(\S+).*\n\s+interfaces: (.*)", listed, re.MULTILINE)
+    return {interface: zone for zone, interfaces in sections for interface in interfaces.split()}
 
 
 def _has_unsaved_changes() -> bool:
@@ -205,7 +180,7 @@ def _has_unsaved_changes() -> bool:
 
 
 def _settings(listed: str) -> dict[str, list[str]]:
-    """The settings of each zone or policy, in any order. Interfaces are left out: they stay in their zones."""
+    """The settings of each zone or policy, in any order. Interfaces are left out: they get their zones back."""
     found: dict[str, list[str]] = {}
     for section in re.split(r"\n(?=\S)", listed.strip()):
         name, *lines = section.split("\n")
