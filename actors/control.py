@@ -2,7 +2,8 @@
 
 A command that only shows something is answered here, from the newest snapshots of the other actors
 (`smeg/answers/queries.py`). So `status` works even while another actor is stuck. Every other command goes to Node as a
-`Request` with a ticket, and the `Reply` with that ticket goes back to the client.
+`Request` with a ticket, and the `Reply` with that ticket goes back to the client. Only `exit-check` goes to
+`exit_check.py` instead.
 
 This actor also writes the events of `smeg/answers/journal.py` to the log.
 """
@@ -12,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
+from actors import exit_check
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
@@ -59,6 +61,7 @@ class ControlActor(Actor):
         self._group = config.control_group
         node, run = node_key(keys.identity), runtime.entropy(8).hex()
         self._dashboard = Dashboard(node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run)
+        self._exit_checker = exit_check.ExitChecker(self._dashboard, config.has_interfaces)
         self._server: ControlServer | None = None
         # An answer to a request of an earlier Control actor must not match a ticket of this one.
         self._ticket = int.from_bytes(runtime.entropy(4)) << 32
@@ -124,7 +127,10 @@ class ControlActor(Actor):
                 self._reply(pending.client, QUERIES[name](self._dashboard, query))
             else:
                 schedule.wake_at(now + REQUEST_TIMEOUT)
-                return [self._forward(pending, query)]
+                request = self._forward(pending, query)
+                if name != exit_check.COMMAND:
+                    return [request]
+                self._exit_checker.check(query.wall, lambda answer: self.address.tell(m.Reply(request.ticket, answer)))
         except LocalError as error:
             self._reply(pending.client, error.problem)
         return []

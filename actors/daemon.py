@@ -25,7 +25,7 @@ from actors.control import ControlActor
 from actors.dns import DnsActor
 from actors.environment import ActorEnvironment, OptionalActor
 from actors.exit import ExitActor
-from actors.exit_dns import ExitDnsActor
+from actors.exit_dns import make_exit_dns
 from actors.gossip import CLIENT_LIMITS, LIMITS, GossipActor
 from actors.hosts import HostsActor
 from actors.logs import configure_logs, log
@@ -125,7 +125,7 @@ def _optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Option
         actors[ActorKind.EXIT] = _exit(config, runtime)
     if config.has_interfaces and config.exit.offer:
         zone = config.dns_zone
-        actors[ActorKind.EXIT_DNS] = OptionalActor(lambda _: ExitDnsActor(runtime, zone), (zone,))
+        actors[ActorKind.EXIT_DNS] = OptionalActor(lambda keys: make_exit_dns(runtime, keys, zone), (zone,))
     table = RulesTable if config.has_interfaces else DryRunRulesTable
     actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
     return actors

@@ -22,11 +22,14 @@ from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.core import Message
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import node_key
 from smeg.edges.serving.exit_dns import ExitDnsListener, ReceivedQuery
 from smeg.edges.serving.tcp_server import Address
-from smeg.edges.system.dns_forwarder import DnsForwarder, Server
-from smeg.edges.system.nameservers import program_resolvers
+from smeg.edges.system.dns_forwarder import DnsForwarder
+from smeg.edges.system.nameservers import Server, program_resolvers
 from smeg.errors import Problem
+from smeg.local.settings import Keys
 from smeg.model.exits import DNS_PORT
 from smeg.names.exit_queries import OtherMeshes, final_answer, other_meshes, read_query
 from smeg.names.zone import Zone
@@ -60,12 +63,14 @@ class ExitDnsActor(Actor):
     def __init__(
         self,
         runtime: Runtime,
+        node: str,
         zone: str,
         port: int = DNS_PORT,
         resolvers: Callable[[], Sequence[Server]] = program_resolvers,
     ) -> None:
-        """`zone` is that of the members' names."""
+        """`node` is the id of this node, and `zone` that of the members' names."""
         super().__init__(runtime)
+        self._node = node
         self._port = port
         self._zone = Zone((), runtime.wall, tuple(zone.split(".")))
         self._forwarder = DnsForwarder(resolvers)
@@ -147,7 +152,7 @@ class ExitDnsActor(Actor):
             received.reply(None)
             return
         hidden = served.hidden = served.hidden or other_meshes(self._zone, served.mesh)
-        query = read_query(received.raw, hidden)
+        query = read_query(received.raw, hidden, self._node)
         if not isinstance(query, dns.message.Message):
             received.reply(query)
         elif self._forwarder.pending >= MAX_PENDING or self._pending[client] >= MAX_PENDING_OF_USER:
@@ -164,6 +169,10 @@ class ExitDnsActor(Actor):
 
         self._pending[received.client] += 1
         self._forwarder.ask(query, received.raw, received.tcp, done, now)
+
+
+def make_exit_dns(runtime: Runtime, keys: Keys, zone: str) -> ExitDnsActor:
+    return ExitDnsActor(runtime, node_id(node_key(keys.identity)), zone)
 
 
 def _cannot_listen(interface: str, port: int, error: OSError) -> Problem:

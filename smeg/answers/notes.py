@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from datetime import UTC, datetime
 
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
@@ -20,7 +21,7 @@ from smeg.model.route_policy import RoutePolicy
 
 def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, policy: RoutePolicy) -> list[Problem]:
     """`keys` are the keys that exist in no backup."""
-    notes = [*_keys_without_backup(views, keys), *_ipv6_only_exits(views, policy)]
+    notes = [*_keys_without_backup(views, keys), *_ipv6_only_exits(views, policy), *_paused_exit(policy)]
     if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views):
         notes.append(_NO_ML_KEM)
     for view in views:
@@ -49,6 +50,13 @@ def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterat
             yield _ipv4_direct(view)
     if policy.is_exit:
         yield _IPV6_EXIT
+
+
+def _paused_exit(policy: RoutePolicy) -> Iterator[Problem]:
+    if policy.paused_until:
+        until = datetime.fromtimestamp(policy.paused_until, UTC)
+        message = f"the exit is paused: internet traffic leaves this host directly until {until:%Y-%m-%d %H:%M:%S} UTC"
+        yield Problem("exit-paused", message, "to end the pause now, run `smeg-cli exit use` as you did before")
 
 
 def _alone(view: MeshView, node: NodeKey) -> list[Problem]:

@@ -2,27 +2,37 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Annotated, Literal
 
-from fastapi import APIRouter, Response
+from fastapi import APIRouter, Query, Response
 from pydantic import BaseModel, Field
 
 from smeg.api.bodies import Body
 from smeg.api.daemon import DaemonParam
-from smeg.api.models import MeshName, NodeName
+from smeg.api.models import MeshName, NodeName, Problem
 from smeg.api.notations import (
+    DURATION,
     Name,
     Truth,
 )
 from smeg.api.responses import json
-from smeg.cli.exits import offer_exit, use_exit
+from smeg.cli.exits import offer_exit, pause_exit, use_exit
+from smeg.model.exits import LONGEST_PAUSE
 
 router = APIRouter()
+
+Pause = Annotated[
+    Annotated[int, Field(ge=1, le=LONGEST_PAUSE), DURATION] | None,
+    Query(alias="for", description="Use the exit again after so many seconds, or a time such as `5m`."),
+]
 
 
 class UsingExit(Body):
     node: Name | None = Field(None, description="Without it, all exits share the traffic.", examples=["tokyo"])
     or_direct: Truth = Field(False, description="Let traffic leave directly while there is no exit.", examples=[False])
+    local_names: Truth = Field(
+        False, description="Let queries to the local network's DNS server leave directly.", examples=[False]
+    )
 
 
 class Exit(NodeName):
@@ -48,6 +58,7 @@ class Exits(BaseModel):
     uses: bool = Field(description="Whether this node is set to use an exit.")
     offers: bool = Field(description="Whether this node is set to be one.")
     uses_exits: list[str] = Field([], description="The ids of the exits that this node may use.")
+    paused_until: int | None = Field(None, description="The end of a pause, in seconds since 1970.")
     exits: list[Exit]
     withheld: list[WithheldExit] = Field([], description="Members that are set to be an exit, but cannot be one now.")
     meshes: list[MeshOfExit]
@@ -56,6 +67,10 @@ class Exits(BaseModel):
 class UsedExits(BaseModel):
     exits: list[str] = Field(description="Names.")
     or_direct: bool
+    local_names: bool
+    works: bool | None = Field(description="Whether the exit has answered; null if that cannot be tested.")
+    problem: Problem | None = Field(description="Why it does not work. The setting stays all the same.")
+    notes: list[Problem]
 
 
 @router.get("/exits", response_model=Exits)
@@ -66,13 +81,18 @@ def exits(daemon: DaemonParam) -> Response:
 
 @router.put("/exits/used", response_model=UsedExits)
 def use(daemon: DaemonParam, body: UsingExit) -> Response:
-    """Send the internet traffic of this host through one exit or all. It is blocked while none is reachable."""
-    return json(use_exit(daemon.ask, body.node, body.or_direct))
+    """Send the internet traffic of this host through one exit or all. It is blocked while none is reachable.
+
+    The answer comes when the exit works, or after about 20 seconds.
+    """
+    return json(use_exit(daemon.ask, body.node, body.or_direct, body.local_names))
 
 
 @router.delete("/exits/used", response_model=Exits)
-def use_none(daemon: DaemonParam) -> Response:
+def use_none(daemon: DaemonParam, seconds: Pause = None) -> Response:
     """Let the internet traffic of this host leave directly."""
+    if seconds is not None:
+        return json(pause_exit(daemon.ask, seconds))
     daemon.ask("exit", {"use": False})
     return exits(daemon)
 

@@ -15,6 +15,7 @@ shared by commands:
     losses                the warning before a mesh loses its last admin
     daemon_process        starting and restarting smeg-node
     config_update         writing the options of `up` into the configuration
+    exit_loops            the refusal of exits that would use each other
     exit_without_daemon   the block of internet traffic while smeg-node does not run
     sudo                  `sudo` in the commands that messages propose
     sections              the headings in `--help`, and suggestions for a mistyped command

@@ -2,7 +2,7 @@
 
 | Query | Answer |
 |---|---|
-| for `localhost` | The exit gives it itself (RFC 6761, 6.3). `smeg-cli exit use` asks for this name. |
+| for `localhost` | The exit gives it itself (RFC 6761, 6.3). `smeg-cli exit use` asks for it. |
 | for a name in another mesh of the exit | NXDOMAIN. The host's resolver may know the name, but the user may not. |
 | a zone transfer, an update, a class other than IN | an error |
 | any other | That of the host's resolvers, unchanged. SERVFAIL with `NO_RESOLVER` if none of them answers. |
@@ -31,6 +31,7 @@ from smeg.names.zone import SHORT, Zone, reverse_zone
 LOCALHOST = dns.name.from_text("localhost")
 NO_RESOLVER = dns.edns.EDEOption(dns.edns.EDECode.NETWORK_ERROR, "no DNS server of the exit answers")
 """An extended error (RFC 8914). It tells this failure from a SERVFAIL that a resolver has sent."""
+_EXIT_ID = b"smeg-exit "
 _LOOPBACK = {RdataType.A: "127.0.0.1", RdataType.AAAA: "::1"}
 
 
@@ -55,8 +56,22 @@ def other_meshes(zone: Zone, mesh: str) -> OtherMeshes:
     return OtherMeshes(tuple(map(dns.name.from_text, sorted(names))), networks)
 
 
-def read_query(raw: bytes, hidden: OtherMeshes) -> dns.message.Message | bytes | None:
-    """The query if the host's resolvers have to answer it. Otherwise the answer, or None if there is to be none."""
+def query_for_exit() -> dns.message.Message:
+    """A query that no DNS server has to pass on. It asks who answers it (RFC 5001)."""
+    return dns.message.make_query(LOCALHOST, RdataType.A, options=[dns.edns.NSIDOption(b"")])
+
+
+def answering_exit(answer: dns.message.Message) -> str | None:
+    """The id of the exit that has answered `query_for_exit`. None if another DNS server has."""
+    for option in answer.options:
+        if isinstance(option, dns.edns.NSIDOption) and option.nsid.startswith(_EXIT_ID):
+            return option.nsid.removeprefix(_EXIT_ID).decode(errors="replace")
+    return None
+
+
+def read_query(raw: bytes, hidden: OtherMeshes, node: str) -> dns.message.Message | bytes | None:
+    """The query if the host's resolvers have to answer it. Otherwise the answer, or None if there is to be none. `node`
+    is the id of this exit."""
     flags = query_flags(raw)
     if flags is None:
         return None
@@ -72,11 +87,17 @@ def read_query(raw: bytes, hidden: OtherMeshes) -> dns.message.Message | bytes |
     if hidden.has_name(question.name):
         return _response(query, dns.rcode.NXDOMAIN).to_wire()
     if question.name == LOCALHOST:
-        response = _response(query, dns.rcode.NOERROR)
-        if address := _LOOPBACK.get(question.rdtype):
-            response.answer = [dns.rrset.from_text(question.name, TTL, RdataClass.IN, question.rdtype, address)]
-        return response.to_wire()
+        return _localhost(query, node).to_wire()
     return query
+
+
+def _localhost(query: dns.message.Message, node: str) -> dns.message.Message:
+    question, response = query.question[0], _response(query, dns.rcode.NOERROR)
+    if address := _LOOPBACK.get(question.rdtype):
+        response.answer = [dns.rrset.from_text(question.name, TTL, RdataClass.IN, question.rdtype, address)]
+    if any(isinstance(option, dns.edns.NSIDOption) for option in query.options):
+        response.use_edns(0, payload=MAX_UDP_SIZE, options=[dns.edns.NSIDOption(_EXIT_ID + node.encode())])
+    return response
 
 
 def final_answer(query: dns.message.Message, answer: bytes | None, hidden: OtherMeshes) -> bytes:

@@ -45,7 +45,7 @@ class Bench:
         self.port = free_port()
         runtime = ThreadedRuntime()
         self.recorder = Recorder(runtime)
-        self.actor = ExitDnsActor(runtime, "smeg", self.port, lambda: self.servers)
+        self.actor = ExitDnsActor(runtime, "n" * 52, "smeg", self.port, lambda: self.servers)
         actors = (self.recorder, self.actor)
         directory = Directory(1, {(each.kind, ""): runtime.start(each) for each in actors})
         for each in actors:

@@ -22,7 +22,7 @@ def test_an_exit_is_found_by_any_spelling_of_its_name(daemon: CannedDaemon, type
     ]
     daemon.answers = {"exits": {"exits": exits}, "exit": {}}
     assert run(daemon, "exit", "use", typed).exit_code == 0
-    assert daemon.last()["node"] == "b" * 52
+    assert [each.arguments["node"] for each in daemon.asked if each.name == "exit"] == ["b" * 52]
 
 
 @pytest.mark.parametrize(("typed", "name"), [("Home", "home"), ("zürich", "xn--zrich-kva")])

@@ -11,8 +11,8 @@ import dns.message
 import dns.rcode
 import pytest
 
-from smeg.edges.system.dns_forwarder import ASKED_LAST_FOR, MAX_RESOLVERS, PATIENCE, TURN, DnsForwarder, Server
-from smeg.edges.system.nameservers import program_resolvers
+from smeg.edges.system.dns_forwarder import ASKED_LAST_FOR, MAX_RESOLVERS, PATIENCE, TURN, DnsForwarder
+from smeg.edges.system.nameservers import Server, program_resolvers
 from smeg.schedule import Schedule
 from tests.edges.resolvers import Behaviour, Resolver, failing, giving, records, resolver_factory, silent
 from tests.loopback import fresh_address

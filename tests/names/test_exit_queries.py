@@ -13,10 +13,19 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.addresses import overlay_prefix
 from smeg.model.ipv4 import network_of
-from smeg.names.exit_queries import NO_RESOLVER, OtherMeshes, final_answer, other_meshes, read_query
+from smeg.names.exit_queries import (
+    NO_RESOLVER,
+    OtherMeshes,
+    answering_exit,
+    final_answer,
+    other_meshes,
+    query_for_exit,
+    read_query,
+)
 from smeg.names.zone import Zone
 from tests.edges.resolvers import giving, records
 
+NODE = "n" * 52
 HOME, WORK = "a" * 26, "b" * 26
 AT_HOME, AT_WORK = (str(overlay_prefix(mesh)[5]) for mesh in (HOME, WORK))
 AT_WORK_4 = str(network_of(WORK).network[5])
@@ -31,7 +40,7 @@ def hidden_from_home() -> OtherMeshes:
 
 def own_answer(query: dns.message.Message) -> dns.message.Message | None:
     """None if the query is passed on."""
-    found = read_query(query.to_wire(), hidden_from_home())
+    found = read_query(query.to_wire(), hidden_from_home(), NODE)
     if isinstance(found, dns.message.Message):
         return None
     assert found is not None
@@ -81,7 +90,13 @@ def test_answers_from_the_hosts_file_about_other_meshes_are_hidden(
 def test_localhost_needs_no_resolver() -> None:
     answer = own_answer(dns.message.make_query("localhost", "A"))
     assert answer is not None
-    assert records(answer) == ["127.0.0.1"]
+    assert (records(answer), answering_exit(answer)) == (["127.0.0.1"], None)
+
+
+def test_an_exit_says_who_it_is_when_it_is_asked() -> None:
+    answer = own_answer(query_for_exit())
+    assert answer is not None
+    assert answering_exit(answer) == NODE
 
 
 @pytest.mark.parametrize(
@@ -101,7 +116,7 @@ def test_only_ordinary_queries_reach_the_resolvers(query: dns.message.Message, r
 
 def test_a_response_gets_no_answer() -> None:
     response = dns.message.make_response(dns.message.make_query("example.org", "A"))
-    assert read_query(response.to_wire(), OtherMeshes()) is None
+    assert read_query(response.to_wire(), OtherMeshes(), NODE) is None
 
 
 def test_the_failure_says_that_no_resolver_has_answered() -> None:
@@ -116,7 +131,7 @@ def test_no_damaged_query_or_answer_raises(changes: dict[int, int], length: int,
     raw = bytearray(dns.message.make_query("db", "A", use_edns=0).to_wire())
     for place, byte in changes.items():
         raw[place] = byte
-    query = read_query(bytes(raw[:length]), hidden_from_home())
+    query = read_query(bytes(raw[:length]), hidden_from_home(), NODE)
     if isinstance(query, dns.message.Message):
         assert final_answer(query, answer, hidden_from_home())
         assert final_answer(query, None, hidden_from_home())

@@ -3,9 +3,9 @@
 | Subject | Files |
 |---|---|
 | addresses, routes, settings, their changes | `interfaces`, `host_routes`, `used_networks`, `sysctls`, `host_watch` |
-| reaching other hosts outside the meshes | `underlay`, `resolver`, `nameservers`, `nat64`, `sockets` |
+| reaching other hosts outside the meshes | `underlay`, `resolver`, `nameservers`, `nat64`, `sockets`, `route_lookup` |
 | the DNS queries of an exit's users | `dns_forwarder` |
-| probes | `pings`, `udp_probes`, `tcp_probe`, `traffic_sample` |
+| probes | `pings`, `exit_probe`, `udp_probes`, `tcp_probe`, `traffic_sample` |
 | smegmesh's own tables of nftables | `nftables`, `address_guard` |
 | the firewalls of other programs | `firewalls`, `firewall_chains`, `firewall_rules`, `firewall_forwarding`, `firewalld`, `firewall_advice` |
 | ports on a router | `port_mapping`, with `port_control`, `nat_pmp`, `upnp` and `router` |

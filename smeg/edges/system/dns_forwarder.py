@@ -20,6 +20,7 @@ import dns.exception
 import dns.message
 import dns.rcode
 
+from smeg.edges.system.nameservers import Server
 from smeg.schedule import Schedule
 
 TURN = 1.0
@@ -36,8 +37,6 @@ MAX_ATTEMPTS = 3
 _MAX_MESSAGE = 65535
 _FAILURES = (dns.rcode.SERVFAIL, dns.rcode.NOTIMP, dns.rcode.REFUSED)
 
-Server = tuple[str, int]
-"""An address, perhaps with a zone, and a port."""
 Done = Callable[[bytes | None], None]
 """Takes the answer, which has another id than the query. None if no resolver has answered."""
 

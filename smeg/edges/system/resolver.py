@@ -18,8 +18,7 @@ from socket import AF_INET, AF_INET6, inet_pton
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system import nat64
 from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
-from smeg.edges.system.underlay import is_translated, nat64_addresses, reachable, resolve
-from smeg.errors import LocalError
+from smeg.edges.system.underlay import is_translated, nat64_addresses, reachable, resolve_member
 
 CACHE_TIME = 300.0
 """seconds for which an answer is valid."""
@@ -43,6 +42,8 @@ class Resolver:
         self._lock = threading.Lock()
         self._names: OrderedDict[str, tuple[float, tuple[str, ...]]] = OrderedDict()
         self._pending: set[str] = set()
+        self._doubted: set[str] = set()
+        """The names that are looked up because a member does not respond."""
         self._routes: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
         self._notify: Callable[[], None] = lambda: None
         self._links = LocalNetworks(frozenset(), ())
@@ -85,6 +86,7 @@ class Resolver:
                 resolved_at, addresses = self._names[host]
                 if now - resolved_at >= MIN_REFRESH_INTERVAL:
                     self._names[host] = (min(resolved_at, now - CACHE_TIME), addresses)
+                    self._doubted.add(host)
         self.endpoints(endpoints, now)
 
     def endpoints(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
@@ -150,17 +152,14 @@ class Resolver:
         return addresses
 
     def _look_up(self, host: str) -> None:
-        addresses: tuple[str, ...] = ()
-        with suppress(LocalError):
-            addresses = (
-                nat64_addresses() if host == nat64.NAME else tuple(endpoint.host for endpoint in resolve(host, 1))
-            )
+        addresses = nat64_addresses() if host == nat64.NAME else resolve_member(host, host in self._doubted)
         with self._lock:
+            self._doubted.discard(host)
             _, before = self._names.pop(host, (0.0, None))
             self._names[host] = (time.monotonic(), addresses or before or ())
             self._pending.discard(host)
             while len(self._names) > MAX_CACHED:
-                self._names.popitem(last=False)
+                self._doubted.discard(self._names.popitem(last=False)[0])
         is_first_result = before is None
         has_new_addresses = bool(addresses) and addresses != before
         if (is_first_result or has_new_addresses) and not self._closed:

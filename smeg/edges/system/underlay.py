@@ -25,9 +25,12 @@ from smeg.edges.system.interfaces import (
     ipv6_addresses,
     is_internal,
 )
-from smeg.edges.system.nameservers import resolve_bypassing_exit
+from smeg.edges.system.nameservers import resolve_bypassing_cache, resolve_bypassing_exit
+from smeg.edges.system.route_lookup import Way, way_to
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.errors import LocalError
+from smeg.model.device import DIRECT_MARK, EXIT_MARK
+from smeg.model.exits import ANY_DNS_SERVER
 from smeg.public_addresses import is_public
 
 __all__ = ["MESH_PREFIX"]
@@ -78,6 +81,40 @@ def _publishable(
     return list(dict.fromkeys(permanent or found or [each.address for each in possible]))
 
 
+class NoAnswerError(LocalError):
+    """No DNS server has said whether a name exists."""
+
+
+def resolve_member(host: str, is_doubted: bool = False) -> tuple[str, ...]:
+    """The addresses of a name that a member has published; empty if there are none. `is_doubted`: the member does not
+    respond at the addresses that are known.
+
+    The queries of a host that uses an exit take the exit, which may be the member that has moved. So if they get no
+    answer, other servers are asked directly. While the exit is gone, an answer can only come from a cache, and does
+    not count either if it has no address, or if the name is doubted.
+    """
+    found: tuple[str, ...] = ()
+    is_answered = True
+    try:
+        found = tuple(endpoint.host for endpoint in resolve(host, _ANY_PORT))
+    except LocalError as error:
+        is_answered = not isinstance(error, NoAnswerError)
+    if found and not is_doubted:
+        return found
+    ways = _ways_to_exit()
+    if not ways or (is_answered and any(ways)):
+        return found
+    return tuple(dict.fromkeys((*resolve_bypassing_cache(host), *found)))
+
+
+def _ways_to_exit() -> list[Way | None]:
+    """The way of internet traffic in each family in which it may not leave directly. None if it is blocked."""
+    with suppress(OSError):
+        ways = [(way_to(address, EXIT_MARK), way_to(address, DIRECT_MARK)) for address in ANY_DNS_SERVER]
+        return [way for way, direct in ways if way != direct]
+    return []
+
+
 def resolve(host: str, port: int, timeout: float = RESOLVE_SECONDS) -> tuple[Endpoint, ...]:
     """The endpoints for a host name or a literal address (brackets allowed), in the resolver's order.
 
@@ -89,15 +126,15 @@ def resolve(host: str, port: int, timeout: float = RESOLVE_SECONDS) -> tuple[End
     with suppress(ValueError):
         return (Endpoint(_literal(host.removeprefix("[").removesuffix("]")), port),)
     if not _resolving.acquire(blocking=False):
-        raise _unresolvable(host, f"{MAX_RESOLVING} other names are already being looked up")
-    answers: SimpleQueue[tuple[str, ...] | str] = SimpleQueue()
+        raise _unresolvable(host, f"{MAX_RESOLVING} other names are already being looked up", NoAnswerError)
+    answers: SimpleQueue[tuple[str, ...] | LocalError] = SimpleQueue()
     Thread(target=_look_up, args=(host, answers), name=f"resolve {host}", daemon=True).start()
     try:
         answer = answers.get(timeout=timeout)
     except Empty:
-        raise _unresolvable(host, f"no answer within {timeout:g} s") from None
-    if isinstance(answer, str):
-        raise _unresolvable(host, answer)
+        raise _unresolvable(host, f"no answer within {timeout:g} s", NoAnswerError) from None
+    if isinstance(answer, LocalError):
+        raise answer
     return tuple(Endpoint(address, port) for address in answer)
 
 
@@ -189,16 +226,17 @@ def _literal(text: str) -> str:
     return str(address)
 
 
-def _look_up(host: str, answers: SimpleQueue[tuple[str, ...] | str]) -> None:
+def _look_up(host: str, answers: SimpleQueue[tuple[str, ...] | LocalError]) -> None:
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
-        answers.put(tuple(dict.fromkeys(_literals(found))) or "no usable address")
+        answers.put(tuple(dict.fromkeys(_literals(found))) or _unresolvable(host, "no usable address"))
     except socket.gaierror as error:
         # EAI_AGAIN: no server has answered, perhaps because the queries take an exit that is gone.
-        outside = resolve_bypassing_exit(host) if error.errno == socket.EAI_AGAIN else ()
-        answers.put(outside or error.strerror or "not a host name")
+        is_silent = error.errno == socket.EAI_AGAIN
+        failure = _unresolvable(host, error.strerror or "not a host name", NoAnswerError if is_silent else LocalError)
+        answers.put((resolve_bypassing_exit(host) if is_silent else ()) or failure)
     except (OSError, UnicodeError) as error:
-        answers.put(getattr(error, "strerror", None) or "not a host name")
+        answers.put(_unresolvable(host, getattr(error, "strerror", None) or "not a host name"))
     finally:
         _resolving.release()
 
@@ -210,5 +248,5 @@ def _literals(found: Sequence[tuple[object, ...]]) -> Iterator[str]:
                 yield _literal(str(address[0]))
 
 
-def _unresolvable(host: str, why: str) -> LocalError:
-    return LocalError("unresolvable", f"cannot resolve {host!r}: {why}", "check the name and the DNS")
+def _unresolvable(host: str, why: str, kind: type[LocalError] = LocalError) -> LocalError:
+    return kind("unresolvable", f"cannot resolve {host!r}: {why}", "check the name and the DNS")

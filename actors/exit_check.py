@@ -1,0 +1,106 @@
+"""Answers `exit-check`, which `smeg-cli exit use` repeats until the exit works. This is a part of the Control actor.
+
+The daemon does the check, because the command line and `smeg-api` may lack the privileges, or run in another network.
+The snapshots say whether there is an exit and whether the rules allow it. Then a thread sends the packets.
+
+| Field of the answer | Meaning |
+|---|---|
+| `works` | True or false; null if that cannot be tested. |
+| `problem` | Why it does not work. |
+| `lasting` | Set if waiting would not help. |
+| `notes` | Warnings. |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import asdict
+from threading import BoundedSemaphore, Thread
+from typing import Any
+
+from smeg.answers.dashboard import Dashboard
+from smeg.answers.mesh_view import MeshView
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.edges.system.exit_probe import NO_ANSWER, ExitProbe
+from smeg.errors import LocalError, Problem
+from smeg.model import ipv4
+from smeg.model.load_sharing import DEFAULT
+from smeg.rules.reading import INTERNET
+
+COMMAND = "exit-check"
+MAX_PROBES = 8
+"""probes at the same time."""
+_NO_EXIT = Problem(NO_ANSWER, "no exit is reachable", "`smeg-cli status` may show why")
+_NOT_TESTED = Problem(
+    "exit-ipv6-only",
+    "the exit was not tested, because it carries only IPv6 and answers no DNS queries",
+    "run `smeg-cli exit offer` there",
+)
+
+Answer = dict[str, Any]
+
+
+class ExitChecker:
+    def __init__(self, board: Dashboard, has_interfaces: bool) -> None:
+        self._board = board
+        self._has_interfaces = has_interfaces
+        self._probes = BoundedSemaphore(MAX_PROBES)
+
+    def check(self, wall: int, done: Callable[[Answer], None]) -> None:
+        """Call `done` with the answer, at once or from another thread. `wall` is in seconds since 1970."""
+        if not self._has_interfaces:
+            done({"works": None})
+            return
+        used = [(view, key) for view in self._board.meshes.values() for key in self._exits_in_use(view)]
+        forbidden = [self._forbidden(view, wall) for view, _ in used]
+        with_ipv4 = [key for view, key in used if ipv4.LABEL in view.member_annexes.get(key, {})]
+        if not used:
+            done(_failure(_NO_EXIT))
+        elif all(forbidden) and forbidden[0] is not None:
+            done({**_failure(forbidden[0]), "lasting": True})
+        elif not with_ipv4:
+            done({"works": None, "notes": [asdict(_NOT_TESTED)]})
+        elif not self._probes.acquire(blocking=False):
+            done(_failure(Problem("busy", "too many tests of the exit are running", "try again in a moment")))
+        else:
+            # An exit that carries only IPv6 answers no queries, and might get those of IPv6.
+            probe = ExitProbe((4, 6) if len(with_ipv4) == len(used) else (4,), [node_id(key) for key in with_ipv4])
+            Thread(target=self._run, args=(probe, done), name="exit probe", daemon=True).start()
+
+    def _exits_in_use(self, view: MeshView) -> set[NodeKey]:
+        """The exits to which the routes lead. Routes from before the last `exit use` do not count."""
+        settings = self._board.policy.of(view.id, view.name)
+        chosen = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}
+        return {key for key in chosen if settings.accepts_exit(node_id(key))}
+
+    def _forbidden(self, view: MeshView, wall: int) -> Problem | None:
+        """The problem if the rules of a mesh keep this node from the internet, or from the exit's DNS."""
+        if self._board.node not in view.table:
+            return None
+        rules, own = self._board.rules(view.id, wall), node_id(self._board.node)
+        name = view.display_name(self._board.node)
+        if not rules.why(own, INTERNET, "")["allowed"]:
+            message, ports = f"the rules of {view.name} forbid this node the internet", ""
+        elif not rules.why(own, INTERNET, "53/udp")["allowed"]:
+            message = f"the rules of {view.name} allow this node no DNS queries to the internet, so no names are found"
+            ports = ", ports: dns"
+        else:
+            return None
+        hint = f"an admin can add `{{from: {name}, to: internet{ports}}}` with `smeg-cli rules edit`"
+        return Problem("exit-forbidden", message, hint)
+
+    def _run(self, probe: ExitProbe, done: Callable[[Answer], None]) -> None:
+        try:
+            warning = probe.run()
+            done({"works": True, "notes": [asdict(warning)] if warning is not None else []})
+        except LocalError as error:
+            done(_failure(error.problem))
+        except OSError as error:
+            done(_failure(Problem("system", f"the exit cannot be tested: {error.strerror}", "see `smeg-cli doctor`")))
+        finally:
+            self._probes.release()
+
+
+def _failure(problem: Problem) -> Answer:
+    return {"works": False, "problem": asdict(problem)}

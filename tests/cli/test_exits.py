@@ -1,0 +1,154 @@
+"""`smeg-cli exit` says "done" only when the exit works, pauses it, and refuses loops. The API does the same."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+import pytest
+
+from smeg.errors import Problem
+from tests.api.api_service import api_service
+from tests.canned_daemon import CannedDaemon
+from tests.cli.commands import STATUS, process, run
+
+OWN, OSLO, ROME = STATUS["node"], "o" * 52, "r" * 52
+WORKS = {"works": True, "notes": []}
+SILENT = {"works": False, "problem": {"code": "exit-no-answer", "message": "nothing is answered", "hint": "look"}}
+FORBIDDEN = {"works": False, "lasting": True, "problem": {"code": "exit-forbidden", "message": "no", "hint": "ask"}}
+
+
+def prepare(daemon: CannedDaemon, oslo: tuple[str, ...] = (), rome: tuple[str, ...] = (), **known: object) -> None:
+    """Two exits, each with the ids of the exits that it uses."""
+    rows = [
+        {"name": name, "node": node, "ipv4": True, "uses": list(uses)}
+        for name, node, uses in (("oslo", OSLO, oslo), ("rome", ROME, rome))
+    ]
+    meshes = [{"id": "m" * 26, "name": "home", "may_offer": True}]
+    exits = {"uses": False, "offers": False, "uses_exits": [], "paused_until": None, "exits": rows, "meshes": meshes}
+    daemon.answers = {"exits": exits | known, "status": STATUS, "exit": {}, "exit-check": WORKS}
+
+
+def changes(daemon: CannedDaemon) -> list[Mapping[str, Any]]:
+    return [each.arguments for each in daemon.asked if each.name == "exit"]
+
+
+def test_use_returns_as_soon_as_the_exit_works(daemon: CannedDaemon) -> None:
+    prepare(daemon)
+    results = [WORKS, SILENT, SILENT]
+    daemon.answers["exit-check"] = lambda _: results.pop()
+    done = run(daemon, "exit", "use", "oslo", "--local-names")
+    assert (done.exit_code, results) == (0, [])
+    assert "done: traffic to the internet goes through oslo" in done.stderr
+    assert changes(daemon) == [{"use": True, "node": OSLO, "or_direct": False, "local_names": True}]
+
+
+@pytest.mark.parametrize("or_direct", [(), ("--or-direct",)])
+def test_an_exit_that_does_not_answer_is_reported_and_stays_set(
+    daemon: CannedDaemon, or_direct: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("smeg.cli.exits.CHECK_FOR", 0.1)
+    prepare(daemon)
+    daemon.answers["exit-check"] = SILENT
+    done = run(daemon, "exit", "use", *or_direct)
+    assert (done.exit_code, len(changes(daemon))) == (3, 1)
+    assert "error: nothing is answered" in done.stderr
+    assert "done:" not in done.stderr
+    assert ("no internet traffic leaves directly" in done.stderr) == (not or_direct)
+
+
+def test_rules_that_forbid_the_internet_end_the_wait(daemon: CannedDaemon) -> None:
+    prepare(daemon)
+    daemon.answers["exit-check"] = FORBIDDEN
+    done = run(daemon, "--json", "exit", "use")
+    result = json.loads(done.stdout)
+    assert (done.exit_code, result["exits"], result["problem"]["code"]) == (3, ["oslo", "rome"], "exit-forbidden")
+    assert [each.name for each in daemon.asked].count("exit-check") == 1
+
+
+def test_a_warning_of_the_test_is_shown(daemon: CannedDaemon) -> None:
+    prepare(daemon)
+    daemon.answers["exit-check"] = {"works": True, "notes": [{"code": "x", "message": "no names", "hint": "look"}]}
+    done = run(daemon, "exit", "use")
+    assert (done.exit_code, "warning: no names" in done.stderr) == (0, True)
+
+
+def test_a_daemon_of_release_3_gets_no_option_that_it_would_ignore(daemon: CannedDaemon) -> None:
+    daemon.answers = {"exits": {"uses": True, "exits": [{"name": "oslo", "node": OSLO, "ipv4": True}]}, "exit": {}}
+    for argv in (("off", "--for", "5m"), ("use", "--local-names")):
+        assert "too old" in run(daemon, "exit", *argv).stderr
+    assert changes(daemon) == []
+    assert run(daemon, "exit", "use").exit_code == 0
+
+
+@pytest.mark.parametrize("state", [{"uses": True}, {"paused_until": 1_900_000_000}])
+def test_an_exit_is_paused_and_a_pause_is_extended(daemon: CannedDaemon, state: dict[str, Any]) -> None:
+    prepare(daemon, **state)
+    done = run(daemon, "exit", "off", "--for", "5m")
+    assert (done.exit_code, changes(daemon)) == (0, [{"use": False, "for": 300}])
+    assert "for 5m" in done.stderr
+
+
+def test_there_is_no_pause_without_an_exit_in_use(daemon: CannedDaemon) -> None:
+    prepare(daemon)
+    done = run(daemon, "exit", "off", "--for", "5m")
+    assert (done.exit_code, changes(daemon)) == (1, [])
+    assert "uses no exit" in done.stderr
+
+
+def test_there_is_no_pause_without_a_daemon(daemon: CannedDaemon) -> None:
+    with process(daemon.path.with_name("none.sock"), "exit", "off", "--for", "5m") as command:
+        assert b"nothing would end the pause" in command.communicate()[1]
+    assert command.returncode == 1
+
+
+def test_a_failure_to_set_up_the_host_is_no_failed_test(daemon: CannedDaemon) -> None:
+    prepare(daemon)
+    daemon.answers["exit"] = Problem("exit-open", "nftables is missing", "install it")
+    assert run(daemon, "exit", "use").exit_code == 1
+
+
+@pytest.mark.parametrize(
+    ("oslo", "rome", "named", "circle"),
+    [
+        ((OWN,), (), ("oslo",), "oslo, which uses this host"),
+        ((ROME,), (OWN,), ("oslo",), "oslo, which uses rome, which uses this host"),
+        ((), (OWN,), (), "rome, which uses this host"),
+        ((), (OWN,), ("oslo",), ""),
+        ((ROME,), (OSLO,), (), ""),
+    ],
+)
+def test_an_exit_does_not_use_one_that_leads_back(
+    daemon: CannedDaemon, oslo: tuple[str, ...], rome: tuple[str, ...], named: tuple[str, ...], circle: str
+) -> None:
+    prepare(daemon, oslo, rome, offers=True)
+    done = run(daemon, "exit", "use", *named)
+    assert (done.exit_code, len(changes(daemon))) == ((1, 0) if circle else (0, 1))
+    assert circle in done.stderr
+
+
+def test_a_user_does_not_become_an_exit_for_its_own_exit(daemon: CannedDaemon) -> None:
+    withheld = [{"name": "rome", "node": ROME, "uses": [OWN]}]
+    prepare(daemon, exits=[], withheld=withheld, uses_exits=[ROME])
+    assert "would be a loop" in run(daemon, "exit", "offer").stderr
+    prepare(daemon, uses_exits=[ROME])
+    assert run(daemon, "exit", "offer").exit_code == 0
+    assert changes(daemon) == [{"offer": True}]
+
+
+def test_the_api_reports_the_test_and_pauses(daemon: CannedDaemon) -> None:
+    prepare(daemon, uses=True)
+    daemon.answers["exit-check"] = FORBIDDEN
+    with api_service(daemon.path) as api:
+        used = api.does("PUT", "/api/v2/exits/used", {"node": "rome", "local_names": True})
+        assert (used["works"], used["problem"]["code"], used["local_names"]) == (False, "exit-forbidden", True)
+        assert api.ask("DELETE", "/api/v2/exits/used?for=2d")[0] in (400, 422)
+        api.does("DELETE", "/api/v2/exits/used?for=5m")
+    assert changes(daemon)[1:] == [{"use": False, "for": 300}]
+
+
+def test_use_says_why_an_exit_has_withdrawn(daemon: CannedDaemon) -> None:
+    prepare(daemon, withheld=[{"name": "bern", "node": "b" * 52, "state": "alive", "reason": "nftables is missing"}])
+    done = run(daemon, "exit", "use", "bern")
+    assert (done.exit_code, "nftables is missing" in done.stderr, changes(daemon)) == (1, True, [])
