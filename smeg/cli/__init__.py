@@ -17,6 +17,7 @@ shared by commands:
     config_update         writing the options of `up` into the configuration
     exit_loops            the refusal of exits that would use each other
     exit_without_daemon   the block of internet traffic while smeg-node does not run
+    withheld_exits        why an exit that `exit use` asks for has withdrawn
     sudo                  `sudo` in the commands that messages propose
     sections              the headings in `--help`, and suggestions for a mistyped command
     on_demand             loading only the command that is run

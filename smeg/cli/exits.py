@@ -17,7 +17,6 @@ from smeg.cli.program import UNHEALTHY, Ask, report, report_error, shared_option
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.cli.tables import ID_SHOWN
 from smeg.cli.withheld_exits import refuse_withheld
-from smeg.cli.withheld_exits import refuse_withheld
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError, Problem
 from smeg.notation import duration_text
@@ -58,7 +57,6 @@ def use_exit(
     """Use the exit `node`, or all exits, and wait so many `seconds` for that to work. Returns their names, and the
     result of the test. Raises `LocalError`."""
     known = ask("exits", {})
-    refuse_withheld(known, node)
     refuse_withheld(known, node)
     chosen = _matching_exits(known["exits"], node)
     ipv6_only = " and ".join(str(row["name"]) for row in chosen if not row.get("ipv4"))

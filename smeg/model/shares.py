@@ -61,8 +61,14 @@ class Share:
 
     def fields(self) -> dict[str, object]:
         part = self.range if isinstance(self.range, int) else str(self.range)
-        always = {"network": str(self.network), "site": self.site, "range": part, "translated": self.translated}
-        return {**always, "both_ways": True} if self.both_ways else always
+        optional = {"both_ways": True} if self.both_ways else {}
+        return {
+            "network": str(self.network),
+            "site": self.site,
+            "range": part,
+            "translated": self.translated,
+            **optional,
+        }
 
 
 Range = int | IPv4Network
@@ -99,9 +105,10 @@ def _read_share(value: object) -> Share:
             "site": str(site),
             "range": int() | str() as part,
             "translated": bool(translated),
+            **optional,
         }:
             chosen = IPv4Network(part) if isinstance(part, str) else part
-            share = Share(IPv4Network(network), site, chosen, translated, value.get("both_ways") is True)
+            share = Share(IPv4Network(network), site, chosen, translated, optional.get("both_ways") is True)
             if share.network.prefixlen >= WIDEST and is_label(site) and _has_valid_range(share):
                 return share
     raise ValueError("this is no shared network")
@@ -246,17 +253,18 @@ def routes(
     If several members lead there, a node stays with the one that it uses as long as it is reached. If two sites have
     the same network, packets to its plain addresses go to the site whose name comes first in the alphabet. The other
     site never replaces this one, because other machines have these addresses there. Members whose daemon is `stopped`
-    may have no tunnels, so they are the last choice.
+    may have no tunnels, so they are the last choice. A member that shares the network both ways is the first choice:
+    WireGuard accepts packets from the network only from the member that leads there.
     """
     ranges = holders(shared)
-    gateways: dict[IPv4Network, list[NodeKey]] = {}
+    gateways: dict[IPv4Network, dict[NodeKey, bool]] = {}
     first_site = first_sites(shared)
     for node in sorted(shared.keys() - {own}):
         for share in shared[node]:
             if part := held_range(mesh, share, ranges):
-                gateways.setdefault(part, []).append(node)
+                gateways.setdefault(part, {})[node] = share.both_ways
             if first_site[share.network] == share.site and share.network not in ranges:
-                gateways.setdefault(share.network, []).append(node)
+                gateways.setdefault(share.network, {})[node] = share.both_ways
     for share in shared.get(own, ()):
         gateways.pop(share.network, None)
         if part := range_of(mesh, share):
@@ -264,7 +272,8 @@ def routes(
     chosen = {}
     for network, nodes in gateways.items():
         alive = [node for node in nodes if reached(node)]
-        candidates = [node for node in alive if node not in stopped] or alive
+        running = [node for node in alive if node not in stopped] or alive
+        candidates = [node for node in running if nodes[node]] or running
         if candidates:
             held = before.get(network)
             chosen[network] = held if held in candidates else candidates[0]

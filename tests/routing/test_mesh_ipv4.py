@@ -163,3 +163,16 @@ def test_a_network_is_not_shared_in_a_mesh_to_which_it_is_not_exported() -> None
     world.settle()
     assert [len(gate.advertisements[world[mesh].id].shares) for mesh in "ab"] == [0, 1]
     assert not gate.problems
+
+
+@pytest.mark.parametrize(("first", "second"), [("x", "y"), ("y", "x")])
+def test_of_two_members_at_a_site_the_one_that_shares_both_ways_is_used_while_it_lives(first: str, second: str) -> None:
+    world = Meshes("a")
+    one = world.add("one", "a")
+    world.add(first, "a", sharing(OFFICE), MAY)
+    world.settle()
+    preferred = world.add(second, "a", RoutePolicy(shares=(Share(OFFICE, "office", both_ways=True),)), MAY)
+    for is_alive, expected in ((True, second), (False, first), (True, second)):
+        preferred.alive = is_alive
+        world.wait()
+        assert set(through(world, one).values()) == {expected}
