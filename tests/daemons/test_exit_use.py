@@ -156,6 +156,23 @@ def test_a_pause_is_shown_and_ends_by_itself(hosts: Hosts) -> None:
     wait_for("the exit is used again", lambda: not is_paused() and hosts.finds_names(), 20)
 
 
+def test_the_exit_that_was_named_last_has_answered(hosts: Hosts, world: World) -> None:
+    second = Node(world.host("second"), world.wireguard())
+    sh(second.host, f"ip route add default via {hosts.names.address(4)}")
+    own_resolvers(second.host, "127.0.0.1")
+    second.host.start([*DNSMASQ.split(), "--address=/who.test/192.0.2.8"])
+    second.start()
+    second.call("join-mesh", token=hosts.exit_node.call("invite", mesh=MESH, exit=True)["token"])
+    second.cli_in_process("exit", "offer")
+    wait_for("both are known", lambda: len(hosts.user.call("exits")["exits"]) == 2, 20)
+    for name, address in (("second", "192.0.2.8"), ("exit", "192.0.2.7")):
+        assert hosts.user.ask_in_process("exit", "use", name)["works"]
+        assert hosts.user.host.run(["dig", "+short", "who.test"]).stdout.split() == [address]
+    assert hosts.user.ask_in_process("exit", "use")["works"]
+    second.call("exit", offer=False)
+    wait_for("one is left", lambda: len(hosts.user.call("exits")["exits"]) == 1, 20)
+
+
 @pytest.mark.parametrize("options", [(), ("--or-direct",)])
 def test_the_test_of_a_dead_exit_fails_and_sends_nothing_directly(hosts: Hosts, options: tuple[str, ...]) -> None:
     hosts.exit_node.host.run(["ip", "link", "set", "eth0", "down"])
