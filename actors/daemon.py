@@ -24,9 +24,10 @@ from actors.base import Actor
 from actors.control import ControlActor
 from actors.dns import DnsActor
 from actors.environment import ActorEnvironment, OptionalActor
-from actors.exit import ExitActor
 from actors.exit_dns import make_exit_dns
+from actors.factory import host_settings
 from actors.gossip import CLIENT_LIMITS, LIMITS, GossipActor
+from actors.host import HostActor
 from actors.hosts import HostsActor
 from actors.logs import configure_logs, log
 from actors.metrics import MetricsActor
@@ -47,11 +48,9 @@ from smeg.edges.system.service_notice import READY, STOPPING, notify, notify_rea
 from smeg.edges.system.standard_streams import OutputFiles
 from smeg.edges.system.used_networks import used_ipv4
 from smeg.edges.wireguard.backends import open_backend
-from smeg.edges.wireguard.exit_guard import ExitGuard
-from smeg.edges.wireguard.offer import HostOffer
-from smeg.edges.wireguard.rules_table import DryRunRulesTable, RulesTable
 from smeg.edges.wireguard.underlay import Underlay
 from smeg.errors import LocalError, Problem
+from smeg.host.dry_run import DryRunRulesTable
 from smeg.local.settings import Keys
 from smeg.messages import Leftovers, Reload, Shutdown
 from smeg.model.ipv4 import mapped
@@ -122,23 +121,13 @@ def _optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Option
         hosts = (config.state_dir / short_names_file.FILE, config.hosts_file, config.dns_zone)
         actors[ActorKind.HOSTS] = OptionalActor(lambda _: HostsActor(runtime, *hosts), hosts)
     if config.has_interfaces:
-        actors[ActorKind.EXIT] = _exit(config, runtime)
+        actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
     if config.has_interfaces and config.exit.offer:
         zone = config.dns_zone
         actors[ActorKind.EXIT_DNS] = OptionalActor(lambda keys: make_exit_dns(runtime, keys, zone), (zone,))
-    table = RulesTable if config.has_interfaces else DryRunRulesTable
+    table = None if config.has_interfaces else DryRunRulesTable
     actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
     return actors
-
-
-def _exit(config: Config, runtime: Runtime) -> OptionalActor:
-    def make(keys: Keys) -> Actor:
-        offer = HostOffer(config.packet_filter == "manage", config.forwarding != "none")
-        return ExitActor(runtime, ExitGuard(config.state_dir), offer, config.routes, config.exit, config.shared)
-
-    # Members may lose packets while this actor is replaced. So it depends on these keys, not on all of `config.routes`.
-    routes = (config.accept_defaults, config.advertise_defaults, config.advertise, config.meshes)
-    return OptionalActor(make, (*routes, config.packet_filter, config.forwarding, config.exit, config.shared))
 
 
 def _port_mapping(runtime: Runtime, keys: Keys) -> Actor:

@@ -20,12 +20,12 @@ from smeg.device.former_interface import FormerInterface
 from smeg.device.host_forwarding import HostForwarding
 from smeg.device.interface import Interface, OpenBackend
 from smeg.device.interface_planner import InterfacePlanner
+from smeg.device.link_watch import LinkWatch
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.edges.system.hook_run import HookRun
 from smeg.errors import Problem
 from smeg.model.device import InterfaceSpec
-from smeg.model.forwarding import Setting
 from smeg.model.hooks import Hook, Hooks
 from smeg.model.members import Members
 from smeg.model.new_keys import KeptKey
@@ -90,7 +90,8 @@ class DeviceActor(Actor):
             self._interface,
             planner,
             self._monitor,
-            HostForwarding(self._interface, config, self._descriptors.part(), runtime.now, self._log_forwarding),
+            HostForwarding(config),
+            LinkWatch(self._interface, self._descriptors.part()),
             FormerInterface(mesh, settings.former, spec, open_backend, runtime.wall),
             self._hooks.problems,
         )
@@ -181,9 +182,6 @@ class DeviceActor(Actor):
         self._hooks.close()
         self._monitor.port.close()
         self._underlay.close()
-
-    def _log_forwarding(self, setting: Setting) -> None:
-        self.runtime.log("info", "forwarding turned on", mesh=self.mesh, what=setting.value)
 
 
 class DeviceHooks:

@@ -30,6 +30,7 @@ from smeg.local.settings import Keys, Origin
 from smeg.membership.core import Membership
 from smeg.model.device import InterfaceSpec
 from smeg.model.forwarding import Mode
+from smeg.model.host_plan import HostSettings
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.stored import StoredMesh
 from smeg.paths.core import Paths
@@ -116,12 +117,9 @@ class ActorFactory:
             stored.id,
             config.mtu,
             config.keep_alive_wg,
-            _forwarding(config),
             config.routes.of(stored.id, stored.name).bridge,
-            bool(config.routes.behind),
             replace(config.hooks.of(stored.id, stored.name), variables=variables),
             tuple(sorted(config.routes.behind)),
-            config.packet_filter == "manage",
         )
 
     def _membership(self, stored: StoredMesh) -> Membership:
@@ -174,7 +172,7 @@ class ActorFactory:
         return tuple(sorted({self._gossip.port, DEFAULT_GOSSIP_PORT} - {0}))
 
 
-def _forwarding(config: Config) -> Mode:
-    # `exit offer` and `share` make this host a router for members.
-    is_router = config.exit.offer or config.shared.ipv6
-    return Mode("host" if is_router and config.forwarding == "mesh" else config.forwarding)
+def host_settings(config: Config) -> HostSettings:
+    return HostSettings(
+        config.routes, config.exit, config.shared, Mode(config.forwarding), config.packet_filter == "manage"
+    )

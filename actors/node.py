@@ -38,6 +38,7 @@ from smeg.local.requests import COMMANDS as LOCAL_COMMANDS
 from smeg.local.settings import Keys, Origin
 from smeg.membership.core import HISTORY
 from smeg.model.restored import REPLACED
+from smeg.model.stored import StoredMesh
 from smeg.paths.evictions import COMMAND as EVICTED
 from smeg.schedule import Schedule
 
@@ -97,7 +98,7 @@ class Node(Actor):
             out += self._request(request, now)
         if self._stop is None:
             self._start_daemon_actors(schedule)
-            out += self._reloading.confirm_switches()
+            out += self._reloading.end_pause(schedule) if self._is_ready else []
         elif self._stop.advance(now):
             self.address.tell(m.Stop())
         out += self._supervisor.act(schedule)
@@ -198,8 +199,16 @@ class Node(Actor):
         for ended in loaded.ended:
             self._meshes.show_ended(ended, now)
         if self._clean_up_only:
+            self._clean_up_host(loaded.meshes)
             self._shut_down(None)
         return []
+
+    def _clean_up_host(self, meshes: Iterable[StoredMesh]) -> None:
+        """The Host actor removes its tables and routes when it is released, after the interfaces."""
+        if ActorKind.HOST in self._factory.environment.optional:
+            names = (each.interface for mesh in meshes for each in (mesh, mesh.former) if each is not None)
+            address = self._supervisor.start(self._factory.make_daemon_actor(ActorKind.HOST))
+            address.tell(m.InterfacesLeft(frozenset(names)))
 
     def _start_meshes(self) -> None:
         """Start the meshes that were on disk, as soon as Gossip and Control have their sockets."""

@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from actors.address import ActorKind
 from actors.environment import ActorEnvironment
-from actors.factory import ActorFactory
+from actors.factory import ActorFactory, host_settings
 from actors.meshes import Meshes
 from actors.runtime import Runtime
 from actors.supervision import NodeProblems, Supervisor
@@ -24,11 +24,13 @@ from smeg.core import Message
 from smeg.edges.disk.exit_switch import write_switch
 from smeg.edges.disk.shares_file import write_shared
 from smeg.errors import LocalError, Problem
+from smeg.model.exits import LONGEST_PAUSE
 from smeg.model.mesh_settings import without_mesh
+from smeg.schedule import Schedule
 
 SWITCHES = ("exit", "share", "unshare", "ipv4")
 """The commands for exits, shared networks and IPv4. Their settings are saved in the state folder."""
-_EXIT_ACTOR = (ActorKind.EXIT, "")
+_HOST_ACTOR = (ActorKind.HOST, "")
 _NOT_SET_UP = Problem(
     "actor-failed",
     "the setting is saved, but this host could not be set up for it",
@@ -45,8 +47,6 @@ class ReloadHandler:
         self._supervisor = supervisor
         self._problems = problems
         self._meshes = meshes
-        self._unconfirmed: list[m.Request] = []
-        """Commands of `SWITCHES` that were saved, and wait for the Exit actor to be replaced."""
 
     def reload(self, ticket: int | None, now: float) -> list[Message]:
         """`ticket` is None after SIGHUP, when nobody waits for an answer."""
@@ -65,19 +65,29 @@ class ReloadHandler:
         if self._factory.environment.for_config is None:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         config = self._factory.config
-        change = compare(config, _save_switch(config, request))
-        self._unconfirmed.append(request)
-        return self._apply(change, now)
+        out = self._apply(compare(config, _save_switch(config, request, self._runtime.wall())), now)
+        if _HOST_ACTOR not in self._supervisor.slots:
+            return [*out, m.Reply(request.ticket, {})]
+        # The Host actor replies once it has set up the host. Until then, packets can bypass an exit.
+        return [*out, *self._supervisor.forward(_HOST_ACTOR, request, _NOT_SET_UP)]
 
-    def confirm_switches(self) -> list[Message]:
-        """Let the Exit actor reply once it has set up the host. Until then, packets can bypass an exit."""
-        supervisor = self._supervisor
-        if not self._unconfirmed or supervisor.is_stopping(_EXIT_ACTOR):
+    def end_pause(self, schedule: Schedule) -> list[Message]:
+        """Use the exit again if the time of `exit off --for` is over."""
+        config = self._factory.config
+        if not config.exit.paused_until:
             return []
-        requests, self._unconfirmed = self._unconfirmed, []
-        if _EXIT_ACTOR not in supervisor.slots:
-            return [m.Reply(request.ticket, {}) for request in requests]
-        return [reply for request in requests for reply in supervisor.forward(_EXIT_ACTOR, request, _NOT_SET_UP)]
+        left = config.exit.paused_until - self._runtime.wall()
+        if 0 < left <= LONGEST_PAUSE:
+            # The monotonic clock stands still while a laptop sleeps.
+            schedule.wake_at(schedule.now + 1.0)
+            return []
+        switch = replace(config.exit, paused_until=0)
+        try:
+            write_switch(config.state_dir, switch)
+        except LocalError as error:
+            # The next daemon finds the time over, too.
+            self._runtime.log("warning", "the end of the pause is not saved", problem=str(error.problem))
+        return self._apply(compare(config, replace(config, exit=switch)), schedule.now)
 
     def warn_of_unused(self) -> None:
         """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or
@@ -111,6 +121,7 @@ class ReloadHandler:
         self.warn_of_unused()
         for kind in outdated_actors(before, self._factory.environment):
             self._supervisor.replace((kind, ""), now)
+        self._supervisor.tell(_HOST_ACTOR, m.HostConfigured(host_settings(config)))
         out: list[Message] = [m.Reconfigured(config.name, config.keep_alive_wg, config.routes)]
         out.append(m.ListenAt(*config.gossip_endpoint))
         for mesh, entry in self._meshes.items():
@@ -127,11 +138,11 @@ def outdated_actors(before: ActorEnvironment, after: ActorEnvironment) -> list[A
     ]
 
 
-def _save_switch(config: Config, request: m.Request) -> Config:
+def _save_switch(config: Config, request: m.Request, wall: int) -> Config:
     """Save the setting of one of `SWITCHES`, and return the configuration with it. Raises `LocalError`."""
     match request.command:
         case "exit":
-            switch = config.exit.after_request(request.arguments)
+            switch = config.exit.after_request(request.arguments, wall)
             write_switch(config.state_dir, switch)
             return replace(config, exit=switch)
         case "share":

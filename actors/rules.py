@@ -1,11 +1,11 @@
-"""The actor that enforces the rules of this host's meshes: it keeps one table of nftables for each mesh interface.
+"""The actor that works out the rules of this host's meshes: it makes one table of nftables for each mesh interface.
 
 1. The rules are a setting of the mesh that an admin has signed. Gossip delivers it, in `AuthorityChanged`.
 2. `rules_of` unpacks it: the YAML text, and the id that each name had when it was signed.
 3. `known_entities` lists the members, phones and networks, and `targets` computes which of their addresses may reach
    which ports here. This is repeated when members or annexes change.
-4. `RulesTable.enforce` makes chains and sets of that, and loads them with `nft`. It restores them when `HostWatch`
-   reports that another program has changed nftables.
+4. `rules_filter` makes chains and sets of that. The Host actor loads them, restores them when another program has
+   changed nftables, and answers with `FilterLoaded`.
 5. `RulesEnforced` reports the version or the error to the other members, for `smeg-cli rules status`.
 
 A new interface accepts no connection until its rules are in the kernel. A table that an earlier daemon has left stays
@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import count
 
 from actors.address import ActorKind
 from actors.base import Actor
@@ -27,8 +28,8 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import newest
-from smeg.edges.system.host_watch import HostWatch
-from smeg.edges.wireguard.rules_table import DryRunRulesTable, RulesTable
+from smeg.host.dry_run import DryRunRulesTable
+from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.enforced_rules import SETTING, Instead, equal_but_for_reports
 from smeg.model.ipv4 import network_of, static_client_network
 from smeg.model.members import Members
@@ -37,17 +38,13 @@ from smeg.rules.entities import known_entities
 from smeg.rules.signed_rules import SignedRules, rules_in, rules_of
 from smeg.schedule import Schedule
 
-CHECK_INTERVAL = 30.0
-"""seconds between two checks of the tables. A change that the kernel reports is checked sooner."""
-PAUSE_AFTER_CHECK = 20.0
-"""The least time until the next check, as a multiple of the time that the last one took. Other programs may change
-their rules all the time."""
+EXPIRY_EVERY = 30.0
+"""seconds between two updates without a cause, because phones expire by the wall clock."""
 PAUSE_AFTER_UPDATE = 5.0
 """The least time until the next update for changed members, as a multiple of the time that the last one took. Changes
 that admins have signed do not wait."""
 REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
-Table = RulesTable | DryRunRulesTable
 
 
 @dataclass(slots=True)
@@ -59,13 +56,17 @@ class _Mesh:
     annexes: Mapping[NodeKey, Mapping[str, Annex]] = field(default_factory=dict)
     admin_documents: Mapping[NodeKey, AdminDocument] = field(default_factory=dict)
     started: bool = False
-    table: Table | None = None
-    """None until the interface is ready."""
+    interface: str = ""
+    """Empty until the interface is ready."""
     changed: bool = True
     paused_until: float = 0.0
     inputs: object = None
     """The values from which `targets` was computed."""
     targets: Targets = ()
+    sent: object = None
+    """The values from which the last `FilterWanted` was made."""
+    loading: tuple[int, float] | None = None
+    """The number of that message and the time of its update, until the answer has come."""
     enforced: tuple[int, str, Instead] = (0, "", Instead.OPEN)
     """The version of the rules. If they could not be written, also the error, and what the table does instead."""
     reported: tuple[int, str, Instead] = (0, "", Instead.OPEN)
@@ -79,20 +80,21 @@ class _Mesh:
 
 
 class RulesActor(Actor):
-    """`open_table` gives the table for the name of an interface."""
+    """`dry_run` gives the table in memory for the name of an interface, if there is no Host actor."""
 
     kind = ActorKind.RULES
 
-    def __init__(self, runtime: Runtime, own: NodeKey, open_table: Callable[[str], Table] = RulesTable) -> None:
+    def __init__(
+        self, runtime: Runtime, own: NodeKey, dry_run: Callable[[str], DryRunRulesTable] | None = None
+    ) -> None:
         super().__init__(runtime)
         self._own = own
-        self._open_table = open_table
+        self._dry_run = dry_run
         self._random = runtime.random("rules")
         self._meshes: dict[str, _Mesh] = {}
         self._gossip_port = 0
-        self._watch: HostWatch | None = None
-        self._check_at: float | None = None
-        self._checks_paused_until = 0.0
+        self._numbers = count(1)
+        self._expiry_at: float | None = None if dry_run is not None else runtime.now() + EXPIRY_EVERY
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
@@ -109,33 +111,29 @@ class RulesActor(Actor):
                     mesh.admin_documents = message.admin_documents
                     mesh.paused_until = 0.0
             case m.DeviceReady():
-                self._open(self._mark_changed(message.mesh), message.interface, now)
+                return self._open(self._mark_changed(message.mesh), message.interface)
             case m.MeshStarted():
                 self._mark_changed(message.mesh).started = True
             case m.MeshStopped():
                 stopped = self._meshes.pop(message.mesh, None)
-                if stopped is not None and stopped.table is not None:
-                    stopped.table.remove()
+                if stopped is not None and stopped.interface and self._dry_run is not None:
+                    self._dry_run(stopped.interface).remove()
             case m.GossipReady():
                 self._gossip_port = message.port
-            case m.Readable() if self._watch is not None and self._watch.has_changed():
-                self._check_at = max(now, self._checks_paused_until)
+                for mesh in self._meshes.values():
+                    mesh.changed = True
+            case m.FilterLoaded() if message.mesh in self._meshes:
+                self._loaded(self._meshes[message.mesh], message, now)
         return []
 
-    def close(self) -> None:
-        # The tables stay, because the interfaces may stay for the next daemon.
-        if self._watch is not None:
-            self.address.watch(())
-            self._watch.close()
-
     def act(self, schedule: Schedule) -> Iterator[Message]:
-        if schedule.is_due(self._check_at):
+        if schedule.is_due(self._expiry_at):
             for mesh in self._meshes.values():
                 mesh.changed = True
-            self._check_at = schedule.now + CHECK_INTERVAL
+            self._expiry_at = schedule.now + EXPIRY_EVERY
         for mesh in self._meshes.values():
-            if mesh.changed and mesh.table is not None and mesh.knows_rules and schedule.is_due(mesh.paused_until):
-                self._update(mesh, mesh.table, schedule.now)
+            if mesh.changed and mesh.interface and mesh.knows_rules and schedule.is_due(mesh.paused_until):
+                yield from self._update(mesh, schedule.now)
             if schedule.is_due(mesh.report_at):
                 mesh.report_at = None
                 mesh.reported = mesh.enforced
@@ -150,28 +148,43 @@ class RulesActor(Actor):
         mesh.changed = True
         return mesh
 
-    def _open(self, mesh: _Mesh, interface: str, now: float) -> None:
-        mesh.table = self._open_table(interface)
+    def _open(self, mesh: _Mesh, interface: str) -> list[Message]:
+        """Close a new interface until the rules are known."""
+        is_new = mesh.interface != interface
+        mesh.interface = interface
         mesh.paused_until = 0.0
-        if not mesh.knows_rules or rules_in(newest(mesh.admin_documents.values())).text is not None:
-            mesh.table.block_if_missing()
-        if self._watch is None and isinstance(mesh.table, RulesTable):
-            self._watch = HostWatch()
-            self.address.watch(self._watch.descriptors)
-            self._check_at = now + CHECK_INTERVAL
+        if not is_new or (mesh.knows_rules and rules_in(newest(mesh.admin_documents.values())).text is None):
+            return []
+        if self._dry_run is None:
+            return [m.FilterWanted(mesh.id, interface, None)]
+        self._dry_run(interface).block_if_missing()
+        return []
 
-    def _update(self, mesh: _Mesh, table: Table, now: float) -> None:
+    def _update(self, mesh: _Mesh, now: float) -> Iterator[Message]:
         mesh.changed = False
         setting = newest(mesh.admin_documents.values()).get(SETTING)
         signed = rules_of(setting)
-        if setting is None or signed.text is None:
-            version, error = 0, table.enforce(None, self._gossip_port)
-        else:
-            version, error = setting.version, table.enforce(self._targets(mesh, signed), self._gossip_port)
-        mesh.enforced = version, error, table.instead() if error else Instead.OPEN
+        version, allowed = (
+            (0, None) if setting is None or signed.text is None else (setting.version, self._targets(mesh, signed))
+        )
         ended = self.runtime.now()
         mesh.paused_until = ended + PAUSE_AFTER_UPDATE * (ended - now)
-        self._checks_paused_until = ended + PAUSE_AFTER_CHECK * (ended - now)
+        if self._dry_run is not None:
+            self._dry_run(mesh.interface).enforce(allowed)
+            self._loaded(mesh, m.FilterLoaded(mesh.id, 0, version), now)
+        elif mesh.sent != (values := (mesh.interface, version, allowed, self._gossip_port)):
+            number = next(self._numbers)
+            mesh.sent, mesh.loading = values, (number, now)
+            interface, port = mesh.interface, self._gossip_port
+            wanted = open_filter(interface) if allowed is None else rules_filter(interface, allowed, port)
+            yield m.FilterWanted(mesh.id, interface, wanted, number, version)
+
+    def _loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> None:
+        if mesh.loading is not None and mesh.loading[0] == loaded.number:
+            if mesh.paused_until:
+                mesh.paused_until = now + PAUSE_AFTER_UPDATE * (now - mesh.loading[1])
+            mesh.loading = None
+        mesh.enforced = loaded.version, loaded.error, loaded.instead
         if mesh.enforced != mesh.reported and mesh.report_at is None:
             mesh.report_at = now + self._random.uniform(0, len(mesh.members) / REPORTS_PER_SECOND)
 

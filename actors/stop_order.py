@@ -21,7 +21,7 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
     (
         (
             ActorKind.ROUTING,
-            ActorKind.EXIT,
+            ActorKind.HOST,
             ActorKind.EXIT_DNS,
             ActorKind.RULES,
             ActorKind.PROBER,
@@ -30,7 +30,7 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
             ActorKind.METRICS,
             ActorKind.HOSTS,
         ),
-        1.0,
+        4.0,
     ),
     ((ActorKind.GOSSIP,), 3.0),
     ((ActorKind.STORE,), 5.0),

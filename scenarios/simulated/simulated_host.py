@@ -21,8 +21,8 @@ from scenarios.simulated.tunnels import SimulatedInterface
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.edges.wireguard.rules_table import DryRunRulesTable
 from smeg.errors import LocalError
+from smeg.host.dry_run import DryRunRulesTable
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
 from smeg.model.device import Backend, InterfaceSpec

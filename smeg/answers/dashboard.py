@@ -30,13 +30,13 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
-from smeg.model.forwarding import MESH_ADDRESSES_OPEN, SLOW_RELAY
+from smeg.model.forwarding import MESH_ADDRESSES_OPEN, SLOW_RELAY, TABLES_NOT_HELD
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached as reachable_shares
 
 STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
 """The states of a member."""
-_HOST_NOTES = (MESH_ADDRESSES_OPEN, SLOW_RELAY)
+_HOST_NOTES = (MESH_ADDRESSES_OPEN, SLOW_RELAY, TABLES_NOT_HELD)
 """Codes of reported problems that are only notes. They are about the whole host, but every interface reports them."""
 
 

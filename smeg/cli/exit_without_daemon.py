@@ -11,13 +11,13 @@ from pathlib import Path
 from smeg.cli.configuring import configured
 from smeg.cli.program import report
 from smeg.edges.disk.exit_switch import read_switch, write_switch
-from smeg.edges.wireguard.exit_guard import ExitGuard, blocks
+from smeg.edges.host_setup.keeper import is_blocked, stop_keeping_in
 from smeg.errors import LocalError
 
 
 def warn_if_blocked() -> None:
-    if blocks():
-        report("note", "without smeg-node, IPv6 traffic to the internet may be blocked, because this host uses an exit")
+    if is_blocked():
+        report("note", "without smeg-node, traffic to the internet may be blocked, because this host uses an exit")
         report("hint", "to let it leave directly, run `smeg-cli exit off`")
 
 
@@ -33,4 +33,4 @@ def stop_using_exit(config_file: Path | None) -> None:
 
 def lift_exit_guard(state_folder: Path) -> None:
     """Remove the block until smeg-node runs again. Raises `LocalError`."""
-    ExitGuard(state_folder).lift(alone=True)
+    stop_keeping_in(state_folder)

@@ -17,7 +17,6 @@ from smeg.device.interface import RETRY_AFTER, Interface, OpenBackend
 from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.errors import LocalError
 from smeg.model.device import DeviceState, InterfaceSpec, WgPeer
-from smeg.model.forwarding import NOTHING
 from smeg.model.members import Members
 from smeg.model.new_keys import KeptKey
 from smeg.schedule import Schedule
@@ -79,10 +78,8 @@ class FormerInterface:
         interface = self._interface
         if self._expires_at <= self._wall():
             self.close()
-        elif interface is not None and interface.is_open:
-            if not interface.is_unchanged():
-                self._apply(now)
-            interface.let_pass(NOTHING, manage=False)
+        elif interface is not None and interface.is_open and not interface.is_unchanged():
+            self._apply(now)
 
     def close(self) -> None:
         """Remove the interface, even if only an earlier daemon has opened it."""
@@ -109,7 +106,6 @@ class FormerInterface:
             backend.limit_packet_sizes({})
             wanted = second_interface(present, self._mesh, interface.public_key, interface.ports[0], self._is_preferred)
             interface.apply(replace(wanted, peers=self._peers(interface, present, now)))
-            interface.let_pass(NOTHING, manage=False)
         except LocalError:
             self._apply_at = min(self._apply_at, now + RETRY_AFTER)
 

@@ -16,7 +16,7 @@ from smeg.device.interface_model import InterfaceModel
 from smeg.device.plan import plan
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.errors import LocalError, Problem
+from smeg.errors import LocalError
 from smeg.model.device import (
     KINDS,
     Backend,
@@ -30,7 +30,6 @@ from smeg.model.device import (
     Table,
     WgPeer,
 )
-from smeg.model.forwarding import Need
 
 OpenBackend = Callable[[InterfaceSpec], Backend]
 RETRY_AFTER = 5.0
@@ -170,10 +169,6 @@ class Interface:
         except LocalError:
             return False
         return link == replace(found, public_key=link.public_key, listen_port=link.listen_port, fwmark=link.fwmark)
-
-    def let_pass(self, need: Need, manage: bool) -> list[Problem]:
-        """See `OnHost.let_pass`."""
-        return self._on_host.let_pass(need, manage) if self._on_host is not None else []
 
     # Peers and routes.
 

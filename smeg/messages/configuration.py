@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from ipaddress import IPv6Network
 
-from smeg.model.forwarding import Mode
 from smeg.model.hooks import Hooks
 from smeg.model.record_settings import MeshSettings
 from smeg.model.route_policy import RoutePolicy
@@ -37,14 +36,8 @@ class DeviceConfigured:
     mtu: int
     keepalive: int
     """seconds between two keepalive packets of a client."""
-    forwarding: Mode
-    """The setting that may be turned on so that this host forwards packets for others."""
     bridges: bool
     """Whether other members reach other meshes through this node."""
-    leads_beyond: bool
-    """Whether this node offers the networks behind it to members."""
     hooks: Hooks
     behind: tuple[IPv6Network, ...] = ()
     """The prefixes behind this host that it offers to members."""
-    opens_filters: bool = True
-    """Whether smegmesh may change packet filters so that they accept forwarded packets."""

@@ -6,6 +6,57 @@ from dataclasses import dataclass
 from ipaddress import IPv6Network
 
 from smeg.errors import Problem
+from smeg.model.enforced_rules import Instead
+from smeg.model.host_plan import Filter, HostSettings
+
+
+@dataclass(frozen=True, slots=True)
+class HostConfigured:
+    """The settings for exits, shares and forwarding have changed."""
+
+    settings: HostSettings
+
+
+@dataclass(frozen=True, slots=True)
+class InterfacesLeft:
+    """The interfaces of an earlier daemon, whose tables are to be removed with them."""
+
+    names: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True)
+class ForwardingNeeded:
+    """Whether this node forwards IPv6 packets between members: as a bridge, for static clients, or as a relay that
+    decrypts."""
+
+    mesh: str
+    between_members: bool
+
+
+@dataclass(frozen=True, slots=True)
+class FilterWanted:
+    """The table that enforces the rules of a mesh."""
+
+    mesh: str
+    interface: str
+    filter: Filter | None
+    """None while the rules are not known. Then no connection may begin, unless an earlier daemon has left a table."""
+    number: int = 0
+    """It differs for each of these messages."""
+    version: int = 0
+    """The version of the rules; 0 if the mesh has none."""
+
+
+@dataclass(frozen=True, slots=True)
+class FilterLoaded:
+    """The result of loading the `FilterWanted` with this number and version."""
+
+    mesh: str
+    number: int
+    version: int
+    error: str = ""
+    instead: Instead = Instead.OPEN
+    """The way the host filters after the error."""
 
 
 @dataclass(frozen=True, slots=True)

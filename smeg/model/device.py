@@ -15,8 +15,6 @@ from typing import Protocol, runtime_checkable
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
-from smeg.errors import Problem
-from smeg.model.forwarding import Forwarding, Need, Setting
 
 MAX_INTERFACE_NAME = 15
 """bytes: Linux's IFNAMSIZ without the terminating zero."""
@@ -24,6 +22,8 @@ DIRECT_MARK = 0x53 << 24
 """The mark (`fwmark`) on WireGuard's own packets. No route of any mesh applies to packets with this mark."""
 EXIT_MARK = DIRECT_MARK + 1
 """The mark on packets that have to go through an exit, whatever other routes this host has."""
+SHARED_MARK = DIRECT_MARK + 3
+"""The mark on packets that may take the routes to shared networks, whatever their source address is."""
 
 
 class Table(Enum):
@@ -220,10 +220,6 @@ class OnHost(Protocol):
         """Read the state of the interface without the part that WireGuard reports. This is cheap. Raises
         `device-gone`."""
 
-    def let_pass(self, need: Need, manage: bool) -> list[Problem]:
-        """Make packet filters accept the packets that `need` describes, if `manage` allows it. Returns the remaining
-        problems, such as filters that still drop these packets."""
-
 
 class Backend(Protocol):
     """One implementation of WireGuard interfaces. Every method raises `LocalError` with code, message and hint.
@@ -253,12 +249,6 @@ class Backend(Protocol):
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         """Limit the size of packets on these routes, in bytes. On all other routes the MTU is the limit."""
-
-    def forwarding(self) -> Forwarding:
-        """Whether the host forwards packets that arrive by the interface."""
-
-    def turn_on(self, setting: Setting) -> None:
-        """Turn forwarding on. Raises `no-permission`."""
 
     def close(self) -> None:
         """Remove the interface, its routes, its process and its socket. Does nothing if they are already gone."""

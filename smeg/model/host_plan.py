@@ -1,80 +1,129 @@
-"""The settings that a host needs beside its WireGuard interfaces: IPv4 addresses and routes, the packet filter for the
-use of an exit, and the one for the networks that it offers to members."""
+"""The inputs of the plan for a host, and the plan itself. `smeg/host/plan.py` makes the one from the others."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Network, IPv6Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
 
 from smeg.errors import Problem
+from smeg.model.exits import ExitSwitch
+from smeg.model.forwarding import Mode
+from smeg.model.kernel_routing import Network, RouteKind, RoutingRule
+from smeg.model.openings import Opening
+from smeg.model.route_policy import RoutePolicy
+from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 
-Network = IPv4Network | IPv6Network
+Address = IPv4Address | IPv6Address
+Sysctls = Mapping[str, str]
+"""The values of settings of the kernel, by their path below /proc/sys/net."""
 
 
 @dataclass(frozen=True, slots=True)
-class Attachment:
-    """This host's IPv4 address in one mesh, and the IPv4 networks that it reaches through that mesh."""
+class HostSettings:
+    """The user's wishes, from the configuration and from commands."""
 
+    routes: RoutePolicy = field(default_factory=RoutePolicy)
+    exit: ExitSwitch = field(default_factory=ExitSwitch)
+    shared: SharedHere = field(default_factory=SharedHere)
+    forwarding: Mode = Mode.MESH
+    opens_firewalls: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class MeshOnHost:
+    """One mesh, as far as it matters to the host."""
+
+    id: str
     interface: str
-    address: IPv4Address
-    network: IPv4Network
-    """The IPv4 network of the mesh."""
     overlay: IPv6Network
-    """The IPv6 network of the mesh."""
-    has_exit: bool = False
-    """Whether an exit of the mesh carries this host's IPv4 traffic now."""
-    shared: tuple[IPv4Network, ...] = ()
-    """The networks that other members share."""
-    static_clients: IPv4Network | None = None
-    """The network of the static clients that connect to this host."""
-
-
-@dataclass(frozen=True, slots=True)
-class GuardSettings:
-    """Which packets have to take the exit."""
-
-    ipv4: bool = False
-    """Whether IPv4 and DNS take the exit, too."""
-    or_direct: bool = False
-    """Whether packets may leave directly while there is no exit."""
-    offered: frozenset[Network] = frozenset()
-    """The networks that this host offers to members. They are reached directly."""
-
-
-@dataclass(frozen=True, slots=True)
-class Offered:
-    """The networks that members reach through this host."""
-
-    is_exit: bool = False
-    """Whether members reach the internet."""
-    behind: frozenset[IPv6Network] = frozenset()
-    """The IPv6 networks."""
-    translated: frozenset[IPv6Network] = frozenset()
-    """The IPv6 networks in which members appear with an address of this host."""
+    address: IPv4Interface | None = None
+    """This host's IPv4 address, and the IPv4 network of the mesh."""
+    has_ipv4_exit: bool = False
+    """Whether an exit of this mesh carries this host's IPv4 traffic now."""
+    shared: tuple[Network, ...] = ()
+    """The networks behind other members, without the ranges that lie in the mesh's own network."""
+    bridged: tuple[IPv6Network, ...] = ()
+    """The other meshes that are reached through this one."""
     shares: tuple[Share, ...] = ()
-    """The IPv4 networks."""
-    static_clients: tuple[IPv4Network, ...] = ()
-    """The networks of the static clients that reach others over IPv4 through this host."""
-    ranges: Mapping[IPv4Network, IPv4Network] = field(default_factory=dict)
-    """The shared network that each range stands for."""
+    """The IPv4 networks that this host shares here, with their ranges."""
+    phones: IPv4Network | None = None
+    """The network of the static clients that connect to this host."""
+    forwards_between_members: bool = False
+    answers_dns: bool = False
+    """Whether the daemon listens here for the queries of those who use this host as their exit."""
 
-    @property
-    def networks(self) -> list[Network]:
-        """The networks of both families."""
-        return [*self.behind, *(share.network for share in self.shares)]
+
+@dataclass(frozen=True, slots=True)
+class HostLink:
+    """An interface outside the meshes that has an address or a default route."""
+
+    name: str
+    addresses: tuple[IPv4Interface | IPv6Interface, ...] = ()
+    default_routes: frozenset[int] = frozenset()
+    """The families, 4 and 6, for which it has a default route in any table."""
+    is_tunnel: bool = False
+    is_for_containers: bool = False
+    """Whether it is a bridge that connects only containers and virtual machines."""
+
+
+@dataclass(frozen=True, slots=True)
+class HostFacts:
+    """The host as its owner and other programs have set it up."""
+
+    links: tuple[HostLink, ...] = ()
+    mesh_addresses: tuple[Address, ...] = ()
+    """The addresses of all mesh interfaces, including those with a former key."""
+    ipv4_routes: tuple[IPv4Network, ...] = ()
+    servers: tuple[Address, ...] = ()
+    """Its gateways and DNS servers."""
+    sysctls: Sysctls = field(default_factory=dict)
+    """The values that the settings would have without smegmesh."""
+    first_ephemeral_port: int = 32768
+    user: int = 0
+    """The id of the user as whom the daemon runs."""
+
+
+@dataclass(frozen=True, slots=True)
+class Filter:
+    """The contents of a table of nftables."""
+
+    chains: str
+    """Its chains, and the sets that only change with them."""
+    sets: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """The elements of large sets of addresses, by name. They can change without the chains."""
+    is_held: bool = False
+    """Whether the daemon holds a second copy, which other programs cannot remove."""
+
+
+@dataclass(frozen=True, slots=True)
+class HostRoute:
+    table: int
+    prefix: Network
+    interface: str
+    """Empty for an unreachable route."""
+    metric: int
+    kind: RouteKind = "unicast"
 
 
 @dataclass(frozen=True, slots=True)
 class HostPlan:
-    attachments: tuple[Attachment, ...]
-    """The meshes in which this host has IPv4. A mesh with an exit comes first."""
-    detached: frozenset[str]
-    """The interfaces of the other meshes."""
-    guard: GuardSettings | None
-    """None if internet traffic leaves directly."""
-    offered: Offered | None
-    """None if this host needs no filter for packets of members."""
-    clash: Problem | None
-    """Set if this host has no IPv4 in a mesh, because another of its networks overlaps."""
+    """The wanted state of a host. The IPv6 addresses and routes of an interface belong to the plan of the interface."""
+
+    keeps_in: bool = False
+    """Whether internet traffic has to take an exit."""
+    packet_path: Filter | None = None
+    at_boot: Filter | None = None
+    """The table that keeps internet traffic in until the daemon runs."""
+    addresses: Mapping[str, IPv4Address] = field(default_factory=dict)
+    """By mesh interface."""
+    routes: frozenset[HostRoute] = frozenset()
+    rules: frozenset[RoutingRule] = frozenset()
+    sysctls: Sysctls = field(default_factory=dict)
+    """In the order in which they are set. Each gets its former value back when a later plan lacks it."""
+    lasting_sysctls: frozenset[str] = frozenset()
+    """The settings that keep their value, because the host's owner wants it."""
+    openings: tuple[Opening, ...] = ()
+    clashes: Mapping[str, Problem] = field(default_factory=dict)
+    """The meshes in which this host cannot have IPv4, by interface."""

@@ -104,6 +104,11 @@ def shards(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
     return prefix.subnets(min(bits, 128 - prefix.prefixlen))
 
 
+def is_part_of_default(network: IPv6Network) -> bool:
+    """Whether a route leads to an exit: it is the default route, or one of the at most 256 parts of 2000::/3."""
+    return network == DEFAULT or (network.prefixlen <= 11 and network.network_address.packed[0] >> 5 == 1)
+
+
 def _variate(*of: bytes) -> float:
     """An exponential variate from a hash of these bytes: positive, with mean 1."""
     drawn = int.from_bytes(blake2b(b"".join(of), digest_size=8, person=b"smeg-share").digest(), "big")

@@ -70,9 +70,9 @@ def read_shared_here(value: object) -> SharedHere:
     """The inverse of `SharedHere.fields`. Unknown fields are ignored: a later version may have written them. Raises
     `ValueError`."""
     match value:
-        case {"ipv4": list(ipv4), "ipv6": dict(ipv6), "ipv4_for_all": bool(for_all)}:
+        case {"ipv4": list(ipv4), "ipv6": dict(ipv6), "ipv4_for_all": bool(for_all), **later}:
             networks = {IPv6Network(text): translated is True for text, translated in ipv6.items()}
-            listed = value.get("both_ways")
+            listed = later.get("both_ways")
             both_ways = frozenset(ip_network(str(each)) for each in listed) if isinstance(listed, list) else frozenset()
             return SharedHere(read_shares(ipv4), networks, for_all, both_ways)
     raise ValueError("no shared networks")

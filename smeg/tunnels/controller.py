@@ -21,6 +21,7 @@ from smeg.device.former_interface import FormerInterface, second_interface
 from smeg.device.host_forwarding import HostForwarding
 from smeg.device.interface import RETRY_AFTER, Interface
 from smeg.device.interface_planner import InterfacePlanner
+from smeg.device.link_watch import LinkWatch
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
 from smeg.tunnels.monitor import TunnelMonitor
@@ -44,6 +45,7 @@ class InterfaceController:
         planner: InterfacePlanner,
         monitor: TunnelMonitor,
         host: HostForwarding,
+        watch: LinkWatch,
         former: FormerInterface,
         hook_problems: Callable[[], tuple[Problem, ...]],
     ) -> None:
@@ -52,6 +54,7 @@ class InterfaceController:
         self._planner = planner
         self._monitor = monitor
         self._host = host
+        self._watch = watch
         self._former = former
         self._hook_problems = hook_problems
         self._reopen_at = inf
@@ -81,7 +84,7 @@ class InterfaceController:
                 self._planner.choose_endpoints_again(self._interface.planned, now)
             case m.Readable():
                 # Unless a change of the host has woken the actor, a packet has.
-                if self._monitor.port.receive(now) or not self._host.notice_changes(now):
+                if self._monitor.port.receive(now) or not self._watch.notice_changes(now):
                     self._monitor.poll_soon(now)
         return []
 
@@ -91,8 +94,8 @@ class InterfaceController:
         if schedule.is_due(self._check_at):
             self._check_at = now + CHECK_INTERVAL
             out += self._check(now)
-        if self._host.is_check_due(schedule):
-            out += self._update_host() if self._interface.is_link_unchanged() else self._check(now)
+        if self._watch.is_check_due(schedule) and not self._interface.is_link_unchanged():
+            out += self._check(now)
         self._former.act(schedule)
         if not self._interface.is_open:
             return out
@@ -119,7 +122,7 @@ class InterfaceController:
         self._check_at = now + CHECK_INTERVAL
         self._keep_adopted_until = None if state.peers else -inf
         self._planner.adopt(state, interface.read_stats() if state.peers else {})
-        self._host.listen()
+        self._watch.listen()
         self._monitor.opened(now)
         wanted_port = interface.ports[0]
         ready = m.DeviceReady(
@@ -193,7 +196,7 @@ class InterfaceController:
         self._retry_at = now + RETRY_AFTER
         if not self._interface.is_open:
             self._reopen_at = now + RETRY_AFTER
-            self._host.listen()
+            self._watch.listen()
 
     def _check(self, now: float) -> list[Message]:
         """Check whether the interface and the host are still as planned."""
@@ -207,14 +210,14 @@ class InterfaceController:
         return self._update_host()
 
     def _update_host(self) -> list[Message]:
-        self._host.update(self._planner.view)
-        return self.report_warnings()
+        need = self._host.report(self._planner.view) if self._planner.view.members else []
+        return [*need, *self.report_warnings()]
 
     def report_warnings(self) -> list[Message]:
         """Report the problems that may block or slow down traffic, if they have changed."""
         self._relay_problems = self._monitor.port.problems
         of_endpoints = self._planner.endpoints.problems(self._planner.view)
-        problems = (*of_endpoints, *self._host.problems, *self._hook_problems(), *self._relay_problems)
+        problems = (*of_endpoints, *self._hook_problems(), *self._relay_problems)
         last = self._warned
         if last is not None and last.problems == problems:
             return []

@@ -380,7 +380,7 @@ def test_a_mesh_that_cannot_be_read_is_read_again_later(world: World) -> None:
 class ConfirmingExit(Actor):
     """Plays the Exit actor, and answers every command."""
 
-    kind = ActorKind.EXIT
+    kind = ActorKind.HOST
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         return [m.Reply(message.ticket, {"by": self.address.actor_id})] if isinstance(message, m.Request) else []
@@ -399,7 +399,7 @@ def host_with_exit(state_dir: Path, ready: bool = True) -> Host:
 
     def for_config(config: Config) -> ActorEnvironment:
         exit_actor = OptionalActor(lambda _: ConfirmingExit(host.runtime), (config.shared,))
-        return replace(simulated, config=config, optional={ActorKind.EXIT: exit_actor}, for_config=for_config)
+        return replace(simulated, config=config, optional={ActorKind.HOST: exit_actor}, for_config=for_config)
 
     node._factory.environment = for_config(replace(defaults("own", True, {}), state_dir=state_dir))
     return host
@@ -421,7 +421,7 @@ def test_a_setting_that_comes_before_the_daemon_is_ready_is_confirmed(tmp_path: 
 def test_a_command_in_the_inbox_of_an_exit_actor_that_fails_is_answered(tmp_path: Path) -> None:
     host = host_with_exit(tmp_path)
     host.ask("ipv4", on=True)
-    vars(actor_of(host, ActorKind.EXIT))["handle"] = raising
+    vars(actor_of(host, ActorKind.HOST))["handle"] = raising
     with pytest.raises(LocalError, match="the setting is saved"):
         host.ask("ipv4", within=0.1, on=True)
     assert host.ask("ipv4", within=0.1, on=False), "a new setting does not wait for the time of the restart"

@@ -16,7 +16,10 @@ import orjson
 
 from scenarios.real.hosts import Host, World
 from smeg.documents.keys import NodeKey
-from smeg.edges.wireguard.rules_table import RulesFilter, changing, open_filter, replacing, rules_filter
+from smeg.edges.system.nftables import replacement
+from smeg.host.nft_text import changed_elements, contents
+from smeg.host.rules_filter import open_filter, rules_filter
+from smeg.model.host_plan import Filter
 from smeg.rules.access import targets
 from smeg.rules.entities import INTERNET_ENTITY, Entity, Kind
 from smeg.rules.signed_rules import SignedRules
@@ -70,7 +73,7 @@ def _text(groups: Mapping[str, Sequence[str]], client: str) -> str:
     return orjson.dumps({"groups": groups, "allow": [*allow, {"from": client, "ports": PORT}]}).decode()
 
 
-def _in_kernel(wanted: RulesFilter) -> Iterator[tuple[str, str]]:
+def _in_kernel(wanted: Filter) -> Iterator[tuple[str, str]]:
     with World() as world:
         server, client = world.host("server"), world.host("client")
         for host, number in ((server, 1), (client, 2)):
@@ -81,15 +84,19 @@ def _in_kernel(wanted: RulesFilter) -> Iterator[tuple[str, str]]:
             server.run(["nft", "-f", "-"], input=text)
             return _since(began)
 
-        yield f"{sum(map(len, wanted.sets.values()))} elements given to the kernel", load(replacing(LINK, wanted))
-        changed = RulesFilter(wanted.chains, {**wanted.sets, "from0v6": wanted.sets["from0v6"] | {"fd53::ffff"}})
-        yield "one of them changed", load(changing(LINK, wanted, changed))
+        yield f"{sum(map(len, wanted.sets.values()))} elements given to the kernel", load(_replacing(wanted))
+        changed = Filter(wanted.chains, {**wanted.sets, "from0v6": wanted.sets["from0v6"] | {"fd53::ffff"}})
+        yield "one of them changed", load(changed_elements(LINK, wanted, changed))
         share = _share(
             lambda: speed(client, server, "fd53::1", SECONDS),
-            lambda: load(replacing(LINK, wanted)),
-            lambda: load(replacing(LINK, open_filter(LINK))),
+            lambda: load(_replacing(wanted)),
+            lambda: load(_replacing(open_filter(LINK))),
         )
         yield "speed of a connection over a local link, beside that without rules", share
+
+
+def _replacing(wanted: Filter) -> str:
+    return replacement("inet", LINK, contents(wanted))
 
 
 def _through_mesh() -> str:

@@ -37,8 +37,9 @@ def _parse(fields: object) -> ExitSwitch:
             "node": str(node),
             "or_direct": bool(direct),
             "offer": bool() | None as offer,
+            **later,
         }:
-            until = fields.get("paused_until")
+            until = later.get("paused_until")
             paused_until = until if isinstance(until, int) else 0
-            return ExitSwitch(use, node, direct, offer, fields.get("local_names") is True, paused_until)
+            return ExitSwitch(use, node, direct, offer, later.get("local_names") is True, paused_until)
     raise ValueError("exit.json lacks a field, or one has the wrong type")

@@ -19,6 +19,7 @@ from pathlib import Path
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.model.ipv4 import EVERYTHING, mapped, plain
+from smeg.model.kernel_routing import DEAD_END
 from smeg.model.shares import WIDEST
 from smeg.prefixes import prefix
 
@@ -94,7 +95,7 @@ def ipv6_routes(table: str) -> Iterator[HostRoute]:
     """`table` is the content of /proc/net/ipv6_route."""
     for line in table.splitlines():
         address, length, *_, metric, _, _, flags, interface = line.split()
-        if not int(flags, 16) & _RTF_REJECT:
+        if not int(flags, 16) & _RTF_REJECT and interface != DEAD_END:
             is_own = bool(int(flags, 16) & _OWN_ADDRESS)
             yield HostRoute(prefix(int(address, 16), int(length, 16)), interface, int(metric, 16), is_own=is_own)
 

@@ -28,10 +28,12 @@ _NLM_F_REQUEST = 1
 _RTM_DELLINK = 17
 _RTM_NEWADDR = 20
 _RTM_DELADDR = 21
+_RTM_NEWROUTE = 24
 _RTM_DELROUTE = 25
 _RTM_DELRULE = 33
-_ROUTE_GROUPS = 1 | 0x40 | 0x80 | 0x100 | 0x400 | 1 << 18
-"""The groups for links, for IPv4 routes and rules, and for IPv6 addresses, routes and rules."""
+_RTM_NEWNETCONF = 80
+_ROUTE_GROUPS = 1 | 0x10 | 0x40 | 0x80 | 0x100 | 0x400 | 1 << 18 | 1 << 23 | 1 << 24
+"""The groups for links, and for the addresses, routes, rules and settings of both families."""
 _ADDRESS_GROUPS = 0x10 | 0x100
 """The groups for IPv4 and IPv6 addresses."""
 _NFTABLES_GROUP = 1 << 6
@@ -40,8 +42,9 @@ _NFT_MSG_NEWGEN = 10 << 8 | 15
 """From linux/netfilter/nf_tables.h. Each change of the rules ends with a new generation number."""
 _TYPE_OFFSET = 4
 """The position of the type in a netlink message."""
+_LENGTH_OFFSET = 17
 _PROTOCOL_OFFSET = 21
-"""The position of the protocol in a message about a route."""
+"""The positions of the prefix length and of the protocol in a message about a route."""
 
 
 class _NetlinkWatch:
@@ -75,11 +78,12 @@ class AddressWatch(_NetlinkWatch):
 
 
 class HostWatch(_NetlinkWatch):
-    """Notices when another program may have changed a setting that meshes need: an IPv6 address was added or removed,
-    an interface, one of smegmesh's routes or any routing rule was removed, or the rules of nftables have changed."""
+    """Notices when another program may have changed a setting that meshes need: an address or a default route was added
+    or removed; an interface, one of smegmesh's routes or any routing rule was removed; or forwarding, `rp_filter` or
+    the rules of nftables have changed."""
 
     def __init__(self) -> None:
-        routes = _accepting(_RTM_DELLINK, _RTM_NEWADDR, _RTM_DELADDR, _RTM_DELRULE, route=_RTM_DELROUTE)
+        routes = _accepting(_RTM_DELLINK, _RTM_NEWADDR, _RTM_DELADDR, _RTM_DELRULE, _RTM_NEWNETCONF, routes=True)
         super().__init__(
             _subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, routes),
             _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP, _accepting(_NFT_MSG_NEWGEN)),
@@ -111,19 +115,23 @@ def _subscribe(protocol: int, groups: int, program: Sequence[Instruction]) -> so
     return None
 
 
-def _accepting(*types: int, route: int | None = None) -> list[Instruction]:
-    """A BPF program that accepts messages of these types. Messages of the type `route` it accepts only if they are
-    about smegmesh's own routes."""
+def _accepting(*types: int, routes: bool = False) -> list[Instruction]:
+    """A BPF program that accepts messages of these types. With `routes` it also accepts those about default routes, and
+    about the removal of smegmesh's own routes."""
     accept = (RETURN_LENGTH, 0, 0, 0xFFFFFFFF)
     refuse = (RETURN_LENGTH, 0, 0, 0)
-    # A comparison says how many instructions to skip if it is true: here all up to the last one, which accepts.
-    checks = [(JUMP_IF_EQUAL, len(types) - at + 3, 0, _as_read(kind)) for at, kind in enumerate(types)]
-    own_routes = [
-        (JUMP_IF_EQUAL, 0, 2, _as_read(route or 0)),
+    # A comparison says how many instructions to skip if it is true, and how many if it is false.
+    of_routes = [
+        (JUMP_IF_EQUAL, 3, 0, _as_read(_RTM_NEWROUTE)),
+        (JUMP_IF_EQUAL, 0, 4, _as_read(_RTM_DELROUTE)),
         (LOAD_BYTE, 0, 0, _PROTOCOL_OFFSET),
-        (JUMP_IF_EQUAL, 1, 0, PROTOCOL),
+        (JUMP_IF_EQUAL, 3, 0, PROTOCOL),
+        (LOAD_BYTE, 0, 0, _LENGTH_OFFSET),
+        (JUMP_IF_EQUAL, 1, 0, 0),
     ]
-    return [(LOAD_TWO_BYTES, 0, 0, _TYPE_OFFSET), *checks, *own_routes, refuse, accept]
+    rest = [*(of_routes if routes else []), refuse]
+    checks = [(JUMP_IF_EQUAL, len(types) - 1 - at + len(rest), 0, _as_read(kind)) for at, kind in enumerate(types)]
+    return [(LOAD_TWO_BYTES, 0, 0, _TYPE_OFFSET), *checks, *rest, accept]
 
 
 def _as_read(kind: int) -> int:

@@ -118,9 +118,16 @@ def read_local_networks() -> LocalNetworks:
 def is_internal(interface: str) -> bool:
     """Whether an interface is a tunnel, or a bridge that only connects containers or virtual machines. Other hosts
     cannot connect to its addresses. False if /sys has no information."""
+    return is_container_bridge(interface) or is_tunnel(interface)
+
+
+def is_container_bridge(interface: str) -> bool:
     folder = _NET / interface
-    if (folder / "bridge").is_dir():
-        return not any(_is_hardware(port.name) for port in _entries(folder / "brif"))
+    return (folder / "bridge").is_dir() and not any(_is_hardware(port.name) for port in _entries(folder / "brif"))
+
+
+def is_tunnel(interface: str) -> bool:
+    folder = _NET / interface
     return (folder / "tun_flags").exists() or (
         read_kernel_file(folder / "type") in _TUNNELS and not (folder / "device").exists()
     )

@@ -1,40 +1,25 @@
-"""smegmesh's own tables of nftables: writes their text, loads it with `nft`, and restores a table that another program
-has changed or removed.
+"""Loads a table of nftables with `nft`, and restores it when another program has changed or removed it.
 
 The owner of a table calls `NftablesTable.ensure` when the rules change, and whenever `HostWatch` reports a change of
-the host. The name of every table begins with `smeg-`.
-
-Every table has to load with the oldest nftables and Linux in `docs/installing.md`, and without the names in
-`/etc/protocols` and `/etc/services`, which a minimal system lacks. `tests/edges/test_every_table.py` loads each kind.
+the host. The name of every table begins with `smeg-`. `smeg/host/nft_text.py` writes their contents.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from smeg.edges.system.commands import run
 from smeg.edges.system.host_watch import filter_generation
-from smeg.edges.system.interfaces import MESH_PREFIX
 
-MESHES = f'"{MESH_PREFIX}*"'
-"""The interfaces of all meshes, as a pattern in a rule."""
 _LOAD = ("nft", "-f", "-")
 
 
-def table_name(interface: str) -> str:
-    """The name of the tables for an interface. nftables accepts only ASCII."""
-    return interface if interface.isascii() else interface.encode("punycode").decode()
+def removal(family: str, name: str) -> str:
+    """Input for `nft -f` that removes a table. nftables can only delete one that exists, so it is created first."""
+    return f"table {family} {name} {{ }}\ndelete table {family} {name}\n"
 
 
-def chain(name: str, rules: Iterable[str]) -> str:
-    """The text of a chain. Empty rules are left out."""
-    lines = "".join(f"    {rule}\n" for rule in rules if rule)
-    return f"  chain {name} {{\n{lines}  }}\n"
-
-
-def base_chain(name: str, hook: str, rules: Iterable[str]) -> str:
-    """The text of a chain that the kernel calls. `hook` is, for example, `filter hook input priority filter`."""
-    return chain(name, [f"type {hook}; policy accept;", *rules])
+def replacement(family: str, name: str, rules: str) -> str:
+    """Input for `nft -f` that replaces a whole table atomically. Without rules it removes the table."""
+    return removal(family, name) + (f"table {family} {name} {{\n{rules}}}\n" if rules else "")
 
 
 class NftablesTable:
@@ -52,37 +37,25 @@ class NftablesTable:
         self._generation = 0
         """The generation of nftables' rules at the last listing."""
 
-    def text(self, rules: str) -> str:
-        """Input for `nft -f` that replaces the whole table atomically. Without rules it removes the table."""
-        table = f"table {self._family} {self._name}"
-        # nftables can only delete a table that exists, so it is created first.
-        removal = f"{table} {{ }}\ndelete {table}\n"
-        return f"{removal}{table} {{\n{rules}}}\n" if rules else removal
-
-    def ensure(self, rules: str, update: str = "") -> str:
+    def ensure(self, rules: str, update: str = "", first: str = "") -> str:
         """Make the table contain exactly these rules, or remove it if there are none. Returns an error message, which
         is empty on success.
 
         `update` is input for `nft -f` that turns the rules of the last call into these. If it is missing or fails, the
-        whole table is replaced."""
-        if rules == self._rules and self._is_intact():
+        whole table is replaced. `first` is further input for the same transaction."""
+        if rules == self._rules and not first and self.is_intact():
             return ""
-        is_updated = bool(update) and self._is_intact() and run(_LOAD, update).worked
-        error = "" if is_updated else run(_LOAD, self.text(rules)).error
+        is_updated = bool(update) and not first and self.is_intact() and run(_LOAD, update).worked
+        error = "" if is_updated else run(_LOAD, first + replacement(self._family, self._name, rules)).error
         self._rules = None if error else rules
         self._generation = filter_generation()
         self._listing = self._list()
         return error
 
-    def remove(self) -> None:
-        """Remove the table, whoever has loaded it."""
-        self._rules = None
-        self.ensure("")
-
     def exists(self) -> bool:
         return bool(self._list())
 
-    def _is_intact(self) -> bool:
+    def is_intact(self) -> bool:
         """Whether the table is still as it was loaded."""
         if self._rules is None:
             return False

@@ -17,11 +17,8 @@ from contextlib import suppress
 from ipaddress import IPv6Address
 
 from smeg.edges.system.sockets import accept_only_icmp6_type
+from smeg.model.own_pings import IDENTIFIER, SELF_TEST
 
-SELF_TEST = b"smeg"
-"""The first bytes of the data of an `Echo`."""
-IDENTIFIER = 0x534D
-"""The identifier in the header of `Pings`. `traffic_sample` uses it to ignore them."""
 _REQUEST = 128
 _REPLY = 129
 _HEADER = struct.Struct("!BBHHH")

@@ -6,8 +6,8 @@ from __future__ import annotations
 import socket
 from ipaddress import IPv6Address
 
-from smeg.edges.system.pings import IDENTIFIER
 from smeg.edges.system.sockets import JUMP_IF_EQUAL, LOAD_BYTE, LOAD_TWO_BYTES, RETURN_LENGTH, attach_filter
+from smeg.model.own_pings import IDENTIFIER
 
 _HEADER = 40
 """bytes of an IPv6 header. The source address is at offset 8, the destination address at 24."""

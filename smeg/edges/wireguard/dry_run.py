@@ -15,7 +15,6 @@ from smeg.device.interface_model import InterfaceModel
 from smeg.documents.keys import x25519_public
 from smeg.edges.wireguard.netlink_errors import check_mtu, check_name, device_gone
 from smeg.model.device import DeviceState, InterfaceSpec, Operation, PeerStats, SetInterface, Table
-from smeg.model.forwarding import Forwarding, Setting
 
 _FIRST_DYNAMIC_PORT = 49152
 """The first dynamic port: RFC 6335, section 6."""
@@ -59,13 +58,6 @@ class DryRunBackend:
         return {key: PeerStats(peer.endpoint, None, 0, 0) for key, peer in self.read().peers.items()}
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
-        pass
-
-    def forwarding(self) -> Forwarding:
-        """Reports that forwarding is on, because there is no traffic for which it could be missing."""
-        return Forwarding(host=True, interface=None)
-
-    def turn_on(self, setting: Setting) -> None:
         pass
 
     def close(self) -> None:

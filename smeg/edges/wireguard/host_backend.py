@@ -1,5 +1,4 @@
-"""The common part of backends with real interfaces: the link with its addresses, routes and rules, and the host's
-settings."""
+"""The common part of backends with real interfaces: the link with its addresses, routes and rules."""
 
 from __future__ import annotations
 
@@ -12,17 +11,12 @@ from pathlib import Path
 
 from smeg.device.plan import batches
 from smeg.documents.keys import x25519_public
-from smeg.edges.system.address_guard import AddressGuard
-from smeg.edges.system.firewall_forwarding import FirewallKeeper
 from smeg.edges.system.host_watch import HostWatch
-from smeg.edges.system.sysctls import read_forwarding, turn_on
 from smeg.edges.wireguard.allowed_ips import AllowedIps
 from smeg.edges.wireguard.netlink_errors import check_mtu, check_name, device_gone, interface_taken, no_permission
-from smeg.edges.wireguard.offer import remove_unused
 from smeg.edges.wireguard.routes import Routes
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
-from smeg.edges.wireguard.rules_table import RulesTable
-from smeg.errors import LocalError, Problem
+from smeg.errors import LocalError
 from smeg.model.device import (
     AddAddress,
     AddRoute,
@@ -36,7 +30,6 @@ from smeg.model.device import (
     SetPeer,
     Table,
 )
-from smeg.model.forwarding import Forwarding, Need, Setting
 
 _CAP_NET_ADMIN = 12
 
@@ -50,8 +43,6 @@ class OpenInterface:
     """Its index when it was opened. By the time it is closed, another interface may have its name."""
     ip: RouteSocket
     routes: Routes
-    filters: FirewallKeeper
-    guard: AddressGuard
 
     def link(self) -> Link:
         """Raises `LocalError` with code `device-gone`."""
@@ -61,12 +52,6 @@ class OpenInterface:
         """Remove the interface, and undo the changes that were made for it."""
         self.ip.remove_link(self.index)
         self.routes.settle(self.index, self.spec)
-        self.filters.close()
-        self.guard.close()
-        # The Exit actor has set up the guard of the IPv4 address, and the Rules actor the table.
-        AddressGuard(self.spec.name, "ip").close()
-        RulesTable(self.spec.name).remove()
-        remove_unused()
 
 
 class HostBackend(ABC):
@@ -97,8 +82,7 @@ class HostBackend(ABC):
                 self._adopt(spec)
             else:
                 raise interface_taken(spec.name, f"its kind is {link.kind or 'hardware'}, not {self.link_kind}")
-            filters, guard = FirewallKeeper(spec.name), AddressGuard(spec.name)
-            self._interface = interface = OpenInterface(spec, link.index, ip, Routes(ip), filters, guard)
+            self._interface = interface = OpenInterface(spec, link.index, ip, Routes(ip))
             self._cleanup.callback(interface.remove)
             self._configure(spec.listen_port, spec.mtu)
             interface.routes.settle(link.index, spec)
@@ -159,23 +143,6 @@ class HostBackend(ABC):
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         interface = self._opened()
         interface.routes.narrow(interface.link(), sizes)
-
-    def forwarding(self) -> Forwarding:
-        return read_forwarding(self._opened().spec.name)
-
-    def turn_on(self, setting: Setting) -> None:
-        turn_on(setting, self._opened().spec.name)
-
-    def let_pass(self, need: Need, manage: bool) -> list[Problem]:
-        """Have packet filters accept the forwarded packets in `need`, if `manage` permits to change the filters. Also
-        blocks packets from outside the meshes to this interface's addresses. Returns the remaining problems."""
-        interface = self._opened()
-        problems = interface.filters.ensure(need, manage)
-        link = interface.ip.find_link(interface.spec.name)
-        if link is None:
-            return list(problems)
-        addresses = (each.ip for each in interface.ip.addresses(link.index))
-        return [*problems, *interface.guard.ensure(addresses, interface.spec.behind)]
 
     @property
     def descriptors(self) -> tuple[int, ...]:

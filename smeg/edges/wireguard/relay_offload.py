@@ -22,7 +22,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.commands import run
 from smeg.edges.system.host_watch import filter_generation
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.edges.system.nftables import NftablesTable
+from smeg.edges.system.nftables import removal
 from smeg.edges.system.underlay import source_address
 from smeg.edges.wireguard.joined_packets import what_joins_packets
 from smeg.edges.wireguard.rtnetlink import Link, NextHop, RouteSocket
@@ -73,7 +73,7 @@ class RelayOffload:
         """`port`: WireGuard's UDP port on this host."""
         self._port = port
         self._table = f"smeg-relay-{port}"
-        self._removal = NftablesTable("netdev", self._table).text("")
+        self._removal = removal("netdev", self._table)
         self._written: _Contents | None = None
         """The rules in the kernel. None if they are unknown: an earlier daemon may have left some."""
         self._generation = 0

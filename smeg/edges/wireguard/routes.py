@@ -24,22 +24,29 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import replace
 from ipaddress import IPv6Interface, IPv6Network
+from socket import IPPROTO_TCP
 from threading import Lock
 
 from smeg.edges.system.host_routes import PROTOCOL as PROTOCOL
 from smeg.edges.system.interfaces import ipv6_addresses
-from smeg.edges.wireguard.rtnetlink import KernelRoute, Link, RouteSocket, RoutingRule, check_ipv6
+from smeg.edges.wireguard.rtnetlink import Link, RouteSocket, check_ipv6
 from smeg.errors import LocalError
-from smeg.model.device import DIRECT_MARK, EXIT_MARK, InterfaceSpec, Table
+from smeg.model.device import DIRECT_MARK, InterfaceSpec, Table
 from smeg.model.exits import GOSSIP_DSCP
+from smeg.model.kernel_routing import (
+    INTERFACE_RULES,
+    MAIN_TABLE,
+    METRIC,
+    UNMARKED_TABLE,
+    KernelRoute,
+    RoutingRule,
+    order_of_adding,
+)
+from smeg.model.load_sharing import is_part_of_default
 
-MAIN_TABLE = 254
-UNMARKED_TABLE = DIRECT_MARK
-"""All meshes share this table, so that the longest match among all of their routes counts."""
 OVERLAY_TABLE = DIRECT_MARK + (1 << 24)
 
 # The priorities of the rules, in the order in which the kernel applies them. The host's own rules follow.
-EXIT_RULE = 21244
 OUTSIDE_RULE = 21245
 OWN_RULE = 21246
 OVERLAY_RULE = 21247
@@ -54,13 +61,8 @@ MAX_SOURCES = 64
 """source addresses in the rules. If there are more, shorter prefixes that contain them are used, because the kernel
 checks every rule for each packet."""
 
-METRIC = 512
-"""The metric of the routes. Routes to directly connected networks (256) take precedence over them, and they take
-precedence over default routes from router advertisements (1024)."""
 MTU_METRIC = METRIC - 1
 """The metric of additional routes that take precedence over others and limit the size of packets."""
-MAX_EXIT_PREFIX = 11
-"""The longest prefix of a route to an exit: 2000::/3 is split into at most 256 parts."""
 
 _PUBLIC = IPv6Network("2000::/3")
 _TO_OVERLAY_TABLE = RoutingRule(OVERLAY_RULE, OVERLAY_TABLE, unmarked=True)
@@ -73,19 +75,17 @@ class Routes:
 
     def __init__(self, ip: RouteSocket) -> None:
         self._ip = ip
-        self._has_tables = False
-        """Whether the kernel is known to have policy routing."""
         self._with_mtu: set[tuple[int, IPv6Network]] = set()
         """The tables and prefixes with an additional route that limits the size of packets."""
 
     def read(self, index: int) -> dict[Table, tuple[IPv6Network, ...]]:
         """smegmesh's routes through an interface, sorted, for each table."""
         routes = [route for route in self._ip.routes() if route.index == index]
-        self._with_mtu = {(route.table, route.prefix) for route in routes if route.metric == MTU_METRIC}
+        self._with_mtu = {(route.table, _prefix(route)) for route in routes if route.metric == MTU_METRIC}
         found: dict[int, set[IPv6Network]] = {}
         for route in routes:
             if route.metric != MTU_METRIC:
-                found.setdefault(MAIN_TABLE if route.table == OVERLAY_TABLE else route.table, set()).add(route.prefix)
+                found.setdefault(MAIN_TABLE if route.table == OVERLAY_TABLE else route.table, set()).add(_prefix(route))
         return {table: tuple(sorted(found.get(_table_number(table, index), ()))) for table in Table}
 
     def is_settled(
@@ -103,13 +103,13 @@ class Routes:
         misplaced, table = _misplaced_routes(self._ip.routes(), addresses)
         if table == OVERLAY_TABLE:
             rules.add(_TO_OVERLAY_TABLE)
-        return not misplaced and rules <= set(self._ip.rules() or ())
+        return not misplaced and rules <= set(self._rules())
 
     def add(self, link: Link, table: Table, prefix: IPv6Network) -> None:
         """Call `settle` afterwards."""
         check_ipv6(link.name)
         if table is not Table.MAIN:
-            self._check_tables(link.name)
+            self._ip.check_policy_routing(6)
         self._ip.add_route(KernelRoute(_table_number(table, link.index), prefix, link.index, METRIC), link.name)
 
     def remove(self, link: Link, table: Table, prefix: IPv6Network) -> None:
@@ -134,7 +134,7 @@ class Routes:
             self._ip.remove_route(route)
         for route in wanted - existing:
             self._ip.add_route(route, link.name)
-        self._with_mtu = {(route.table, route.prefix) for route in wanted}
+        self._with_mtu = {(route.table, _prefix(route)) for route in wanted}
 
     def settle(self, index: int, spec: InterfaceSpec) -> None:
         """Add and remove rules until they fit the tables that have routes now. Also moves the routes into the meshes to
@@ -156,7 +156,7 @@ class Routes:
         """Remove the rules that lead to tables without routes."""
         with _settling:
             used = {route.table for route in self._ip.routes()}
-            for rule in sorted(self._ip.rules() or (), key=_order, reverse=True):
+            for rule in sorted(self._rules(), key=order_of_adding, reverse=True):
                 # Rules that jump, or that lead to the main table, only exist to skip the shared table.
                 table = UNMARKED_TABLE if rule.table in (0, MAIN_TABLE) else rule.table
                 if table not in used:
@@ -165,7 +165,7 @@ class Routes:
     def remove_exit_routes(self) -> None:
         """Remove all default routes, and those for parts of the internet that are split among exits."""
         for route in self._ip.routes():
-            if route.table == UNMARKED_TABLE and route.prefix.prefixlen <= MAX_EXIT_PREFIX:
+            if route.table == UNMARKED_TABLE and is_part_of_default(_prefix(route)):
                 self._ip.remove_route(route)
 
     def _copy(self, route: KernelRoute, table: int) -> None:
@@ -180,23 +180,19 @@ class Routes:
         self, index: int, addresses: tuple[IPv6Interface, ...], used: set[int], spec: InterfaceSpec
     ) -> None:
         """`used` are the tables that have routes."""
-        existing = self._ip.rules() or []
+        existing = self._rules()
         wanted = _needed_rules(index, addresses, used, spec)
-        for rule in sorted(wanted - set(existing), key=_order):
+        for rule in sorted(wanted - set(existing), key=order_of_adding):
             self._ip.add_rule(rule)
         seen: set[RoutingRule] = set()
-        for rule in sorted(existing, key=_order, reverse=True):
+        for rule in sorted(existing, key=order_of_adding, reverse=True):
             is_needed = rule in wanted or _is_needed_by_others(rule, index, used)
             if rule in seen or not is_needed:
                 self._ip.remove_rule(rule)
             seen.add(rule)
 
-    def _check_tables(self, name: str) -> None:
-        """Raise an error if the kernel has no policy routing. It would add the route to the main table."""
-        self._has_tables = self._has_tables or self._ip.rules() is not None
-        if not self._has_tables:
-            message = f"this kernel has no policy routing, which {name} needs for routes out of the mesh"
-            raise LocalError("no-policy-routing", message, "use a kernel with CONFIG_IPV6_MULTIPLE_TABLES")
+    def _rules(self) -> list[RoutingRule]:
+        return [rule for rule in self._ip.rules(6) or () if rule.priority in INTERFACE_RULES]
 
 
 def own_table(index: int) -> int:
@@ -214,15 +210,14 @@ def _shared_rules(
     because ZeroMQ cannot mark them.
     """
     rules = {
-        RoutingRule(EXIT_RULE, UNMARKED_TABLE, mark=EXIT_MARK),
-        RoutingRule(HOST_RULE, MAIN_TABLE, suppress=True),
+        RoutingRule(HOST_RULE, MAIN_TABLE, suppress=0),
         RoutingRule(GOSSIP_RULE, MAIN_TABLE, tos=GOSSIP_DSCP << 2),
         RoutingRule(UNMARKED_RULE, UNMARKED_TABLE, unmarked=True),
     }
     for port in gossip_ports:
         rules |= {
-            RoutingRule(GOSSIP_RULE, MAIN_TABLE, source_port=port),
-            RoutingRule(GOSSIP_RULE, MAIN_TABLE, destination_port=port),
+            RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=IPPROTO_TCP, source_port=port),
+            RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=IPPROTO_TCP, destination_port=port),
         }
     prefixes = tuple(behind)
     origins = {_origin(address, prefixes) for address in outside}
@@ -232,7 +227,7 @@ def _shared_rules(
     # such as that of an exit, are skipped.
     skipping |= {RoutingRule(OFFERED_RULE, source=source, goto=END_RULE) for source in _sources(offered)}
     if offered:
-        rules.add(RoutingRule(SPECIFIC_RULE, UNMARKED_TABLE, suppress=True, unmarked=True))
+        rules.add(RoutingRule(SPECIFIC_RULE, UNMARKED_TABLE, suppress=0, unmarked=True))
     return rules | skipping | ({RoutingRule(END_RULE)} if skipping else set())
 
 
@@ -285,20 +280,13 @@ def _outside_addresses(addresses: tuple[IPv6Interface, ...]) -> list[IPv6Interfa
 
 def _misplaced_routes(routes: list[KernelRoute], addresses: tuple[IPv6Interface, ...]) -> tuple[list[KernelRoute], int]:
     """The routes into meshes that are in the wrong table, and the number of the right table."""
-    offered = [route.prefix for route in routes if route.table == UNMARKED_TABLE]
+    offered = [_prefix(route) for route in routes if route.table == UNMARKED_TABLE]
     # An exit offers `::/0`, which contains every address. Packets through it mostly have an address of the exit itself.
     offered = [network for network in offered if network.prefixlen]
     outside = [address.ip for address in _outside_addresses(addresses)] if offered else []
     is_offered = any(address in network for network in offered for address in outside)
     right, wrong = (OVERLAY_TABLE, MAIN_TABLE) if is_offered else (MAIN_TABLE, OVERLAY_TABLE)
     return [route for route in routes if route.table == wrong], right
-
-
-def _order(rule: RoutingRule) -> tuple[bool, RoutingRule]:
-    """The order in which rules are added. They are removed in the opposite order. So a mesh never takes packets that
-    are not meant for it, not even for a moment. The rule to which others jump comes first, because a jump to a missing
-    rule has no effect."""
-    return rule.priority != END_RULE, rule
 
 
 def _is_needed_by_others(rule: RoutingRule, index: int, used: set[int]) -> bool:
@@ -316,3 +304,8 @@ def _table_number(table: Table, index: int) -> int:
             return UNMARKED_TABLE
         case Table.OWN:
             return own_table(index)
+
+
+def _prefix(route: KernelRoute) -> IPv6Network:
+    assert isinstance(route.prefix, IPv6Network), "this file reads only IPv6 routes"
+    return route.prefix

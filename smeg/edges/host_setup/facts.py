@@ -1,0 +1,43 @@
+"""Reads the networks that a host has beside its meshes."""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections import defaultdict
+from ipaddress import IPv4Interface, IPv6Interface
+
+from smeg.edges.system.host_routes import routed_ipv4
+from smeg.edges.system.interfaces import MESH_PREFIX, is_container_bridge, is_tunnel
+from smeg.edges.system.nameservers import nameservers
+from smeg.edges.system.sysctls import first_ephemeral_port
+from smeg.edges.wireguard.rtnetlink import RouteSocket
+from smeg.host.nft_text import can_be_named
+from smeg.model.host_plan import HostFacts, HostLink
+from smeg.model.kernel_routing import DEAD_END
+
+
+def read_facts(ip: RouteSocket) -> HostFacts:
+    """The facts without the kernel's settings. Raises `LocalError`."""
+    addresses: defaultdict[int, list[IPv4Interface | IPv6Interface]] = defaultdict(list)
+    for index, address in ip.all_addresses():
+        # Each container has an interface with only a link-local address, and they come and go all the time.
+        if address.version == 4 or not address.is_link_local:
+            addresses[index].append(address)
+    defaults = {family: ip.default_routes(family) for family in (4, 6)}
+    links, own = [], []
+    for index, name in socket.if_nameindex():
+        families = frozenset(family for family, hops in defaults.items() if any(at == index for at, _ in hops))
+        if name.startswith(MESH_PREFIX):
+            own += [each.ip for each in addresses[index]]
+        elif name not in ("lo", DEAD_END) and can_be_named(name) and (addresses[index] or families):
+            links.append(HostLink(name, tuple(addresses[index]), families, is_tunnel(name), is_container_bridge(name)))
+    gateways = (gateway for hops in defaults.values() for _, gateway in hops if gateway is not None)
+    return HostFacts(
+        links=tuple(links),
+        mesh_addresses=tuple(own),
+        ipv4_routes=tuple(routed_ipv4()),
+        servers=(*gateways, *nameservers()),
+        first_ephemeral_port=first_ephemeral_port(),
+        user=os.geteuid(),
+    )

@@ -1,0 +1,125 @@
+"""Changes a host to its plan, in an order in which no packet finds a gap:
+
+1. Forwarding that is no longer needed is turned off, while the table still guards it.
+2. The table of the packet path is loaded, and saved for the next boot if it keeps traffic in.
+3. Addresses, routes and routing rules.
+4. Forwarding is turned on, and other firewalls are opened. Shares and exits get that only if step 2 has worked.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
+from smeg.edges.host_setup import tables
+from smeg.edges.host_setup.facts import read_facts
+from smeg.edges.host_setup.routing import HostRouting
+from smeg.edges.host_setup.settings import Changed, KernelSettings, remove_file
+from smeg.edges.system.firewalls import Firewalls
+from smeg.edges.system.interfaces import mesh_interfaces
+from smeg.edges.system.nftables import replacement
+from smeg.edges.wireguard.rtnetlink import RouteSocket
+from smeg.errors import LocalError, Problem
+from smeg.host.nft_text import contents
+from smeg.host.outcome import EXIT_STAYS, Applied
+from smeg.host.packet_path import TABLE
+from smeg.model.host_plan import Filter, HostFacts, HostPlan
+
+BOOT_FILE = "exit.nft"
+"""In the state folder. `smeg-exit.service` loads it before there is a network."""
+
+
+class HostKeeper:
+    """`folder` is the state folder. For use from one thread. `close` has to be called, and leaves the host as it is."""
+
+    def __init__(self, folder: Path, changed: Changed) -> None:
+        self._boot_file = folder / BOOT_FILE
+        self._saved_for_boot: Filter | None = None
+        self._settings = KernelSettings(folder, changed)
+        self._firewalls = Firewalls()
+        self.tables = tables.Tables()
+        self._ip = RouteSocket()
+        self._routing = HostRouting(self._ip)
+
+    def close(self) -> None:
+        self.tables.close()
+        self._ip.close()
+
+    def read(self) -> HostFacts:
+        """Raises `LocalError`."""
+        facts = read_facts(self._ip)
+        return replace(facts, sysctls=self._settings.owners(_interface_names(facts)))
+
+    def apply(
+        self,
+        plan: HostPlan,
+        unfiltered: Callable[[], HostPlan],
+        facts: HostFacts,
+        interfaces: Collection[str],
+        opens_firewalls: bool,
+    ) -> Applied:
+        """`unfiltered` makes the plan for a host that cannot load the table. `interfaces` are the mesh interfaces that
+        this daemon has or had."""
+        sysctl_problem = self._settings.restore(plan.sysctls)
+        error = self.tables.ensure_packet_path(plan.packet_path, interfaces)
+        boot_problem = self._save_for_boot(plan.at_boot)
+        if error:
+            plan = unfiltered()
+            sysctl_problem = self._settings.restore(plan.sysctls)
+        routing_problems = self._routing.apply(plan, interfaces)
+        sysctl_problem = self._settings.ensure(plan.sysctls, plan.lasting_sysctls) or sysctl_problem
+        return Applied(
+            table_error=error,
+            is_still_kept_in=bool(error) and not plan.keeps_in and tables.keeps_in(),
+            holding_error=self.tables.held.error,
+            boot_problem=boot_problem,
+            routing_problems=routing_problems,
+            sysctl_problem=sysctl_problem,
+            sysctls=self._settings.read(_interface_names(facts)),
+            closed=self._firewalls.ensure(plan.openings, interfaces, opens_firewalls),
+        )
+
+    def _save_for_boot(self, wanted: Filter | None) -> Problem | None:
+        try:
+            if wanted is None and self._boot_file.exists():
+                remove_file(self._boot_file)
+            elif wanted is not None and (wanted != self._saved_for_boot or not self._boot_file.exists()):
+                write_file(self._boot_file, replacement("inet", TABLE, contents(wanted)).encode(), PRIVATE_FILE)
+        except LocalError as error:
+            return error.problem
+        self._saved_for_boot = wanted
+        return None
+
+
+def was_kept_in(folder: Path) -> bool:
+    """Whether an earlier daemon with this state folder has kept internet traffic inside an exit."""
+    return (folder / BOOT_FILE).exists()
+
+
+def is_blocked() -> bool:
+    """Whether traffic can leave only by an exit, as far as this user can see. Raises `LocalError`."""
+    with closing(RouteSocket()) as ip:
+        return tables.keeps_in() or HostRouting(ip).keeps_in()
+
+
+def stop_keeping_in(folder: Path) -> None:
+    """Let traffic leave directly, while no daemon runs. Shares and rules stay as they are. Raises `LocalError`."""
+    if mesh_interfaces():
+        error = tables.remove_exit_chains()
+    else:
+        with closing(tables.Tables()) as own:
+            error = own.ensure_packet_path(None, ())
+    if error and tables.keeps_in():
+        raise LocalError(EXIT_STAYS, f"the rules of the exit stay: {error}", "run this as root")
+    remove_file(folder / BOOT_FILE)
+    with closing(RouteSocket()) as ip:
+        HostRouting(ip).remove_exit()
+    if not mesh_interfaces() and (problem := KernelSettings(folder, lambda *_: None).restore(())):
+        raise LocalError(problem.code, problem.message, problem.hint)
+
+
+def _interface_names(facts: HostFacts) -> list[str]:
+    return [*(link.name for link in facts.links), *mesh_interfaces()]

@@ -1,0 +1,145 @@
+"""Compares the addresses, routes and routing rules of a host with its plan, and changes those that differ.
+
+Only things with smegmesh's protocol number are changed. The IPv6 routes through the mesh interfaces, and the rules that
+lead to them, are left to each interface (`smeg/edges/wireguard/routes.py`).
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+
+from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.wireguard.routes import Routes
+from smeg.edges.wireguard.rtnetlink import RouteSocket
+from smeg.errors import LocalError, Problem
+from smeg.host.routing_rules import EXIT_RULES
+from smeg.model.host_plan import HostPlan, HostRoute
+from smeg.model.ipv4 import is_private
+from smeg.model.kernel_routing import (
+    DEAD_END,
+    DEAD_END_METRIC,
+    INTERFACE_RULES,
+    UNMARKED_TABLE,
+    KernelRoute,
+    RoutingRule,
+    order_of_adding,
+)
+
+_DEAD_END_KINDS = ("bridge", "dummy", "wireguard")
+"""Each of these discards all packets while it has no ports or peers. The first one that the kernel has is used."""
+_DEAD_END_MTU = 1500
+_EXIT_RULES_OF_RELEASE_3 = (21244, 32770)
+
+
+class HostRouting:
+    """`ip` must be used from one thread only."""
+
+    def __init__(self, ip: RouteSocket) -> None:
+        self._ip = ip
+        self._problems: list[Problem] = []
+
+    def apply(self, plan: HostPlan, interfaces: Collection[str]) -> tuple[Problem, ...]:
+        """`interfaces` are the mesh interfaces of this daemon. Everything new is there before anything old goes, so no
+        packet finds a gap. A step that fails does not stop the others. Returns the problems."""
+        self._problems = []
+        if any(route.interface == DEAD_END for route in plan.routes):
+            with self._step():
+                self._open_dead_end()
+        indexes = {name: index for index, name in socket.if_nameindex()}
+        self._set_addresses(plan.addresses, {name: indexes[name] for name in interfaces if name in indexes})
+        others = {index for name, index in indexes.items() if name.startswith(MESH_PREFIX) and name not in interfaces}
+        with self._step():
+            self._set_routes_and_rules(plan, indexes, others)
+        if DEAD_END in indexes and not any(route.interface == DEAD_END for route in plan.routes):
+            with self._step():
+                self._ip.remove_link(indexes[DEAD_END])
+        return tuple(self._problems)
+
+    def remove_exit(self) -> None:
+        """Remove the routes and rules for the use of an exit, and nothing else. Raises `LocalError`."""
+        for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
+            if rule.priority in EXIT_RULES or (rule.priority in _EXIT_RULES_OF_RELEASE_3 and not rule.unmarked):
+                self._ip.remove_rule(rule)
+        for route in self._ip.routes(4):
+            if route.table == UNMARKED_TABLE and not route.prefix.prefixlen:
+                self._ip.remove_route(route)
+        Routes(self._ip).remove_exit_routes()
+        if link := self._ip.find_link(DEAD_END):
+            self._ip.remove_link(link.index)
+        Routes(self._ip).remove_unused_rules()
+
+    def keeps_in(self) -> bool:
+        """Whether a route blocks internet traffic while there is no exit. Raises `LocalError`."""
+        return any(route.kind == "unreachable" for route in self._ip.routes(6))
+
+    def _open_dead_end(self) -> None:
+        for kind in _DEAD_END_KINDS if self._ip.find_link(DEAD_END) is None else ():
+            try:
+                self._ip.create_link(DEAD_END, kind)
+                break
+            except LocalError as error:
+                if error.problem.code != "no-backend" or kind == _DEAD_END_KINDS[-1]:
+                    raise
+        self._ip.bring_up(DEAD_END, _DEAD_END_MTU)
+
+    def _set_addresses(self, wanted: Mapping[str, IPv4Address], indexes: Mapping[str, int]) -> None:
+        """An interface loses its routes with its last address, so the new one comes first. People may have added other
+        addresses, which stay unless they look like smegmesh's."""
+        for name, index in indexes.items():
+            with self._step():
+                link = self._ip.link_at(index)
+                found = {each for at, each in self._ip.all_addresses() if at == index and _looks_like_own(each)}
+                own = {IPv4Interface(wanted[name])} if name in wanted else set()
+                for address in own - found:
+                    self._ip.add_address(link, address)
+                for each in found - own:
+                    self._ip.remove_address(link, each)
+
+    def _set_routes_and_rules(self, plan: HostPlan, indexes: Mapping[str, int], others: Collection[int]) -> None:
+        """`others` are the interfaces of another daemon."""
+        for family in {rule.family for rule in plan.rules}:
+            self._ip.check_policy_routing(family)
+        ipv6 = (route for route in self._ip.routes(6) if route.metric >= DEAD_END_METRIC)
+        routes = {route for route in (*self._ip.routes(4), *ipv6) if route.index not in others}
+        rules = self._own_rules()
+        wanted = {_in_kernel(each, indexes): each for each in plan.routes if each.interface in ("", *indexes)}
+        for route in wanted.keys() - routes:
+            with self._step():
+                self._ip.add_route(route, wanted[route].interface or "the kernel")
+        for rule in sorted(plan.rules - rules, key=order_of_adding):
+            with self._step():
+                self._ip.add_rule(rule)
+        for rule in sorted(rules - plan.rules, key=order_of_adding, reverse=True):
+            with self._step():
+                self._ip.remove_rule(rule)
+        for route in routes - wanted.keys():
+            with self._step():
+                self._ip.remove_route(route)
+        if any(route.prefix.version == 6 for route in routes - wanted.keys()):
+            Routes(self._ip).remove_unused_rules()
+
+    def _own_rules(self) -> set[RoutingRule]:
+        ipv6 = (rule for rule in self._ip.rules(6) or () if rule.priority not in INTERFACE_RULES)
+        return {*(self._ip.rules(4) or ()), *ipv6}
+
+    @contextmanager
+    def _step(self) -> Iterator[None]:
+        """An interface that has just been removed needs nothing any more, and its actor reports the loss."""
+        try:
+            yield
+        except LocalError as error:
+            if error.problem.code != "device-gone":
+                self._problems.append(error.problem)
+
+
+def _in_kernel(route: HostRoute, indexes: Mapping[str, int]) -> KernelRoute:
+    return KernelRoute(route.table, route.prefix, indexes.get(route.interface, 0), route.metric, kind=route.kind)
+
+
+def _looks_like_own(address: object) -> bool:
+    return (
+        isinstance(address, IPv4Interface) and address.network.prefixlen == 32 and is_private(IPv4Network(address.ip))
+    )

@@ -1,0 +1,144 @@
+"""Changes the kernel's network settings, and gives them their former values back.
+
+The former values are in a file of the state folder, so that the next daemon knows which forwarding is the owner's. The
+file counts only until the next boot.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterable
+from pathlib import Path
+
+import orjson
+
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
+from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.system.sysctls import read_kernel_file
+from smeg.errors import LocalError, Problem
+from smeg.host.forwarding import WHOLE_HOST
+from smeg.host.outcome import NO_PERMISSION
+from smeg.model.host_plan import Sysctls
+
+FILE = "sysctls.json"
+_NET = Path("/proc/sys/net")
+_BOOT_ID = "/proc/sys/kernel/random/boot_id"
+_OF_EACH_INTERFACE = (
+    "ipv4/conf/{}/forwarding",
+    "ipv4/conf/{}/rp_filter",
+    "ipv4/conf/{}/src_valid_mark",
+    "ipv6/conf/{}/force_forwarding",
+    "ipv6/conf/{}/accept_ra",
+)
+Changed = Callable[[str, str, str, bool], None]
+"""Gets the name of a setting, the old and the new value, and whether another program had overridden it."""
+
+
+class KernelSettings:
+    """`folder` is the state folder."""
+
+    def __init__(self, folder: Path, changed: Changed) -> None:
+        self._file = folder / FILE
+        self._changed = changed
+        self._former = self._load()
+        """The former values of the settings that were changed, in that order."""
+        self._saved = dict(self._former)
+        self._wanted: Sysctls = {}
+
+    @staticmethod
+    def read(interfaces: Iterable[str]) -> dict[str, str]:
+        """The present values for the whole host and for these interfaces, as far as the kernel has them."""
+        names = (each.format(name) for name in ("all", "default", *interfaces) for each in _OF_EACH_INTERFACE)
+        return {name: value for name in (WHOLE_HOST[6], *names) if (value := read_kernel_file(_NET / name))}
+
+    def owners(self, interfaces: Iterable[str]) -> Sysctls:
+        """The values that these settings would have without smegmesh."""
+        present = self.read(interfaces)
+        if present.get(WHOLE_HOST[4]) == "1":
+            # The owner has turned on IPv4 forwarding for all interfaces since.
+            self._forget(name for name in self._former if name.startswith("ipv4/") and name.endswith("/forwarding"))
+        return present | {name: value for name, value in self._former.items() if name in present}
+
+    def restore(self, wanted: Container[str]) -> Problem | None:
+        """Give all other settings their former values."""
+        try:
+            for name in [each for each in reversed(self._former) if each not in wanted]:
+                self._write(name, self._former[name], is_repair=False)
+                self._forget([name])
+            self._save()
+        except LocalError as error:
+            return error.problem
+        return None
+
+    def ensure(self, wanted: Sysctls, lasting: Container[str]) -> Problem | None:
+        """Set these values. Those in `lasting` will not be restored."""
+        problems = []
+        self._forget(name for name in self._former if name in lasting)
+        for name, value in wanted.items():
+            try:
+                if name not in lasting:
+                    self._remember(name, value)
+                self._write(name, value, is_repair=self._wanted.get(name) == value)
+            except LocalError as error:
+                problems.append(error.problem)
+        self._wanted = wanted
+        return problems[0] if problems else None
+
+    def _remember(self, name: str, value: str) -> None:
+        """The former value is on disk before the setting changes. Raises `LocalError`."""
+        present = read_kernel_file(_NET / name)
+        if present not in ("", value):
+            self._former.setdefault(name, present)
+            # The settings of a mesh interface end with it, so a full disk need not stop them.
+            if f"/{MESH_PREFIX}" not in name:
+                self._save()
+
+    def _write(self, name: str, value: str, is_repair: bool) -> None:
+        """Raises `LocalError`."""
+        path = _NET / name
+        present = read_kernel_file(path)
+        if present in ("", value):
+            return
+        try:
+            path.write_text(value)
+        except FileNotFoundError:
+            return  # The interface has just been removed.
+        except OSError as error:
+            message = f"cannot write {path}: {error.strerror}"
+            raise LocalError(
+                NO_PERMISSION, message, "run smeg-node as root, and where /proc/sys is writable"
+            ) from error
+        self._changed(name, present, value, is_repair)
+
+    def _forget(self, names: Iterable[str]) -> None:
+        for name in list(names):
+            del self._former[name]
+
+    def _save(self) -> None:
+        """Raises `LocalError`."""
+        lasting = {name: value for name, value in self._former.items() if f"/{MESH_PREFIX}" not in name}
+        if lasting == self._saved:
+            return
+        if lasting:
+            write_file(self._file, orjson.dumps({"boot": read_kernel_file(_BOOT_ID), "former": lasting}), PRIVATE_FILE)
+        else:
+            remove_file(self._file)
+        self._saved = lasting
+
+    def _load(self) -> dict[str, str]:
+        """Nothing if the file is missing, damaged, or from an earlier boot."""
+        try:
+            found = orjson.loads(self._file.read_bytes())
+        except (OSError, ValueError):
+            return {}
+        match found:
+            case {"boot": boot, "former": dict(former)} if boot == read_kernel_file(_BOOT_ID):
+                return {name: str(value) for name, value in former.items()}
+        return {}
+
+
+def remove_file(file: Path) -> None:
+    """Raises `LocalError` (`store-failed`)."""
+    try:
+        file.unlink(missing_ok=True)
+    except OSError as error:
+        raise LocalError("store-failed", f"cannot remove {file}: {error.strerror}", "remove it by hand") from error

@@ -1,0 +1,135 @@
+"""Keeps smegmesh's tables of nftables in the kernel: that of the packet path, and one with the rules of each mesh.
+
+These tables outlast the daemon. Beside them it holds copies that outlast a reload of the firewall (`held_tables`).
+"""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Collection, Iterable
+from contextlib import closing
+
+from smeg.edges.host_setup.held_tables import HeldTables
+from smeg.edges.system.commands import run
+from smeg.edges.system.interfaces import mesh_interfaces
+from smeg.edges.system.nftables import NftablesTable, removal
+from smeg.edges.wireguard.netlink import GET, Netlink, text_attribute
+from smeg.host.nft_text import changed_elements, contents, table_name
+from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN, TABLE
+from smeg.host.rules_filter import closed_filter
+from smeg.model.enforced_rules import Instead
+from smeg.model.host_plan import Filter
+
+_EXIT_OF_RELEASE_3 = "smeg-exit"
+_OFFER_OF_RELEASE_3 = "smeg-offer"
+# From linux/netlink.h and linux/netfilter/nf_tables.h.
+_NETLINK_NETFILTER = 12
+_GET_CHAIN = 10 << 8 | 4
+_FAMILY_INET = bytes([1, 0, 0, 0])
+_TABLE_OF_CHAIN = 1
+_NAME_OF_CHAIN = 3
+
+
+class Tables:
+    """The methods that change a table return an error message, which is empty on success. `close` has to be called."""
+
+    def __init__(self) -> None:
+        self.held = HeldTables()
+        self._tables: dict[str, NftablesTable] = {}
+        self._loaded: dict[str, Filter] = {}
+        self._replaced: set[str] | None = None
+        """The interfaces whose tables of earlier releases are gone. None before the first success."""
+
+    def close(self) -> None:
+        self.held.close()
+
+    def ensure_packet_path(self, wanted: Filter | None, interfaces: Collection[str]) -> str:
+        """The tables that earlier releases had for the host and for these interfaces go in the same transaction."""
+        is_first = self._replaced is None
+        new = set(interfaces) - (self._replaced or set())
+        error = self._ensure(TABLE, wanted, _earlier_tables(new, is_first))
+        if not error:
+            self._replaced = new | (self._replaced or set())
+        return error
+
+    def ensure_rules(self, interface: str, wanted: Filter | None) -> str:
+        """Without a filter, no connection can begin, unless an earlier daemon has left a table."""
+        name = table_name(interface)
+        if wanted is None and name not in self._loaded and self._table(name).exists():
+            return ""
+        return self._ensure(name, wanted or self._loaded.get(name) or closed_filter(interface))
+
+    def remove_rules(self, interface: str) -> str:
+        name = table_name(interface)
+        return self._ensure(name, None, removal("inet", name))
+
+    def _ensure(self, name: str, wanted: Filter | None, first: str = "") -> str:
+        before = self._loaded.get(name)
+        update = changed_elements(name, before, wanted) if before is not None and wanted is not None else ""
+        table = self._table(name)
+        if wanted is not None and wanted == before and not first and table.is_intact():
+            error = ""
+        else:
+            error = table.ensure(contents(wanted) if wanted is not None else "", update, first)
+        if wanted is None:
+            self._loaded.pop(name, None)
+        elif not error:
+            self._loaded[name] = wanted
+        if wanted is None or not error:
+            self.held.ensure(name, wanted if wanted is not None and wanted.is_held else None)
+        return error
+
+    def _table(self, name: str) -> NftablesTable:
+        if name not in self._tables:
+            self._tables[name] = NftablesTable("inet", name, has_large_sets=name != TABLE)
+        return self._tables[name]
+
+
+def instead_of_rules(interface: str) -> Instead:
+    """The way the host filters after the rules could not be loaded. The kernel keeps the table that it had, perhaps
+    from an earlier daemon."""
+    try:
+        if _has_chain(table_name(interface), "towards"):
+            return Instead.EARLIER_RULES
+        return Instead.CLOSED if _has_chain(table_name(interface), "passing") else Instead.OPEN
+    except OSError:
+        return Instead.UNKNOWN
+
+
+def keeps_in() -> bool:
+    """Whether a table in the kernel keeps internet traffic inside an exit, as far as this user can see."""
+    try:
+        return _has_chain(TABLE, KEEPING_IN) or _has_chain(_EXIT_OF_RELEASE_3, "last")
+    except OSError:
+        return False
+
+
+def remove_exit_chains() -> str:
+    """Let traffic leave directly, and leave the rest of the packet path as it is."""
+    named = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if _has_chain(TABLE, name)]
+    commands = [f"{verb} {each}\n" for verb in ("flush", "delete") for each in named]
+    if _has_chain(_EXIT_OF_RELEASE_3, "last"):
+        commands.append(removal("inet", _EXIT_OF_RELEASE_3))
+    return run(["nft", "-f", "-"], "".join(commands)).error if commands else ""
+
+
+def _has_chain(table: str, name: str) -> bool:
+    """Whether a table has this chain. The kernel is asked directly, because `nft` may be what has failed. Raises
+    `OSError` if it does not say."""
+    names = text_attribute(_TABLE_OF_CHAIN, table) + text_attribute(_NAME_OF_CHAIN, name)
+    try:
+        with closing(Netlink(_NETLINK_NETFILTER)) as kernel:
+            return bool(kernel.request(_GET_CHAIN, GET, _FAMILY_INET + names))
+    except OSError as error:
+        # The last two come from a kernel without nftables.
+        if error.errno in (errno.ENOENT, errno.EPROTONOSUPPORT, errno.EINVAL):
+            return False
+        raise
+
+
+def _earlier_tables(interfaces: Iterable[str], of_host: bool) -> str:
+    """Input for `nft` that removes the tables of releases 1 to 3. A mesh called `exit` keeps that of its rules."""
+    tables = [(family, table_name(interface)) for interface in sorted(interfaces) for family in ("ip", "ip6")]
+    if of_host:
+        tables += [("inet", name) for name in sorted({_EXIT_OF_RELEASE_3, _OFFER_OF_RELEASE_3} - mesh_interfaces())]
+    return "".join(removal(*table) for table in tables)

@@ -1,0 +1,151 @@
+"""Encodes and decodes the messages of rtnetlink about addresses, routes and routing rules, with pyroute2."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_address, ip_interface, ip_network
+from socket import AF_INET, AF_INET6
+
+from pyroute2.netlink import nlmsg, rtnl
+from pyroute2.netlink.rtnl.fibmsg import FR_ACT_GOTO, FR_ACT_NOP, FR_ACT_TO_TBL, FR_ACT_UNREACHABLE, fibmsg
+from pyroute2.netlink.rtnl.ifaddrmsg import IFA_F_NODAD, ifaddrmsg
+from pyroute2.netlink.rtnl.rtmsg import rtmsg
+
+from smeg.edges.system.host_routes import PROTOCOL
+from smeg.edges.wireguard.netlink import HEADER_BYTES
+from smeg.model.device import DIRECT_MARK
+from smeg.model.kernel_routing import ANY, MAIN_TABLE, KernelRoute, RouteKind, RoutingRule
+
+FAMILIES = {4: AF_INET, 6: AF_INET6}
+_KINDS: dict[int, RouteKind] = {rtnl.rt_type["local"]: "local", rtnl.rt_type["unreachable"]: "unreachable"}
+_FIB_RULE_INVERT = 2
+_ALL_BITS = 0xFFFFFFFF
+
+
+def message(message_class: type[nlmsg], **values: object) -> nlmsg:
+    """Names in lower case are fields of the header, the others are attributes. Attributes that are None are left
+    out."""
+    made = message_class()
+    made.update({name: value for name, value in values.items() if name.islower()})
+    made["attrs"] = [(name, value) for name, value in values.items() if name.isupper() and value is not None]
+    return made
+
+
+def address_message(index: int, address: IPv4Interface | IPv6Interface) -> nlmsg:
+    # A WireGuard link cannot answer duplicate address detection. Without it, the address is usable at once.
+    flags = IFA_F_NODAD if address.version == 6 else 0
+    family, length = FAMILIES[address.version], address.network.prefixlen
+    return message(ifaddrmsg, family=family, prefixlen=length, flags=flags, index=index, IFA_LOCAL=str(address.ip))
+
+
+def read_address(address: nlmsg) -> IPv4Interface | IPv6Interface:
+    """On a link between two hosts, the attribute `address` is that of the other one."""
+    return ip_interface(f"{address.get('local') or address.get('address')}/{address['prefixlen']}")
+
+
+def new_route_message(route: KernelRoute) -> nlmsg:
+    """A route outside the main table has the widest scope. So the kernel never looks for a gateway behind it."""
+    metrics = {"attrs": [("RTAX_MTU", route.mtu)]} if route.mtu else None
+    scope = "host" if route.kind == "local" else "link" if route.table == MAIN_TABLE else "universe"
+    return route_message(route, scope, type=rtnl.rt_type[route.kind], RTA_METRICS=metrics)
+
+
+def route_message(route: KernelRoute, scope: str = "nowhere", **more: object) -> nlmsg:
+    """In a request to remove a route, the scope `nowhere` stands for any."""
+    return message(
+        rtmsg,
+        family=FAMILIES[route.prefix.version],
+        dst_len=route.prefix.prefixlen,
+        proto=PROTOCOL,
+        scope=rtnl.rt_scope[scope],
+        RTA_DST=str(route.prefix.network_address),
+        RTA_TABLE=route.table,
+        RTA_OIF=route.index or None,
+        RTA_PRIORITY=route.metric,
+        **more,
+    )
+
+
+def read_route(route: nlmsg) -> KernelRoute:
+    address = route.get("dst", "0.0.0.0" if route["family"] == AF_INET else "::")
+    kind = _KINDS.get(route["type"], "unicast")
+    return KernelRoute(
+        route.get("table"),
+        ip_network(f"{address}/{route['dst_len']}"),
+        0 if kind == "unreachable" else route.get("oif", 0),
+        route.get("priority", 0),
+        route.get(("metrics", "mtu"), 0),
+        kind,
+    )
+
+
+def is_default_route(encoded: memoryview) -> bool:
+    """The second byte of a route is the length of its prefix."""
+    return encoded[HEADER_BYTES + 1] == 0
+
+
+def read_hops(route: nlmsg) -> Iterator[tuple[int, IPv4Address | IPv6Address | None]]:
+    """The index of the link, and the gateway, of each next hop."""
+    for hop in route.get("multipath") or [route]:
+        gateway = hop.get_attr("RTA_GATEWAY")
+        yield hop.get("oif", 0), ip_address(gateway) if gateway else None
+
+
+def rule_message(rule: RoutingRule) -> nlmsg:
+    source, _, source_length = rule.source.partition("/")
+    destination, _, destination_length = rule.destination.partition("/")
+    mark = DIRECT_MARK if rule.unmarked else rule.mark
+    actions = ((rule.table, FR_ACT_TO_TBL), (rule.goto, FR_ACT_GOTO), (rule.refuses, FR_ACT_UNREACHABLE))
+    return message(
+        fibmsg,
+        family=FAMILIES[rule.family],
+        src_len=int(source_length or 0),
+        dst_len=int(destination_length or 0),
+        tos=rule.tos,
+        action=next((action for is_set, action in actions if is_set), FR_ACT_NOP),
+        flags=_FIB_RULE_INVERT if rule.unmarked else 0,
+        FRA_PRIORITY=rule.priority,
+        FRA_PROTOCOL=PROTOCOL,
+        FRA_TABLE=rule.table or None,
+        FRA_GOTO=rule.goto or None,
+        FRA_SRC=source or None,
+        FRA_DST=destination or None,
+        FRA_SUPPRESS_PREFIXLEN=rule.suppress if rule.suppress != ANY else None,
+        FRA_FWMARK=mark if mark != ANY else None,
+        FRA_FWMASK=_ALL_BITS if mark != ANY else None,
+        FRA_IP_PROTO=rule.protocol or None,
+        FRA_SPORT_RANGE=_range(rule.source_port) if rule.source_port else None,
+        FRA_DPORT_RANGE=_range(rule.destination_port) if rule.destination_port else None,
+        FRA_UID_RANGE=_range(rule.user) if rule.user != ANY else None,
+    )
+
+
+def read_rule(rule: nlmsg) -> RoutingRule:
+    mark = rule.get("fwmark", 0) if rule.get("fwmask") else ANY
+    inverted = bool(rule["flags"] & _FIB_RULE_INVERT)
+    suppress = rule.get("suppress_prefixlen", _ALL_BITS)
+    return RoutingRule(
+        priority=rule.get("priority", 0),
+        table=rule.get("table") if rule["action"] == FR_ACT_TO_TBL else 0,
+        goto=rule.get("goto", 0),
+        refuses=rule["action"] == FR_ACT_UNREACHABLE,
+        suppress=ANY if suppress == _ALL_BITS else suppress,
+        family=4 if rule["family"] == AF_INET else 6,
+        source=f"{ip_address(rule.get('src'))}/{rule['src_len']}" if rule["src_len"] else "",
+        destination=f"{ip_address(rule.get('dst'))}/{rule['dst_len']}" if rule["dst_len"] else "",
+        mark=ANY if inverted else mark,
+        unmarked=inverted and mark == DIRECT_MARK,
+        protocol=rule.get("ip_proto", 0),
+        source_port=_first(rule.get("sport_range"), 0),
+        destination_port=_first(rule.get("dport_range"), 0),
+        tos=rule["tos"],
+        user=_first(rule.get("uid_range"), ANY),
+    )
+
+
+def _range(number: int) -> str:
+    return f"{number}:{number}"
+
+
+def _first(numbers: str | None, default: int) -> int:
+    return int(numbers.partition(":")[0]) if numbers else default

@@ -1,0 +1,30 @@
+"""The rules of a mesh in memory, for interfaces that exist only there."""
+
+from __future__ import annotations
+
+from smeg.rules.access import Target, Targets
+from smeg.rules.entities import Network
+from smeg.rules.services import Service
+
+
+class DryRunRulesTable:
+    """Stands for the table of nftables."""
+
+    def __init__(self, interface: str) -> None:
+        self._exists = False
+        self._targets: Targets | None = None
+
+    def block_if_missing(self) -> None:
+        if not self._exists:
+            self.enforce((Target((), is_self=True),))
+
+    def enforce(self, targets: Targets | None) -> None:
+        """Allow exactly this access, or everything for None."""
+        self._exists, self._targets = True, targets
+
+    def remove(self) -> None:
+        self._exists, self._targets = False, None
+
+    def allows(self, source: Network, service: Service) -> bool:
+        """Whether a source may begin a connection to this host itself."""
+        return self._targets is None or any(each.is_self and each.allows(source, service) for each in self._targets)

@@ -1,0 +1,177 @@
+"""The settings of the kernel, and the openings in other firewalls, that let the packets of the meshes pass.
+
+Linux forwards a packet if forwarding is on for the interface by which it arrives. For IPv6 there is such a setting only
+since Linux 6.17; before, it is on or off for the whole host. Between members, the interfaces of the meshes are enough.
+For a share or an exit the answers arrive by other interfaces, so those are *opened*, too. The packet path lets nothing
+pass from an opened interface but the traffic of the meshes. The switch for the whole host stays with its owner wherever
+possible: a program such as Docker that turns it on later gets what it expects.
+
+Source: the kernel's Documentation/networking/ip-sysctl.rst.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from smeg.host.layout import Layout
+from smeg.model.exits import DNS_PORT
+from smeg.model.forwarding import Mode
+from smeg.model.host_plan import HostLink, MeshOnHost, Sysctls
+from smeg.model.openings import Opening
+
+WHOLE_HOST = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding"}
+_ON = "1"
+_STRICT = 1
+_LOOSE = "2"
+_ALSO_AS_ROUTER = "2"
+
+
+def forwarding_of(interface: str, family: int) -> str:
+    """The name of the setting."""
+    return f"ipv4/conf/{interface}/forwarding" if family == 4 else f"ipv6/conf/{interface}/force_forwarding"
+
+
+def forwards(sysctls: Sysctls, interface: str, family: int) -> bool:
+    """Whether packets that arrive by this interface are forwarded."""
+    by_whole_host = family == 6 and sysctls.get(WHOLE_HOST[6]) == _ON
+    return by_whole_host or sysctls.get(forwarding_of(interface, family)) == _ON
+
+
+@dataclass(frozen=True)
+class Forwarding:
+    """`is_filtered`: the table of the packet path is in the kernel. Without it, commands open nothing."""
+
+    layout: Layout
+    is_filtered: bool
+
+    @property
+    def _owners(self) -> Sysctls:
+        return self.layout.facts.sysctls
+
+    # The packets that have to pass.
+
+    def between_members(self, mesh: MeshOnHost, family: int) -> bool:
+        if family == 6:
+            return mesh.forwards_between_members
+        return mesh.phones is not None and self.is_filtered and self.layout.settings.forwarding is not Mode.NONE
+
+    def beyond(self, mesh: MeshOnHost, family: int) -> bool:
+        """Whether members reach networks outside the meshes through this host."""
+        if family == 6:
+            return self._by_command(6) or self._by_configuration
+        return self._by_command(4) and mesh.address is not None
+
+    def _by_command(self, family: int) -> bool:
+        layout = self.layout
+        is_offered = layout.is_exit or any(each.version == family for each in layout.shares)
+        return is_offered and self.is_filtered and any(family == 6 or mesh.address for mesh in layout.meshes)
+
+    @property
+    def _by_configuration(self) -> bool:
+        layout = self.layout
+        return bool(layout.advertised) or (layout.advertises_default and not layout.is_exit)
+
+    # Interfaces outside the meshes.
+
+    def outer_links(self, family: int) -> list[HostLink]:
+        """The interfaces by which answers to members can arrive."""
+        links = self.layout.facts.links
+        return [each for each in links if family in (*each.default_routes, *(one.version for one in each.addresses))]
+
+    def opened(self, family: int) -> list[str]:
+        """The interfaces on which only smegmesh has turned on forwarding."""
+        if not self._opens(family):
+            return []
+        if family == 6 and not self._has_ipv6_setting_per_interface:
+            # A container engine that starts later finds forwarding on, and relies on it.
+            return [link.name for link in self.layout.facts.links if not link.is_for_containers]
+        return [link.name for link in self.outer_links(family) if not forwards(self._owners, link.name, family)]
+
+    def inside(self, family: int) -> list[str]:
+        """The interfaces with machines for which this host is the router, by the will of its owner."""
+        links, opened = self.layout.facts.links, self.opened(family)
+        has_uplink = any(link.default_routes for link in links)
+        return [
+            link.name
+            for link in self.outer_links(family)
+            if link.is_for_containers or (has_uplink and not link.default_routes and not link.is_tunnel)
+            if forwards(self._owners, link.name, family) and link.name not in opened
+        ]
+
+    def _opens(self, family: int) -> bool:
+        if family == 6 and (self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router):
+            return False
+        return self._by_command(family) and self._owners.get(WHOLE_HOST[family]) != _ON
+
+    @property
+    def _has_ipv6_setting_per_interface(self) -> bool:
+        return forwarding_of("all", 6) in self._owners
+
+    @property
+    def _is_ipv6_router(self) -> bool:
+        """Whether `forwarding: host` turns on forwarding for the whole host, for good."""
+        meshes = self.layout.meshes
+        between = any(mesh.forwards_between_members for mesh in meshes) and not self._has_ipv6_setting_per_interface
+        return self.layout.settings.forwarding is Mode.HOST and bool(meshes) and (between or self._by_configuration)
+
+    # Settings.
+
+    def sysctls(self) -> Sysctls:
+        wanted = dict([*self._reverse_path(), *self._forwarding(4), *self._forwarding(6)])
+        return {name: value for name, value in wanted.items() if name in self._owners}
+
+    def lasting_sysctls(self) -> frozenset[str]:
+        return frozenset(dict(self._whole_host_ipv6()) if self._is_ipv6_router else ())
+
+    def _forwarding(self, family: int) -> Iterator[tuple[str, str]]:
+        if family == 6:
+            if self._owners.get(WHOLE_HOST[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
+                return
+            if self._is_ipv6_router or (self._opens(6) and not self._has_ipv6_setting_per_interface):
+                yield from self._whole_host_ipv6()
+                return
+        meshes = (
+            mesh for mesh in self.layout.meshes if self.between_members(mesh, family) or self.beyond(mesh, family)
+        )
+        for interface in (*(mesh.interface for mesh in meshes), *self.opened(family)):
+            yield forwarding_of(interface, family), _ON
+
+    def _whole_host_ipv6(self) -> Iterator[tuple[str, str]]:
+        """A host that forwards ignores router advertisements by default, and would lose a default route from one."""
+        accepting = (name for name, value in self._owners.items() if name.endswith("/accept_ra") and value == _ON)
+        yield from ((name, _ALSO_AS_ROUTER) for name in accepting)
+        yield WHOLE_HOST[6], _ON
+
+    def _reverse_path(self) -> Iterator[tuple[str, str]]:
+        """A strict `rp_filter` drops a packet unless the route to its sender leads back by the same interface."""
+        for mesh in self.layout.meshes:
+            if mesh.address is not None and (mesh.shared or self.layout.keeps_in) and self._is_strict(mesh.interface):
+                # WireGuard has checked the sender already.
+                yield f"ipv4/conf/{mesh.interface}/rp_filter", _LOOSE
+        links = self.layout.facts.links if 4 in self.layout.kept_in else ()
+        for name in filter(self._is_strict, (link.name for link in links)):
+            # The filter stays strict. With this it sees the mark of the packets that bypass the exit.
+            yield f"ipv4/conf/{name}/src_valid_mark", _ON
+
+    def _is_strict(self, interface: str) -> bool:
+        return max(int(self._owners.get(f"ipv4/conf/{name}/rp_filter", 0)) for name in ("all", interface)) == _STRICT
+
+    # The firewalls of other programs.
+
+    def openings(self) -> Iterator[Opening]:
+        layout = self.layout
+        for mesh, family in ((mesh, family) for mesh in layout.meshes for family in (4, 6)):
+            between, beyond = self.between_members(mesh, family), self.beyond(mesh, family)
+            if between or beyond:
+                own = (mesh.overlay, mesh.address.network if mesh.address is not None else None, mesh.phones)
+                routed = (each for each in (*own, *mesh.bridged, *mesh.shared) if each is not None)
+                yield Opening(
+                    mesh.interface,
+                    family,
+                    between,
+                    beyond,
+                    behind=tuple(each for each in layout.invited if each.version == family) if beyond else (),
+                    routed=tuple(each for each in routed if each.version == family),
+                    dns_port=DNS_PORT if layout.is_exit and beyond else 0,
+                )

@@ -1,0 +1,200 @@
+"""The networks and interfaces around a host, under the names by which its rules know them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from functools import cached_property
+from ipaddress import IPv4Address, IPv4Network, ip_network
+
+from smeg.errors import Problem
+from smeg.model.host_plan import Address, HostFacts, HostLink, HostSettings, MeshOnHost
+from smeg.model.ipv4 import is_private
+from smeg.model.kernel_routing import Network
+from smeg.model.load_sharing import DEFAULT
+from smeg.model.shares import Share, range_of
+from smeg.routing.problems import ipv4_clash
+
+_NOT_INTERNET = ("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16",
+                 "224.0.0.0/4", "255.255.255.255", "::1", "fc00::/7", "fe80::/10", "ff00::/8")  # fmt: skip
+NOT_INTERNET = tuple(map(ip_network, _NOT_INTERNET))
+"""RFC 1918, RFC 3927, RFC 6598, RFC 4193, RFC 4291."""
+
+
+@dataclass(frozen=True)
+class Layout:
+    """`keeps_in`: internet traffic has to take an exit. `meshes` have no IPv4 where it would clash."""
+
+    settings: HostSettings
+    meshes: tuple[MeshOnHost, ...]
+    facts: HostFacts
+    keeps_in: bool
+
+    # The use of an exit.
+
+    @property
+    def kept_in(self) -> tuple[int, ...]:
+        """The families whose internet traffic takes an exit. `acceptDefaults` is only about IPv6."""
+        if not self.keeps_in:
+            return ()
+        return (4, 6) if self.settings.exit.use else (6,)
+
+    @property
+    def keeps_dns_in(self) -> bool:
+        """Whether queries take the exit even if they are meant for a server that is `near`."""
+        return 4 in self.kept_in and not self.settings.exit.local_names
+
+    @cached_property
+    def near(self) -> list[Network]:
+        """The destinations that do not take an exit."""
+        return [*NOT_INTERNET, *self.offered]
+
+    @cached_property
+    def direct_dns(self) -> list[Network]:
+        """The DNS servers that are asked directly. The queries of one in a container take the exit in turn."""
+        return _networks(link for link in self.facts.links if link.is_for_containers or not self.keeps_dns_in)
+
+    # The networks that this host offers.
+
+    @property
+    def is_exit(self) -> bool:
+        """Whether `exit offer` has made this host an exit. `advertiseDefaults` leaves the setup to the user."""
+        return self.settings.exit.offer is True
+
+    @property
+    def advertises_default(self) -> bool:
+        return DEFAULT in self.settings.routes.behind
+
+    @cached_property
+    def shares(self) -> list[Network]:
+        """The networks of `smeg-cli share`."""
+        return [*(share.network for share in self.settings.shared.ipv4), *self.settings.shared.ipv6]
+
+    @cached_property
+    def advertised(self) -> list[Network]:
+        """The networks of the key `advertise`."""
+        return sorted(self.settings.routes.behind - {DEFAULT, *self.settings.shared.ipv6})
+
+    @cached_property
+    def offered(self) -> list[Network]:
+        return [*self.shares, *self.advertised]
+
+    @cached_property
+    def both_ways(self) -> list[Network]:
+        return [each for each in self.shares if each in self.settings.shared.both_ways]
+
+    @cached_property
+    def invited(self) -> list[Network]:
+        """The networks whose machines may begin connections to members, as themselves."""
+        return [*self.both_ways, *self.advertised]
+
+    @cached_property
+    def translated(self) -> list[Network]:
+        """The shared networks in which members appear with an address of this host."""
+        shared = self.settings.shared
+        ipv6 = (network for network, is_translated in shared.ipv6.items() if is_translated)
+        return [*(share.network for share in shared.ipv4 if share.translated), *ipv6]
+
+    @cached_property
+    def closed_to_users(self) -> list[Network]:
+        """The networks that an exit does not open. Public addresses next to it are part of the internet. But a home has
+        public IPv6 addresses, too, and relies on its router to protect them."""
+        homes = (link for link in self.facts.links if 6 not in link.default_routes or _has_private_ipv4(link))
+        return [*NOT_INTERNET, *(each for each in _networks(homes) if each.version == 6)]
+
+    def ranges(self) -> Iterator[tuple[MeshOnHost, Share, IPv4Network]]:
+        """The shares of this host that have a range, in each mesh."""
+        for mesh in self.meshes:
+            for share in mesh.shares:
+                if mesh.address is not None and (part := range_of(mesh.address.network, share)):
+                    yield mesh, share, part
+
+    def own_in_ranges(self) -> Iterator[tuple[MeshOnHost, IPv4Address]]:
+        """The addresses in the ranges that stand for this host itself."""
+        for mesh, share, part in self.ranges():
+            for address in (each.ip for link in self.facts.links for each in link.addresses):
+                if address in share.network:
+                    yield mesh, part[int(address) - int(share.network.network_address)]
+
+    # The meshes, and the networks behind other members.
+
+    @cached_property
+    def own_meshes(self) -> list[Network]:
+        ipv4 = (mesh.address.network for mesh in self.meshes if mesh.address is not None)
+        return [*(mesh.overlay for mesh in self.meshes), *ipv4, *self.phones]
+
+    @cached_property
+    def phones(self) -> list[Network]:
+        return [mesh.phones for mesh in self.meshes if mesh.phones is not None]
+
+    @cached_property
+    def shared(self) -> list[Network]:
+        return [network for mesh in self.meshes for network in mesh.shared]
+
+    @cached_property
+    def hidden_servers(self) -> list[Network]:
+        """The gateways and DNS servers of this host whose addresses are also in a shared network."""
+        return [host for host in map(ip_network, self.facts.servers) if _within(host, self.shared)]
+
+    @cached_property
+    def public_links(self) -> list[Network]:
+        """The networks with public addresses that this host is in, and does not offer."""
+        return [network for network in _networks(self.facts.links) if not _within(network, self.near)]
+
+    def networks(self) -> Mapping[str, Collection[Network]]:
+        """The sets of networks in the rules."""
+        own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_in_ranges())]
+        own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
+        return {
+            "own": list(map(ip_network, own)),
+            "meshes": [*self.own_meshes, *(network for mesh in self.meshes for network in mesh.bridged)],
+            "phones": self.phones,
+            "shared": self.shared,
+            "local": [*_networks(self.facts.links), *self.hidden_servers],
+            "public_links": self.public_links,
+            "near": self.near,
+            "direct_dns": self.direct_dns,
+            "offered": self.offered,
+            "invited": self.invited,
+            "both_ways": self.both_ways,
+            "translated": self.translated,
+            "closed_to_users": self.closed_to_users,
+        }
+
+
+def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[list[MeshOnHost], dict[str, Problem]]:
+    """The meshes, without IPv4 where that would hide another network of the host, and the problems of those by
+    interface. A wider route is no clash, because the longer prefix wins. A mesh with an exit has the first choice."""
+    addresses = (IPv4Network(each.ip) for link in facts.links for each in link.addresses if each.version == 4)
+    taken = [*facts.ipv4_routes, *addresses]
+    result, clashes = [], {}
+    for mesh in sorted(meshes, key=lambda mesh: (not mesh.has_ipv4_exit, mesh.id)):
+        if mesh.address is not None and _contains_any(mesh.address.network, taken):
+            narrow = [each for each in taken if each.prefixlen >= mesh.address.network.prefixlen]
+            clashes[mesh.interface] = ipv4_clash(mesh.address.network, narrow)
+            mesh = replace(mesh, address=None)
+        if mesh.address is None:
+            ipv6 = tuple(each for each in mesh.shared if each.version == 6)
+            mesh = replace(mesh, has_ipv4_exit=False, shared=ipv6, shares=(), phones=None)
+        else:
+            if mesh.phones is not None and _contains_any(mesh.phones, taken):
+                mesh = replace(mesh, phones=None)
+            taken += [mesh.address.network] if mesh.address is not None else []
+        result.append(mesh)
+    return result, clashes
+
+
+def _contains_any(network: IPv4Network, others: Iterable[IPv4Network]) -> bool:
+    return any(each.subnet_of(network) for each in others)
+
+
+def _within(network: Network, others: Iterable[Network]) -> bool:
+    return any(network.network_address in each and network.prefixlen >= each.prefixlen for each in others)
+
+
+def _networks(links: Iterable[HostLink]) -> list[Network]:
+    return [address.network for link in links for address in link.addresses]
+
+
+def _has_private_ipv4(link: HostLink) -> bool:
+    return any(isinstance(each.ip, IPv4Address) and is_private(IPv4Network(each.ip)) for each in link.addresses)

@@ -1,0 +1,138 @@
+"""Collects the inputs of the plan for a host from the messages of the other actors."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from ipaddress import IPv6Network
+
+from smeg import messages as m
+from smeg.config.keys import DEFAULT_GOSSIP_PORT
+from smeg.core import Message
+from smeg.documents.addresses import overlay_prefix
+from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.host.nft_text import collapsed
+from smeg.model import ipv4
+from smeg.model.host_plan import HostSettings, MeshOnHost
+from smeg.model.load_sharing import DEFAULT, OVERLAY_BITS, is_part_of_default
+from smeg.model.members import Members
+from smeg.routing.problems import exit_gone
+
+_ALL_INPUTS = frozenset({m.RoutesChanged, m.StaticClientsServed, m.ForwardingNeeded})
+
+
+@dataclass(slots=True)
+class _Mesh:
+    on_host: MeshOnHost
+    members: Members
+    exits: tuple[NodeKey, ...] = ()
+    """The exits that this node uses there."""
+    awaited: frozenset[type[Message]] = _ALL_INPUTS
+
+
+class HostMeshes:
+    """`kept_in`: an earlier daemon has kept internet traffic inside the tunnel to an exit."""
+
+    def __init__(self, settings: HostSettings, kept_in: bool) -> None:
+        self.settings = settings
+        self.keeps_in = kept_in
+        """Whether internet traffic has to take an exit. After `smeg-cli exit use` it does at once, even if there is no
+        exit yet. With `acceptDefaults`, this begins with the first exit."""
+        self.last_exit = ""
+        """The name of the exit that was used last."""
+        self.interfaces: set[str] = set()
+        """All interfaces that this daemon has had, also with former keys."""
+        self.gossip_ports = frozenset({DEFAULT_GOSSIP_PORT})
+        self.dns = m.ExitDnsServed(frozenset())
+        self._meshes: dict[str, _Mesh] = {}
+        self._decide_on_exit()
+
+    def handle(self, message: Message) -> None:
+        match message:
+            case m.HostConfigured():
+                self.settings = message.settings
+                if not self.settings.exit.offer:
+                    self.dns = m.ExitDnsServed(frozenset())
+            case m.InterfacesLeft():
+                self.interfaces |= message.names
+            case m.GossipReady():
+                self.gossip_ports = frozenset({message.port, DEFAULT_GOSSIP_PORT} - {0})
+            case m.ExitDnsServed():
+                self.dns = message
+            case m.MeshStopped():
+                self._meshes.pop(message.mesh, None)
+            case m.MembersChanged():
+                self._mesh(message.mesh).members = message.members
+            case m.DeviceReady() | m.RoutesChanged() | m.StaticClientsServed() | m.ForwardingNeeded():
+                self._update(self._mesh(message.mesh), message)
+        self._decide_on_exit()
+
+    def _mesh(self, mesh: str) -> _Mesh:
+        if mesh not in self._meshes:
+            self._meshes[mesh] = _Mesh(MeshOnHost(mesh, "", overlay_prefix(mesh)), Members())
+        return self._meshes[mesh]
+
+    def _update(self, mesh: _Mesh, message: Message) -> None:
+        mesh.awaited -= {type(message)}
+        match message:
+            case m.DeviceReady():
+                mesh.on_host = replace(mesh.on_host, interface=message.interface)
+                self.interfaces |= {message.interface, message.former_interface} - {""}
+            case m.RoutesChanged():
+                mesh.on_host = _with_routes(mesh.on_host, message)
+                mesh.exits = tuple(route.via for route in message.routes if route.prefix == DEFAULT)
+            case m.StaticClientsServed():
+                phones = ipv4.static_client_network(message.mesh) if message.clients else None
+                mesh.on_host = replace(mesh.on_host, phones=phones)
+            case m.ForwardingNeeded():
+                mesh.on_host = replace(mesh.on_host, forwards_between_members=message.between_members)
+
+    def _decide_on_exit(self) -> None:
+        is_due = self.keeps_in or self.settings.exit.use is True or self._has_exit()
+        self.keeps_in = self.settings.routes.uses_exit and is_due
+        meshes = self._meshes.values()
+        names = (mesh.members[key].record.name for mesh in meshes for key in mesh.exits if key in mesh.members)
+        self.last_exit = min(names, default=self.last_exit) if self.keeps_in else ""
+
+    def on_host(self) -> tuple[MeshOnHost, ...]:
+        """The meshes that have an interface."""
+        found = (mesh.on_host for _, mesh in sorted(self._meshes.items()) if mesh.on_host.interface)
+        return tuple(replace(each, answers_dns=each.interface in self.dns.interfaces) for each in found)
+
+    def knows(self, interfaces: Collection[str]) -> bool:
+        """Whether all inputs have come for these interfaces."""
+        incomplete = {mesh.on_host.interface for mesh in self._meshes.values() if mesh.awaited}
+        return set(interfaces) <= self.interfaces - incomplete
+
+    def awaits_exit(self) -> bool:
+        """Whether traffic has to take an exit, but there is none yet for one of its families."""
+        if self.keeps_in and self.settings.exit.use:
+            return not any(mesh.on_host.has_ipv4_exit for mesh in self._meshes.values())
+        return self.keeps_in and not self._has_exit()
+
+    def blocked_problem(self) -> Problem | None:
+        """The problem that internet traffic is blocked, because there is no exit."""
+        if not self.keeps_in or self.settings.exit.or_direct or self._has_exit():
+            return None
+        return exit_gone(self.last_exit, self.settings.exit.use is True)
+
+    def _has_exit(self) -> bool:
+        return any(mesh.exits for mesh in self._meshes.values())
+
+
+def _with_routes(mesh: MeshOnHost, chosen: m.RoutesChanged) -> MeshOnHost:
+    networks = (route.prefix for route in chosen.routes if not route.overlay and not is_part_of_default(route.prefix))
+    bridged = {_mesh_of(route.prefix) for route in chosen.routes if route.overlay} - {mesh.overlay}
+    return replace(
+        mesh,
+        address=chosen.address,
+        has_ipv4_exit=any(route.prefix == ipv4.EVERYTHING for route in chosen.ipv4),
+        shared=(*chosen.beyond, *collapsed(networks, 6)),
+        bridged=tuple(sorted(bridged)),
+        shares=chosen.shares,
+    )
+
+
+def _mesh_of(part: IPv6Network) -> IPv6Network:
+    return part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen))

@@ -1,0 +1,129 @@
+"""Writes tables, chains and sets in the language of nftables.
+
+Every table has to load with the oldest nftables and Linux in `docs/installing.md`, and without the names in
+`/etc/protocols` and `/etc/services`, which a minimal system lacks. `tests/edges/test_every_table.py` loads each kind.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from ipaddress import IPv4Network, IPv6Network, collapse_addresses
+
+from smeg.model.host_plan import Filter
+from smeg.model.kernel_routing import Network
+
+MESHES = '"smeg-*"'
+"""The interfaces of all meshes, as a pattern in a rule."""
+FAMILIES = {4: "ip", 6: "ip6"}
+_SET = re.compile(r"\b(saddr|daddr|iifname) (!= )?@(\w+)")
+
+
+def table_name(interface: str) -> str:
+    """The name of the table for an interface. nftables accepts only ASCII."""
+    return interface if interface.isascii() else interface.encode("punycode").decode()
+
+
+def only(family: int) -> str:
+    """The beginning of a rule for one family."""
+    return f"meta nfproto ipv{family}"
+
+
+def can_be_named(interface: str) -> bool:
+    """Whether a rule can name this interface. nftables has no way to escape characters."""
+    return interface.isprintable() and not set(interface) & set('"*\\')
+
+
+def chain(name: str, rules: Iterable[str]) -> str:
+    """The text of a chain. Empty rules are left out."""
+    lines = "".join(f"    {rule}\n" for rule in rules if rule)
+    return f"  chain {name} {{\n{lines}  }}\n"
+
+
+def base_chain(name: str, hook: str, rules: Iterable[str]) -> str:
+    """The text of a chain that the kernel calls. `hook` is, for example, `filter hook input priority filter`."""
+    return chain(name, [f"type {hook}; policy accept;", *rules])
+
+
+def contents(wanted: Filter) -> str:
+    """The text between the braces of a table."""
+    return "".join(_large_set(name, elements) for name, elements in wanted.sets.items()) + wanted.chains
+
+
+def changed_elements(table: str, before: Filter, after: Filter) -> str:
+    """Input for `nft` that changes only the elements that differ. Empty if the chains differ, too."""
+    if before.chains != after.chains:
+        return ""
+    return "".join(
+        f"{verb} element inet {table} {name} {{ {', '.join(sorted(changed))} }}\n"
+        for name, elements in after.sets.items()
+        for verb, changed in (("delete", before.sets[name] - elements), ("add", elements - before.sets[name]))
+        if changed
+    )
+
+
+def _large_set(name: str, elements: Collection[str]) -> str:
+    """With a size, the kernel need not pause to grow the set. When a set outgrows it, the table is replaced."""
+    size = 2 * len(elements) + 16
+    kind = "ipv4_addr" if name.endswith("4") else "ipv6_addr"
+    return f"  set {name} {{ type {kind}; size {size}; elements = {{ {', '.join(sorted(elements))} }}; }}\n"
+
+
+def collapsed(networks: Iterable[Network], family: int) -> list[Network]:
+    """The networks of one family, sorted, and without overlaps."""
+    if family == 4:
+        return list(collapse_addresses(each for each in networks if isinstance(each, IPv4Network)))
+    return list(collapse_addresses(each for each in networks if isinstance(each, IPv6Network)))
+
+
+class TableForBothFamilies:
+    """Writes a table whose rules are written once for IPv4 and IPv6.
+
+    A rule names a set of `networks` as in `daddr @near`, and one of `interfaces` as in `iifname @inside`. It becomes
+    one rule for each family. A rule that can match nothing is left out, and so is a chain without rules.
+    """
+
+    def __init__(
+        self, networks: Mapping[str, Collection[Network]], interfaces: Mapping[str, Mapping[int, Collection[str]]]
+    ) -> None:
+        self._networks = networks
+        self._interfaces = interfaces
+        self._sets: dict[str, str] = {}
+        self._chains: list[str] = []
+
+    def add_chain(self, name: str, hook: str, rules: Iterable[str]) -> None:
+        """Without a `hook`, only other chains lead to this one."""
+        if written := [each for rule in rules if rule for each in self._for_each_family(rule)]:
+            self._chains.append(base_chain(name, hook, written) if hook else chain(name, written))
+
+    def text(self) -> str:
+        return "".join([*self._sets.values(), *self._chains])
+
+    def _for_each_family(self, rule: str) -> Iterator[str]:
+        named = _SET.findall(rule)
+        if not named:
+            yield rule
+            return
+        for family in [each for each in FAMILIES if rule.startswith(only(each))] or FAMILIES:
+            if all(negated or self._elements(name, family) for _, negated, name in named):
+                yield self._for_family(rule.removeprefix(f"{only(family)} "), family)
+
+    def _for_family(self, rule: str, family: int) -> str:
+        def lookup(found: re.Match[str]) -> str:
+            field, negated, name = found.groups("")
+            self._define(name, family)
+            header = "" if field == "iifname" else f"{FAMILIES[family]} "
+            return f"{header}{field} {negated}@{name}{family}"
+
+        return f"{only(family)} {_SET.sub(lookup, rule)}"
+
+    def _define(self, name: str, family: int) -> None:
+        kind = "ifname" if name in self._interfaces else f"ipv{family}_addr; flags interval"
+        elements = ", ".join(self._elements(name, family))
+        listed = f" elements = {{ {elements} }};" if elements else ""
+        self._sets[f"{name}{family}"] = f"  set {name}{family} {{ type {kind};{listed} }}\n"
+
+    def _elements(self, name: str, family: int) -> list[str]:
+        if name in self._interfaces:
+            return [f'"{each}"' for each in sorted(self._interfaces[name][family])]
+        return [str(each) for each in collapsed(self._networks[name], family)]

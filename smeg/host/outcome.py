@@ -1,0 +1,178 @@
+"""Judges a host after its plan was applied: which problems it has, and which of its offers are set up."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from ipaddress import IPv6Network
+
+from smeg import messages as m
+from smeg.errors import Problem
+from smeg.host.forwarding import Forwarding, forwards
+from smeg.host.layout import Layout
+from smeg.model.forwarding import MESH_ADDRESSES_OPEN, TABLES_NOT_HELD
+from smeg.model.host_plan import HostPlan, MeshOnHost, Sysctls
+from smeg.model.ipv4 import mapped
+from smeg.model.load_sharing import DEFAULT
+from smeg.model.nftables_hint import nftables_hint
+from smeg.model.openings import PACKET_FILTER, Opening
+from smeg.routing.problems import EXIT_GONE, IPV4_CLASH
+
+EXIT_OPEN = "exit-open"
+"""The code of the problem that traffic can leave beside the exit."""
+EXIT_STAYS = "exit-stays"
+UNTRANSLATED = "exit-untranslated"
+"""The code of the problem that members get no answers from what this host offers."""
+NO_FORWARDING = "no-forwarding"
+NOT_SET_UP = "host-not-set-up"
+NO_PERMISSION = "no-permission"
+CODES = (
+    EXIT_GONE, EXIT_OPEN, EXIT_STAYS, UNTRANSLATED, NO_FORWARDING, NOT_SET_UP, NO_PERMISSION, IPV4_CLASH, PACKET_FILTER,
+    MESH_ADDRESSES_OPEN, TABLES_NOT_HELD,
+)  # fmt: skip
+"""The codes of the problems that are found here."""
+_IPV6_HINT = (
+    "set `forwarding: host` in the configuration, or run `sysctl net.ipv6.conf.all.forwarding=1` (first set "
+    "net.ipv6.conf.NAME.accept_ra=2 for the interface that gets its default route from a router)"
+)
+_IPV4_HINT = "run `sysctl net.ipv4.ip_forward=1`; for a container, add `--sysctl net.ipv4.ip_forward=1`"
+
+
+@dataclass(frozen=True, slots=True)
+class Applied:
+    """The errors of applying a plan. Each is empty if that part has worked."""
+
+    table_error: str = ""
+    is_still_kept_in: bool = False
+    """Whether the table in the kernel keeps traffic in, although that is no longer wanted."""
+    holding_error: str = ""
+    boot_problem: Problem | None = None
+    routing_problems: tuple[Problem, ...] = ()
+    sysctl_problem: Problem | None = None
+    sysctls: Sysctls = field(default_factory=dict)
+    """The values that the kernel has now."""
+    closed: Mapping[Opening, Problem] = field(default_factory=dict)
+
+    @property
+    def is_worth_retrying(self) -> bool:
+        """Whether something has failed that may work at the next attempt."""
+        is_missing = "is not installed" in self.table_error
+        return bool((self.table_error and not is_missing) or self.boot_problem or self.routing_problems or self.closed)
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """`dns_problem`: why the daemon cannot answer the queries of those who use this host as their exit."""
+
+    layout: Layout
+    plan: HostPlan
+    applied: Applied
+    dns_problem: Problem | None = None
+
+    @cached_property
+    def problems(self) -> list[Problem]:
+        return list(self._problems())
+
+    def _problems(self) -> Iterator[Problem]:
+        applied = self.applied
+        yield from self.exit_problems()
+        yield from self._table_problems()
+        yield from self.plan.clashes.values()
+        if applied.sysctl_problem is not None:
+            yield applied.sysctl_problem
+        for mesh in self.layout.meshes:
+            yield from filter(None, (self._not_forwarded(mesh, 4), self._not_forwarded(mesh, 6)))
+        yield from applied.closed.values()
+        if self.layout.is_exit and self.dns_problem is not None:
+            yield self.dns_problem
+
+    def exit_problems(self) -> Iterator[Problem]:
+        """The problems for which a command about the use of an exit fails."""
+        applied, error = self.applied, self.applied.table_error
+        if applied.is_still_kept_in:
+            yield Problem(EXIT_STAYS, f"the rules of the exit stay: {error}", nftables_hint(error))
+        if self.layout.keeps_in and error:
+            message = f"internet traffic can leave beside the exit, because nftables did not accept rules: {error}"
+            yield Problem(EXIT_OPEN, message, nftables_hint(error))
+        if problem := applied.boot_problem:
+            yield Problem(
+                EXIT_OPEN, f"the next boot does not follow the exit's setting: {problem.message}", problem.hint
+            )
+        for problem in applied.routing_problems:
+            yield Problem(NOT_SET_UP, f"a route or an address is missing: {problem.message}", problem.hint)
+
+    def _table_problems(self) -> Iterator[Problem]:
+        layout, error = self.layout, self.applied.table_error
+        if error and self.plan.packet_path is not None:
+            message = f"hosts on the local network can reach what listens on the mesh addresses of this host: {error}"
+            yield Problem(
+                MESH_ADDRESSES_OPEN, message, "install nftables, or have your firewall admit only smeg-* to them"
+            )
+        if error and (layout.is_exit or layout.shares or layout.phones):
+            yield _untranslated(error)
+        if error := self.applied.holding_error:
+            message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
+            yield Problem(TABLES_NOT_HELD, message, "tables that survive a reload need Linux 5.12 and libnftables")
+
+    def _not_forwarded(self, mesh: MeshOnHost, family: int) -> Problem | None:
+        forwarding = Forwarding(self.layout, is_filtered=not self.applied.table_error)
+        beyond = forwarding.beyond(mesh, family)
+        if not beyond and not forwarding.between_members(mesh, family):
+            return None
+        outer = [link.name for link in forwarding.outer_links(6)] if family == 6 else forwarding.opened(4)
+        if all(forwards(self.applied.sysctls, name, family) for name in (mesh.interface, *(outer if beyond else ()))):
+            return None
+        between = (
+            "what is behind it and the mesh" if beyond else f"members that reach each other through {mesh.interface}"
+        )
+        message = f"this host does not forward IPv{family} packets between {between}"
+        return Problem(NO_FORWARDING, message, _IPV4_HINT if family == 4 else _IPV6_HINT)
+
+    # Offers.
+
+    @cached_property
+    def offers(self) -> list[tuple[m.OffersChecked, Mapping[IPv6Network, Problem]]]:
+        """For each mesh, the offers that were checked, and the problem of each that has failed."""
+        found: list[tuple[m.OffersChecked, Mapping[IPv6Network, Problem]]] = []
+        for mesh in self.layout.meshes:
+            results = dict(self._check_offers(mesh))
+            failed = {network: problem for network, problem in results.items() if problem is not None}
+            reason = next((problem.message for problem in failed.values()), "")
+            found.append((m.OffersChecked(mesh.id, frozenset(results), frozenset(failed), reason), failed))
+        return found
+
+    def _check_offers(self, mesh: MeshOnHost) -> Iterator[tuple[IPv6Network, Problem | None]]:
+        """An offer is left out while it waits for the mesh's IPv4 address, or for the daemon's DNS server."""
+        layout, error = self.layout, self.applied.table_error
+        unfiltered = _untranslated(error) if error else None
+        ipv6 = self._fault(mesh, 6)
+        ipv4 = unfiltered or self.plan.clashes.get(mesh.interface) or self._fault(mesh, 4)
+        for network in layout.settings.routes.behind - {DEFAULT}:
+            yield network, (unfiltered if network in layout.shares else None) or ipv6
+        published = {share.network for share in mesh.shares}
+        for share in layout.settings.shared.ipv4:
+            if ipv4 is not None or share.network in published:
+                yield mapped(share.network), ipv4
+        if layout.is_exit:
+            has_ipv6 = layout.keeps_in or any(6 in link.default_routes for link in layout.facts.links)
+            fault = ipv4 or (ipv6 if has_ipv6 else None) or (None if mesh.answers_dns else self.dns_problem)
+            if fault is not None or (mesh.address is not None and mesh.answers_dns):
+                yield DEFAULT, fault
+        elif layout.advertises_default:
+            yield DEFAULT, ipv6
+
+    def _fault(self, mesh: MeshOnHost, family: int) -> Problem | None:
+        """A firewall that is left to its owner may accept the packets by rules that smegmesh does not understand."""
+        if family == 4 and self.applied.routing_problems:
+            return self.applied.routing_problems[0]
+        closed = self.applied.closed.items() if self.layout.settings.opens_firewalls else ()
+        own = (
+            problem for opening, problem in closed if (opening.interface, opening.family) == (mesh.interface, family)
+        )
+        return self._not_forwarded(mesh, family) or next(own, None)
+
+
+def _untranslated(error: str) -> Problem:
+    message = "this host cannot translate the addresses of members, because nftables did not accept rules"
+    return Problem(UNTRANSLATED, f"{message}: {error}", nftables_hint(error))

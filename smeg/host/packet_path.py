@@ -1,0 +1,289 @@
+"""The whole way of a packet through a host, for IPv4 and IPv6, and everything that smegmesh puts in that way.
+
+| Step | Packets that arrive | Packets of this host's programs |
+|---|---|---|
+| 1. guard | `_guard_addresses`: outsiders do not reach the mesh addresses. | |
+| 2. remember | `_remember_requests`: answers will leave the way that the request came. | |
+| 3. translate | `_translate_destinations`: ranges, and DNS queries | the same, after step 4 |
+| 4. mark | `_mark_arriving` | `_mark_own` |
+| 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
+| 6. filter | `_filter`: who may pass through this host. Then `rules_filter.py`: the rules of each mesh. | the same |
+| 7. translate | `_translate_sources` | the same |
+| 8. keep in | `_keep_in`: nothing leaves beside the exit. | the same |
+
+The functions in this file write the chains of the table `TABLE`. `layout.py` defines the sets that they name, such as
+`@near`. Three more things are on a host:
+
+- `forwarding.py` has the settings of the kernel, and the accept rules in the firewalls of other programs.
+- `plan.py` has the IPv4 addresses and routes. Those of IPv6 are in `smeg/edges/wireguard/routes.py`.
+- `smeg/edges/wireguard/relay_offload.py` passes on encrypted packets for others, before step 1.
+
+| Mark | On a packet | On a connection |
+|---|---|---|
+| exit | It takes the exit. | It runs through a mesh. |
+| direct | It takes the host's own routes: WireGuard, gossip, answers to the outside. | Its answers do. |
+| shared | It may take the routes to shared networks. | |
+| stale | | It began directly, and now would have to take the exit. Its next packet resets it. |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from smeg.host.forwarding import Forwarding
+from smeg.host.layout import Layout
+from smeg.host.nft_text import FAMILIES, MESHES, TableForBothFamilies, only
+from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
+from smeg.model.exits import ANY_DNS_SERVER, DNS_PORT, GOSSIP_DSCP
+from smeg.model.kernel_routing import DEAD_END
+
+TABLE = "smeg-packet-path"
+"""The name is longer than that of any interface, so it differs from the names of the tables with the rules."""
+KEEPING_IN = "exit_keeping_in"
+EXIT_CHAINS = (
+    "exit_requests", "exit_arriving_queries", "exit_own_queries", "exit_arriving", "exit_own", "exit_serving",
+    "exit_forwarded", "exit_refusing_own", "exit_refusing_forwarded", "exit_sources", KEEPING_IN,
+)  # fmt: skip
+"""The chains that exist for the use of an exit. Without them, the others go on working."""
+
+_EXIT = f"{EXIT_MARK:#x}"
+_DIRECT = f"{DIRECT_MARK:#x}"
+_SHARED = f"{SHARED_MARK:#x}"
+_STALE = f"{EXIT_MARK + 1:#x}"
+_TAKE_EXIT = f"meta mark set {_EXIT} accept"
+_GO_DIRECT = f"meta mark set {_DIRECT} accept"
+_STAY_DIRECT = f"ct mark set {_DIRECT} {_GO_DIRECT}"
+_FROM_MESH, _TO_MESH = f"iifname {MESHES}", f"oifname {MESHES}"
+_FROM_OUTSIDE = f'iifname != {MESHES} iifname != "lo"'
+_SENT = 'oifname != "lo"'
+_REQUEST, _ANSWER = "ct direction original", "ct direction reply"
+_TCP_OR_UDP = "meta l4proto { tcp, udp }"
+_QUERY = f"{_TCP_OR_UDP} th dport 53"
+_FIT_SEGMENTS = "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
+Chains = Iterator[tuple[str, str, list[str]]]
+"""The name, the hook and the rules of each chain."""
+
+
+def packet_path(layout: Layout) -> str:
+    """The contents of the table."""
+    forwarding = Forwarding(layout, is_filtered=True)
+    containers = [link.name for link in layout.facts.links if link.is_for_containers]
+    interfaces = {
+        "opened": {family: forwarding.opened(family) for family in (4, 6)},
+        "inside": {family: forwarding.inside(family) for family in (4, 6)},
+        "containers": {4: containers, 6: containers},
+    }
+    table = TableForBothFamilies(layout.networks(), interfaces)
+    steps = (
+        _guard_addresses, _remember_requests, _translate_destinations, _mark_arriving, _mark_own, _filter,
+        _translate_sources, _keep_in,
+    )  # fmt: skip
+    for name, hook, rules in (chain for step in steps for chain in step(layout)):
+        if name not in EXIT_CHAINS or 4 in layout.kept_in:
+            table.add_chain(name, hook, rules)
+        elif layout.kept_in and any(rules):
+            table.add_chain(name, hook, [f"{only(4)} accept", *rules])
+    return table.text()
+
+
+def _guard_addresses(layout: Layout) -> Chains:
+    """Linux accepts a packet for any of its addresses on every interface. So a neighbour could reach a service that
+    listens only on a mesh address, or claim to be in a network that is shared both ways."""
+    forged = f"{_FROM_OUTSIDE} saddr @both_ways fib saddr . iif oif missing"
+    rules = [
+        f"daddr @own {_FROM_OUTSIDE} saddr != @invited iifname != @containers drop",
+        f"daddr @meshes {forged} drop",
+        f"daddr @shared {forged} drop",
+    ]
+    yield "guard", "filter hook prerouting priority raw", rules
+
+
+def _remember_requests(layout: Layout) -> Chains:
+    # A machine in a shared network may come through the mesh, or by the host's own networks.
+    rules = [
+        f"saddr @shared {_FROM_MESH} {_REQUEST} ct mark set {_EXIT}",
+        f"saddr @shared {_FROM_OUTSIDE} {_REQUEST} ct mark 0 ct mark set {_DIRECT}",
+    ]
+    yield "requests", "filter hook prerouting priority mangle + 1", rules
+    # The mark on a packet for this host is for a strict `rp_filter`, which then finds the route back.
+    to_this_host = f"{_REQUEST} ct state new,established fib daddr type local"
+    rules = [
+        f"{_FROM_MESH} {_REQUEST} ct mark set {_EXIT}",
+        f"{_FROM_MESH} {_QUERY} {to_this_host} {_GO_DIRECT}",
+        f"{_FROM_MESH} accept",
+        'iifname "lo" accept',
+        # At an ephemeral port, only a SYN counts as a request. Otherwise the next packet of an open download would, or
+        # a datagram that a neighbour has forged, and the rest of that connection would leave directly.
+        f"{to_this_host} tcp flags & (syn | ack) == syn {_STAY_DIRECT}",
+        f"{to_this_host} {_TCP_OR_UDP} th dport < {layout.facts.first_ephemeral_port} {_STAY_DIRECT}",
+        f"{to_this_host} meta l4proto != {{ tcp, udp }} {_STAY_DIRECT}",
+        f"fib daddr type local {_GO_DIRECT}",
+        f"saddr != @near {_REQUEST} ct mark 0 ct mark set {_DIRECT}",
+        f'saddr != @near {_GO_DIRECT} comment "machines with public addresses do not take the exit"',
+    ]
+    yield "exit_requests", "filter hook prerouting priority mangle", rules
+
+
+def _translate_destinations(layout: Layout) -> Chains:
+    networks = dict(sorted((part, share.network) for _, share, part in layout.ranges()))
+    if layout.is_exit:
+        # Users of release 3 send their queries to any address.
+        rules = [f"ip daddr {part} accept" for part in networks]
+        rules.append(f"daddr != @meshes daddr != @offered {_FROM_MESH} {_QUERY} redirect to :{DNS_PORT}")
+        yield "queries", "nat hook prerouting priority dstnat - 10", rules
+    # The next chains come after those of container engines. So a published port also answers at this host's own address
+    # in a range, which is a local address.
+    arriving, own = "nat hook prerouting priority dstnat + 10", "nat hook output priority -90"
+    if pairs := ", ".join(f"{part} : {network}" for part, network in networks.items()):
+        to_network = f"dnat ip prefix to ip daddr map {{ {pairs} }}"
+        yield "ranges", arriving, [f"{_FROM_MESH} {to_network}", f"{only(4)} iifname @inside {to_network}"]
+        yield "own_ranges", own, [to_network]
+    if layout.keeps_dns_in:
+        # If the address of a local DNS server is also in a shared network, WireGuard would take its queries there.
+        hidden = f"daddr @shared daddr @local daddr != @direct_dns {_QUERY} meta mark != {_DIRECT}"
+        for name, hook, which in (("exit_arriving_queries", arriving, _FROM_OUTSIDE), ("exit_own_queries", own, _SENT)):
+            yield name, hook, [
+                f"{only(each.version)} {hidden} {which} dnat {FAMILIES[each.version]} to {each}"
+                for each in ANY_DNS_SERVER
+            ]  # fmt: skip
+
+
+def _mark_arriving(layout: Layout) -> Chains:
+    """A packet without a mark takes the exit if there is one, and never a route to a shared IPv4 network."""
+    rules = [
+        f"daddr @shared {_ANSWER} ct mark {_DIRECT} {_GO_DIRECT}",
+        f"daddr @shared {_ANSWER} ct mark {_EXIT} meta mark set {_SHARED}",
+        f"daddr @shared daddr != @local {_REQUEST} meta mark set {_SHARED}",
+    ]
+    yield "arriving", "filter hook prerouting priority dstnat + 30", rules
+    rules = [
+        f"{_ANSWER} ct mark {_DIRECT} {_GO_DIRECT}",
+        f"daddr @offered {_FROM_MESH} {_REQUEST} {_GO_DIRECT}",
+        f"daddr @public_links {_FROM_MESH} {_ANSWER} {_GO_DIRECT}",
+        f"{only(4)} daddr @near {_FROM_OUTSIDE} {_ANSWER} {_GO_DIRECT}",
+    ]
+    yield "exit_arriving", "filter hook prerouting priority dstnat + 20", rules
+
+
+def _mark_own(layout: Layout) -> Chains:
+    rules = [
+        f"daddr @shared {_ANSWER} ct mark {_DIRECT} {_GO_DIRECT}",
+        f"daddr @shared {_ANSWER} ct mark {_EXIT} meta mark 0 meta mark set {_SHARED}",
+    ]
+    yield "own", "route hook output priority mangle + 1", rules
+    gossip = f"dscp {GOSSIP_DSCP} meta skuid {layout.facts.user}"
+    rules = [
+        'oifname "lo" accept',
+        f'{_ANSWER} ct mark {_DIRECT} {_GO_DIRECT} comment "answers"',
+        f'meta mark {_DIRECT} {_STAY_DIRECT} comment "WireGuard, and the daemon"',
+        "daddr @meshes accept",
+        f"daddr @direct_dns {_QUERY} {_GO_DIRECT}",
+        f"{_QUERY} {_TAKE_EXIT}" if layout.keeps_dns_in else "",
+        "daddr @near accept",
+        f"icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }} {_GO_DIRECT}",
+        f'udp sport . udp dport {{ 68 . 67, 546 . 547 }} {_GO_DIRECT} comment "DHCP"',
+        f'ip {gossip} {_STAY_DIRECT} comment "gossip"',
+        f"ip6 {gossip} {_STAY_DIRECT}",
+        f"ct mark {_DIRECT} {_GO_DIRECT}",
+        f"ct mark != {_EXIT} tcp sport < {layout.facts.first_ephemeral_port} jump exit_serving",
+        _TAKE_EXIT,
+    ]
+    yield "exit_own", "route hook output priority mangle", rules
+    # These are answers to requests from before this table, such as those of ssh.
+    yield "exit_serving", "", [f"{_ANSWER} {_STAY_DIRECT}", f"ct state new tcp flags & (syn | rst) == 0 {_STAY_DIRECT}"]
+
+
+def _filter(layout: Layout) -> Chains:
+    # This chain marks the forwarded packets that the route has sent towards the exit.
+    rules = [
+        f"{_FROM_MESH} oifname != {MESHES} {_ANSWER} {_GO_DIRECT}",
+        f"{_FROM_MESH} oifname != {MESHES} ct status dnat {_GO_DIRECT}",
+        "" if layout.advertises_default else f"{_FROM_MESH} accept",
+        f"oifname != {MESHES} accept",
+        "daddr @meshes accept",
+        "daddr @shared accept",
+        f"daddr != @near {_REQUEST} {_TAKE_EXIT}",
+        f"{_QUERY} {_REQUEST} {_TAKE_EXIT}" if layout.keeps_dns_in else "",
+    ]
+    yield "exit_forwarded", "filter hook forward priority mangle", rules
+    # Only step 8 knows the last route of a packet, but nftables cannot reject there. It marks the connection as stale.
+    rules = [
+        'oifname "lo" accept',
+        f"ct mark {_STALE} meta l4proto tcp reject with tcp reset",
+        f"ct mark {_STALE} reject",
+        f'oifname "{DEAD_END}" meta mark != {{ {_DIRECT}, {_SHARED} }} reject with icmpx type no-route',
+    ]
+    yield "exit_refusing_own", "filter hook output priority filter", rules
+    yield "exit_refusing_forwarded", "filter hook forward priority filter - 20", rules
+
+    if layout.is_exit:
+        asked_directly = f"{_FROM_MESH} {_TCP_OR_UDP} th dport {DNS_PORT} {_REQUEST} ct status & dnat == 0"
+        yield "to_daemon", "filter hook input priority filter - 10", [f"{asked_directly} reject"]
+    rules = [
+        f"{_FROM_MESH} oifname != {MESHES} goto out_of_meshes",
+        f"{_FROM_MESH} accept",
+        f"{_TO_MESH} goto into_meshes",
+        f"iifname @opened {_ANSWER} accept",
+        "iifname @opened ct status dnat accept",
+        'iifname @opened drop comment "this host is no router between its own networks"',
+    ]
+    yield "passing", "filter hook forward priority filter - 10", rules
+    rules = [
+        f"{_ANSWER} accept",
+        'ct status dnat accept comment "ranges, and published ports"',
+        "daddr @offered accept",
+        *(["daddr != @closed_to_users accept"] if layout.is_exit else []),
+        *([f"{only(6)} accept"] if layout.advertises_default and not layout.is_exit else []),
+        "reject",
+    ]
+    yield "out_of_meshes", "", rules
+    rules = [
+        _FIT_SEGMENTS,
+        f"{_ANSWER} accept",
+        "saddr @invited accept",
+        f"saddr @offered meta mark {_EXIT} accept",
+        f'saddr @offered {_REQUEST} reject comment "shared one way"',
+        "iifname @opened saddr != @offered drop",
+    ]
+    yield "into_meshes", "", rules
+
+
+def _translate_sources(layout: Layout) -> Chains:
+    """A member accepts packets only from the addresses that it knows to be behind this host."""
+    rules = [
+        f"{_TO_MESH} meta mark != {_DIRECT} ct mark set {_EXIT}",
+        f"{_TO_MESH} meta mark {_EXIT} masquerade",
+    ]
+    yield "exit_sources", "nat hook postrouting priority srcnat - 10", rules
+    as_range = (
+        f'oifname "{mesh.interface}" iifname != {MESHES} snat ip prefix to ip saddr map {{ {share.network} : {part} }}'
+        for mesh, share, part in layout.ranges()
+        if share.translated and share.network in layout.both_ways
+    )
+    rules = [
+        *as_range,
+        f"saddr @phones {_FROM_MESH} {_TO_MESH} masquerade",
+        f"iifname @inside saddr != @invited {_TO_MESH} masquerade",
+        f"daddr @translated {_FROM_MESH} oifname != {MESHES} masquerade",
+        f'daddr @translated saddr @own oifname != {MESHES} masquerade comment "this host asks its own range"',
+        f"daddr != @near {_FROM_MESH} oifname != {MESHES} masquerade" if layout.is_exit else "",
+    ]
+    yield "sources", "nat hook postrouting priority srcnat - 5", rules
+
+
+def _keep_in(layout: Layout) -> Chains:
+    """Routes alone do not keep traffic in, because other programs remove them, or add rules that come before them."""
+    rules = [
+        f"{_TO_MESH} meta mark {_EXIT} ct mark != {_EXIT} ct mark set {_STALE} drop",
+        f"{_TO_MESH} meta mark {_EXIT} {_FIT_SEGMENTS}",
+    ]
+    if not layout.settings.exit.or_direct:
+        rules += [
+            f"{_TO_MESH} accept",
+            'oifname "lo" accept',
+            f"meta mark {_DIRECT} accept",
+            f"daddr != @direct_dns {_QUERY} counter drop" if layout.keeps_dns_in else "",
+            f"daddr @near meta mark != {_EXIT} accept",
+            'counter drop comment "would leave beside the exit"',
+        ]
+    yield KEEPING_IN, "filter hook postrouting priority srcnat + 100", rules

@@ -1,0 +1,90 @@
+"""Makes the wanted state of a host from the user's settings, its meshes, and its own networks.
+
+`packet_path.py` shows how the parts work together.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import replace
+from ipaddress import IPv4Network, IPv6Network
+
+from smeg.host.forwarding import Forwarding
+from smeg.host.layout import Layout, without_clashes
+from smeg.host.packet_path import packet_path
+from smeg.host.routing_rules import routing_rules
+from smeg.model.host_plan import Filter, HostFacts, HostPlan, HostRoute, HostSettings, MeshOnHost
+from smeg.model.kernel_routing import (
+    DEAD_END,
+    DEAD_END_METRIC,
+    LOCAL_TABLE,
+    MAIN_TABLE,
+    METRIC,
+    UNMARKED_TABLE,
+    Network,
+)
+
+_EVERYTHING: dict[int, Network] = {4: IPv4Network("0.0.0.0/0"), 6: IPv6Network("::/0")}
+_UNREACHABLE_METRIC = 4_200_000_000
+
+
+def plan_host(
+    settings: HostSettings,
+    meshes: Iterable[MeshOnHost],
+    facts: HostFacts,
+    keeps_in: bool = False,
+    has_rules: bool = False,
+    gossip_ports: Collection[int] = (),
+    is_filtered: bool = True,
+) -> tuple[Layout, HostPlan]:
+    """`keeps_in`: internet traffic has to take an exit. `has_rules`: a mesh has rules. `is_filtered`: the table of the
+    packet path could be loaded."""
+    usable, clashes = without_clashes(meshes, facts)
+    layout = Layout(settings, tuple(usable), facts, keeps_in)
+    forwarding = Forwarding(layout, is_filtered)
+    must_hold = keeps_in or has_rules or layout.is_exit or bool(layout.shares)
+    is_needed = keeps_in or bool(usable or facts.mesh_addresses)
+    return layout, HostPlan(
+        keeps_in=keeps_in,
+        packet_path=Filter(packet_path(layout), is_held=must_hold) if is_needed else None,
+        at_boot=_at_boot(layout),
+        addresses={mesh.interface: mesh.address.ip for mesh in usable if mesh.address is not None},
+        routes=frozenset([*_ipv4_routes(layout), *_routes_without_exit(layout)]),
+        rules=frozenset(routing_rules(layout, gossip_ports)),
+        sysctls=forwarding.sysctls(),
+        lasting_sysctls=forwarding.lasting_sysctls(),
+        openings=tuple(forwarding.openings()),
+        clashes=clashes,
+    )
+
+
+def _at_boot(layout: Layout) -> Filter | None:
+    """A pause of the exit does not outlast a boot. The host's networks may be different then, so none is named."""
+    switch = layout.settings.exit
+    if not layout.keeps_in and not (switch.paused_until and switch.use):
+        return None
+    facts = HostFacts(first_ephemeral_port=layout.facts.first_ephemeral_port, user=layout.facts.user)
+    return Filter(packet_path(replace(layout, meshes=(), facts=facts, keeps_in=True)))
+
+
+def _ipv4_routes(layout: Layout) -> Iterator[HostRoute]:
+    shared: dict[Network, str] = {}
+    for mesh in layout.meshes:
+        own = (mesh.address.network if mesh.address is not None else None, mesh.phones)
+        yield from (HostRoute(MAIN_TABLE, each, mesh.interface, METRIC) for each in own if each is not None)
+        exit_ = [_EVERYTHING[4]] if mesh.has_ipv4_exit and 4 in layout.kept_in else []
+        # If two meshes have the same network, the first one counts.
+        shared = dict.fromkeys((each for each in (*exit_, *mesh.shared) if each.version == 4), mesh.interface) | shared
+    yield from (HostRoute(UNMARKED_TABLE, network, interface, METRIC) for network, interface in shared.items())
+    for mesh, address in layout.own_in_ranges():
+        yield HostRoute(LOCAL_TABLE, IPv4Network(address), mesh.interface, METRIC, "local")
+
+
+def _routes_without_exit(layout: Layout) -> Iterator[HostRoute]:
+    """The default routes that are left when there is no exit.
+
+    The kernel looks for a route before the packet path can mark a packet as an answer. An unreachable route would end
+    every answer there, also those of ssh. So the first route leads to an interface that leads nowhere."""
+    for family in () if layout.settings.exit.or_direct else layout.kept_in:
+        yield HostRoute(UNMARKED_TABLE, _EVERYTHING[family], DEAD_END, DEAD_END_METRIC)
+        yield HostRoute(UNMARKED_TABLE, _EVERYTHING[family], "", _UNREACHABLE_METRIC, "unreachable")

@@ -1,0 +1,101 @@
+"""The routing rules of a host, for IPv4 and IPv6, in the order in which the kernel applies them.
+
+| Priority | Rules | They exist |
+|---|---|---|
+| 80 to 89 | `_exit_rules` | while internet traffic has to take an exit |
+| 21240 to 21242, 32770 | `_share_rules` | while other members share networks |
+| 21245 to 21253 | `smeg/edges/wireguard/routes.py` | with the IPv6 routes of the mesh interfaces |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from smeg.host.layout import Layout
+from smeg.host.nft_text import collapsed
+from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
+from smeg.model.exits import GOSSIP_DSCP
+from smeg.model.kernel_routing import MAIN_TABLE, UNMARKED_TABLE, RoutingRule
+from smeg.model.shares import WIDEST
+
+EXIT_RULES = range(80, 90)
+"""These priorities come before those of other VPNs."""
+_MARKED, _EXEMPT, _QUERIES, _NEAR, _INTERNET, _BOUND_QUERIES, _REFUSED = EXIT_RULES[:7]
+_END = EXIT_RULES[-1]
+_HIDDEN, _OWN_ROUTES, _SHARED = range(21240, 21243)
+_LAST = 32770
+"""This priority comes after that of the main table."""
+_TCP, _UDP = 6, 17
+_ICMP = 1
+_DHCP_PORTS = {4: (68, 67), 6: (546, 547)}
+_GOSSIP_CLASS = GOSSIP_DSCP << 2
+
+
+def routing_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
+    for family in (4, 6):
+        rules = [*_exit_rules(layout, family, gossip_ports), *_share_rules(layout, family)]
+        yield from (replace(rule, family=family) for rule in rules)
+
+
+def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
+    """These rules keep traffic inside the exit even if all tables of nftables are gone. They cannot tell an answer from
+    a leak, so answers to the internet then stop."""
+    if family not in layout.kept_in:
+        return
+    yield RoutingRule(_MARKED, UNMARKED_TABLE, mark=EXIT_MARK)
+
+    exempt = RoutingRule(_EXEMPT, goto=_END)
+    client, server = _DHCP_PORTS[family]
+    yield replace(exempt, mark=DIRECT_MARK)
+    yield replace(exempt, protocol=_UDP, source_port=client, destination_port=server)
+    yield replace(exempt, tos=_GOSSIP_CLASS, user=layout.facts.user)
+    for port in gossip_ports if family == 6 else ():
+        # Older kernels ignore the traffic class of an IPv6 socket when they choose its route.
+        yield replace(exempt, protocol=_TCP, source_port=port, user=layout.facts.user)
+        yield replace(exempt, protocol=_TCP, destination_port=port, user=layout.facts.user)
+    yield from (replace(exempt, destination=str(each)) for each in collapsed(layout.own_meshes, family))
+    for network in collapsed(layout.direct_dns, family):
+        yield replace(exempt, destination=str(network), destination_port=53)
+
+    if layout.keeps_dns_in:
+        yield RoutingRule(_QUERIES, UNMARKED_TABLE, destination_port=53)
+    for network in collapsed(layout.public_links, family) if family == 4 else ():
+        # A strict `rp_filter` checks ARP requests, too. No rule can name ARP, so the other protocols are named.
+        yield from (
+            RoutingRule(_QUERIES, UNMARKED_TABLE, destination=str(network), protocol=each)
+            for each in (_TCP, _UDP, _ICMP)
+        )
+        yield RoutingRule(_NEAR, goto=_END, destination=str(network))
+    yield from (RoutingRule(_NEAR, goto=_END, destination=str(each)) for each in collapsed(layout.near, family))
+
+    yield RoutingRule(_INTERNET, UNMARKED_TABLE)
+    if family == 6 and not layout.settings.exit.or_direct:
+        # A socket that is bound to an interface skips the routes through all others. systemd-resolved binds its
+        # sockets, and the packet path sends their queries to the exit.
+        yield RoutingRule(_BOUND_QUERIES, goto=_END, destination_port=53)
+        yield RoutingRule(_REFUSED, refuses=True)
+    yield RoutingRule(_END)
+
+
+def _share_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
+    """The host's own routes come before those to shared networks, except very wide ones such as the default route.
+
+    Packets from its addresses outside the meshes do not take the routes to shared networks. So its answers leave the
+    way that the request came, and a strict `rp_filter` finds the way back. Nor do packets with the marks of WireGuard
+    and other VPNs, because a tunnel may itself lead through such a network."""
+    if not collapsed(layout.shared, family):
+        return
+    for server in collapsed(layout.hidden_servers, family):
+        yield RoutingRule(_HIDDEN, MAIN_TABLE, destination=str(server))
+    senders = [RoutingRule(0, mark=SHARED_MARK)]
+    if family == 4:
+        yield RoutingRule(_HIDDEN, MAIN_TABLE, tos=_GOSSIP_CLASS)
+        # A socket that has chosen no source address yet looks up its route with 0.0.0.0.
+        sources = ["0.0.0.0", *(mesh.address.ip for mesh in layout.meshes if mesh.address is not None)]
+        senders += [RoutingRule(0, source=f"{source}/32", mark=0) for source in sources]
+        # On a host without a default route, `rp_filter` needs this to find the way back.
+        yield RoutingRule(_LAST, UNMARKED_TABLE, suppress=0, unmarked=True)
+    for sender in senders:
+        yield replace(sender, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=WIDEST - 1 if family == 4 else 0)
+        yield replace(sender, priority=_SHARED, table=UNMARKED_TABLE, suppress=0)

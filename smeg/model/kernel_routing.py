@@ -1,0 +1,83 @@
+"""The kernel's routes and routing rules, of both families, and the numbers that smegmesh uses for them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from ipaddress import IPv4Network, IPv6Network
+from typing import Literal
+
+from smeg.model.device import DIRECT_MARK
+
+Network = IPv4Network | IPv6Network
+RouteKind = Literal["unicast", "local", "unreachable"]
+
+MAIN_TABLE = 254
+LOCAL_TABLE = 255
+"""The table with the addresses of this host."""
+UNMARKED_TABLE = DIRECT_MARK
+"""The routes through the meshes to other networks and to exits. All meshes share this table, so that the longest match
+among all of their routes counts."""
+METRIC = 512
+"""The metric of the routes. Routes to directly connected networks (256) take precedence over them, and they take
+precedence over default routes from router advertisements (1024)."""
+DEAD_END = "smeg.dead-end"
+"""The name of an interface that leads nowhere. It does not begin like those of the meshes."""
+DEAD_END_METRIC = 4_100_000_000
+"""The metric of the default route to that interface. The route to an exit comes before it."""
+INTERFACE_RULES = range(21245, 21254)
+"""The priorities of the IPv6 rules that come and go with the routes of a mesh interface."""
+ANY = -1
+
+
+@dataclass(frozen=True, slots=True)
+class KernelRoute:
+    """A route with smegmesh's protocol number."""
+
+    table: int
+    prefix: Network
+    index: int
+    """The index of its link; 0 for an unreachable one."""
+    metric: int
+    mtu: int = 0
+    """bytes; 0 for that of the link."""
+    kind: RouteKind = "unicast"
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class RoutingRule:
+    """A rule of smegmesh, as `ip rule` lists it. One with no `table`, `goto` or `refuses` does nothing."""
+
+    priority: int
+    table: int = 0
+    """The table to look up."""
+    goto: int = 0
+    """The priority of the rule to continue with."""
+    refuses: bool = False
+    """Whether the destination is unreachable."""
+    suppress: int = ANY
+    """Routes in the table are ignored if their prefix is not longer than this."""
+    family: int = 6
+
+    # The packets to which the rule applies.
+    source: str = ""
+    destination: str = ""
+    mark: int = ANY
+    unmarked: bool = False
+    """All packets but those with `DIRECT_MARK`."""
+    protocol: int = 0
+    source_port: int = 0
+    destination_port: int = 0
+    tos: int = 0
+    """The traffic class."""
+    user: int = ANY
+
+    @property
+    def does_nothing(self) -> bool:
+        return not (self.table or self.goto or self.refuses)
+
+
+def order_of_adding(rule: RoutingRule) -> tuple[bool, RoutingRule]:
+    """Rules are added in this order, and removed in the opposite one. So a mesh never takes packets that are not meant
+    for it, not even for a moment. A rule to which others jump comes first, because a jump to a missing rule has no
+    effect."""
+    return not rule.does_nothing, rule
