@@ -37,7 +37,7 @@ MAX_ATTEMPTS = 3
 _MAX_MESSAGE = 65535
 _FAILURES = (dns.rcode.SERVFAIL, dns.rcode.NOTIMP, dns.rcode.REFUSED)
 
-Done = Callable[[bytes | None], None]
+OnAnswer = Callable[[bytes | None], None]
 """Takes the answer, which has another id than the query. None if no resolver has answered."""
 
 
@@ -46,7 +46,7 @@ class _Lookup:
     query: dns.message.Message
     raw: bytes
     tcp: bool
-    done: Done
+    done: OnAnswer
     untried: list[Server]
     began_at: float
     turn_ends_at: float = 0.0
@@ -85,7 +85,7 @@ class DnsForwarder:
     def pending(self) -> int:
         return len(self._lookups)
 
-    def ask(self, query: dns.message.Message, raw: bytes, tcp: bool, done: Done, now: float) -> None:
+    def ask(self, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
         """Send a query, whose bytes are `raw`. `done` is called once, perhaps before this returns."""
         servers = self._resolvers()[:MAX_RESOLVERS]
         self._silent_until = {each: until for each, until in self._silent_until.items() if until > now}

@@ -31,9 +31,9 @@ from smeg.model.device import EXIT_MARK
 from smeg.model.exits import ANY_DNS_SERVER
 from smeg.names.exit_queries import NO_RESOLVER, answering_exit, query_for_exit
 
-WAIT = 2.0
+ANSWER_TIMEOUT = 2.0
 """seconds to wait for one answer."""
-WAIT_FOR_RESOLVERS = 6.0
+RESOLVERS_TIMEOUT = 6.0
 """seconds to wait for the exit's DNS servers. The exit gives up on them before that."""
 LONGEST = 8.0
 """seconds that a probe takes at most."""
@@ -75,14 +75,14 @@ class ExitProbe:
         if not is_daemon:
             return None
         query = dns.message.make_query("1.0.0.127.in-addr.arpa", "PTR", use_edns=0)
-        answer = self._ask(target, query, WAIT_FOR_RESOLVERS, repeat_every=WAIT)
+        answer = self._ask(target, query, RESOLVERS_TIMEOUT, repeat_every=ANSWER_TIMEOUT)
         return _NO_NAMES if answer is not None and NO_RESOLVER in answer.options else None
 
     def _find_answering(self, targets: list[_Target]) -> tuple[_Target, bool]:
         """A target that has answered, and whether the daemon of the exit did that. Raises `LocalError`."""
         silent = []
         for target in targets:
-            answer = self._ask(target, query_for_exit(), WAIT)
+            answer = self._ask(target, query_for_exit(), ANSWER_TIMEOUT)
             if answer is None or not self._connects(target):
                 silent.append(target)
             elif (node := answering_exit(answer)) is None:
@@ -103,7 +103,7 @@ class ExitProbe:
         ways = {each: way for each in servers if (way := way_to(each, EXIT_MARK)) is not None and not way.in_mesh}
         if not ways or len(ways) < len(servers):
             return
-        if all(self._ask(_Target(server), query_for_exit(), WAIT) is None for server in ways):
+        if all(self._ask(_Target(server), query_for_exit(), ANSWER_TIMEOUT) is None for server in ways):
             server, way = next(iter(ways.items()))
             message = (
                 f"no names are found: a routing rule of another program sends the queries for this host's DNS server "
@@ -131,7 +131,7 @@ class ExitProbe:
         """Whether a TCP packet is answered. A refusal counts, because the rules may allow DNS only by UDP."""
         try:
             with _socket(target, socket.SOCK_STREAM) as one:
-                one.settimeout(max(REPEAT_EVERY, min(WAIT, self._ends_at - time.monotonic())))
+                one.settimeout(max(REPEAT_EVERY, min(ANSWER_TIMEOUT, self._ends_at - time.monotonic())))
                 one.connect((str(target.address), _PORT))
         except OSError as error:
             return isinstance(error, ConnectionRefusedError)
