@@ -7,7 +7,7 @@
 | the DNS queries of an exit's users | `dns_forwarder` |
 | probes | `pings`, `exit_probe`, `udp_probes`, `tcp_probe`, `traffic_sample` |
 | smegmesh's own tables of nftables | `nftables`, `address_guard` |
-| the firewalls of other programs | `firewalls`, `firewall_chains`, `firewall_rules`, `firewall_forwarding`, `firewalld`, `firewall_advice` |
+| the firewalls of other programs | `firewalls`, `firewall_chains`, `firewall_rules`, `firewalld`, `firewall_advice` |
 | ports on a router | `port_mapping`, with `port_control`, `nat_pmp`, `upnp` and `router` |
 | the names of members | `hosts_file`, `resolved`, `short_names` |
 | other programs | `commands`, `command_sequence`, `hook_run`, `other_process` |
