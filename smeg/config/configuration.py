@@ -87,6 +87,7 @@ class Config(FileConfig):
             both_ways=both_ways,
             chains_exits=self.exit.use_now is True,
             or_direct=self.exit.or_direct,
+            awaits_host=self.has_interfaces,
         )
 
 

@@ -5,7 +5,8 @@ up for it, and, for an exit that needs another one, while there is none. Then an
 are mapped prefixes here, and `DEFAULT` stands for the exit.
 
 A new offer waits until the host has been set up for it. An offer from before the start of the daemon does not: the host
-still has what the earlier daemon left, and members are using it.
+still has what the earlier daemon left, and members are using it. An offer that was set up stays until it fails, even if
+a later report leaves it out: a withdrawal would reset the connections of its users.
 """
 
 from __future__ import annotations
@@ -48,8 +49,8 @@ class Reached:
 class OwnOffers:
     def __init__(self, mesh: str) -> None:
         self._report = m.OffersChecked(mesh, frozenset())
-        self._inherited: frozenset[IPv6Network] = frozenset()
-        """The offers from before the start that have not been checked since."""
+        self._set_up: frozenset[IPv6Network] = frozenset()
+        """The offers that were set up, perhaps before the start, and have not failed since."""
         self.failures: Withheld = {}
         """The offers that do not work."""
         self.held_back: frozenset[IPv6Network] = frozenset()
@@ -59,11 +60,11 @@ class OwnOffers:
         """Take over the offers in this node's annexes from before its start."""
         shared = shares.read_body(own[shares.LABEL].body) if shares.LABEL in own else ()
         published = frozenset((*advertised(own), *(ipv4.mapped(share.network) for share in shared)))
-        self._inherited = published - self._report.checked
+        self._set_up |= published - self._report.failed
 
     def set_report(self, report: m.OffersChecked) -> None:
         self._report = report
-        self._inherited -= report.checked
+        self._set_up = (self._set_up | report.checked) - report.failed
 
     def update(self, policy: RoutePolicy, reached: Reached, exit_failure: str) -> frozenset[IPv6Network]:
         """`exit_failure` is the reason why the exit cannot pass traffic on, or empty. Returns the offers that are held
@@ -71,8 +72,10 @@ class OwnOffers:
         wanted, report = policy.offers, self._report
         failures = {DEFAULT: exit_failure} if exit_failure else {}
         failures |= reached.failures(policy)
-        failures |= dict.fromkeys(report.failed, report.reason)
+        # The reason is shown on other hosts.
+        failures |= dict.fromkeys(report.failed, report.reason.replace("this host", "its host"))
         self.failures = {prefix: reason for prefix, reason in failures.items() if prefix in wanted}
-        unchecked = wanted - report.checked - self._inherited if policy.awaits_host else frozenset()
+        self._set_up &= wanted
+        unchecked = wanted - report.checked - self._set_up if policy.awaits_host else frozenset()
         before, self.held_back = self.held_back, unchecked.union(self.failures)
         return before ^ self.held_back

@@ -73,10 +73,11 @@ def test_a_new_group_for_the_control_socket_is_not_reported_as_applied() -> None
 @pytest.mark.parametrize(
     ("line", "replaced"),
     [
-        ("packetFilter: leave", {ActorKind.HOST}),
-        ("forwarding: none", {ActorKind.HOST}),
-        ("acceptDefaults: true", {ActorKind.HOST}),
-        ("advertise: 2001:db8:2::/48", {ActorKind.HOST, ActorKind.PROBER}),
+        # The Host actor gets new settings as a message.
+        ("packetFilter: leave", set()),
+        ("forwarding: none", set()),
+        ("acceptDefaults: true", set()),
+        ("advertise: 2001:db8:2::/48", {ActorKind.PROBER}),
         ("dnsZone: internal", {ActorKind.DNS, ActorKind.HOSTS}),
         ("hostsFile: /srv/other", {ActorKind.HOSTS}),
         # The DNS server takes over the file with the meanings of short names.

@@ -129,6 +129,17 @@ def test_a_restarted_daemon_keeps_what_it_had_published_and_adds_nothing_uncheck
     assert DEFAULT not in reached(world, user)
 
 
+def test_an_offer_that_a_report_leaves_out_stays_as_it_was_until_it_is_made_anew() -> None:
+    world, gate, user = working()
+    check(world, gate, LAB)
+    check(world, gate, policy=RoutePolicy())
+    assert reached(world, user).keys() == GATE.offers - {LAB}
+    for policy in (RoutePolicy(), GATE):
+        gate.table.handle(m.Reconfigured("gate", 25, policy), world.now)
+        world.settle()
+    assert reached(world, user) == {}
+
+
 def test_a_report_counts_that_comes_before_the_mesh_is_known() -> None:
     world = Meshes("a")
     gate, user = world.add("gate", "a", GATE, MAY), world.add("user", "a", USER)
