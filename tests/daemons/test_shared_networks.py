@@ -122,6 +122,7 @@ def test_a_node_whose_network_clashes_with_the_ipv4_range_gets_a_hint_to_move_it
     wait_for("its routes are gone", lambda: "smeg-" not in ipv4_routes(sites.away), 10)
     sites.one.cli(*re.findall("`smeg-cli (.*)`", hints()[0])[0].split())
     wait_for("it has again", lambda: hints() == [], 20)
+    wait_for("the office is offered again", lambda: sites.other_address(sites.one) != "", 20)
     sites.reaches(sites.away, sites.other_address(sites.one), "office")
 
 
