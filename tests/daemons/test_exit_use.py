@@ -123,9 +123,7 @@ def test_the_exit_answers_again_after_a_restart_and_with_a_new_interface(hosts: 
 )
 def test_rules_that_keep_the_user_out_are_named(hosts: Hosts, allowed: str, words: str) -> None:
     def apply(rule: str) -> None:
-        hosts.exit_node.cli_in_process(
-            "rules", "apply", MESH, "-", "--yes", input=f"allow:\n- {{from: user, {rule}}}\n"
-        )
+        hosts.exit_node.cli_in_process("rules", "apply", MESH, "-", "--yes", input=f"allow:\n- {{from: all, {rule}}}\n")
 
     apply(allowed)
     wait_for("the user knows the rules", lambda: allowed in (hosts.user.call("rules", mesh=MESH)["text"] or ""), 20)
@@ -156,7 +154,7 @@ def test_a_pause_is_shown_and_ends_by_itself(hosts: Hosts) -> None:
     wait_for("the exit is used again", lambda: not is_paused() and hosts.finds_names(), 20)
 
 
-def test_the_exit_that_was_named_last_has_answered(hosts: Hosts, world: World) -> None:
+def test_of_two_exits_the_named_one_answers_and_only_one_can_use_the_other(hosts: Hosts, world: World) -> None:
     second = Node(world.host("second"), world.wireguard())
     sh(second.host, f"ip route add default via {hosts.names.address(4)}")
     own_resolvers(second.host, "127.0.0.1")
@@ -169,8 +167,20 @@ def test_the_exit_that_was_named_last_has_answered(hosts: Hosts, world: World) -
         assert hosts.user.ask_in_process("exit", "use", name)["works"]
         assert hosts.user.host.run(["dig", "+short", "who.test"]).stdout.split() == [address]
     assert hosts.user.ask_in_process("exit", "use")["works"]
+    assert second.ask_in_process("exit", "use", "exit")["works"]
+    wait_for("the chain is known", lambda: any(row["uses"] for row in hosts.exit_node.call("exits")["exits"]), 20)
+    assert "would be a loop" in hosts.exit_node.cli_in_process("exit", "use", check=False).stderr
+    assert hosts.user.ask_in_process("exit", "use", "second")["works"]
     second.call("exit", offer=False)
     wait_for("one is left", lambda: len(hosts.user.call("exits")["exits"]) == 1, 20)
+
+
+def test_the_exit_works_while_both_have_the_interface_of_a_former_key(hosts: Hosts) -> None:
+    # The admin comes last, because it has to be reachable to sign the user's key.
+    for node in (hosts.user, hosts.exit_node):
+        node.cli("rotate-key", MESH)
+        assert hosts.user.ask_in_process("exit", "use")["works"]
+        wait_for("names are found", hosts.finds_names, 20)
 
 
 @pytest.mark.parametrize("options", [(), ("--or-direct",)])
