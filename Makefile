@@ -1,6 +1,7 @@
 # make demo [KEEP=1]   three nodes on this machine: they form a mesh, and recover from a failure
 # make test            style, types, and the tests that take seconds; its last lines say what this machine has left out
 # make test-long       the slow variations, and tests that take minutes
+# make test-hosts      200 random hosts against a model of who reaches what; SEED=2 draws others, COUNT=20 fewer
 # make test-machines   whole Debian machines with systemd; needs root. SMOKE=1 runs the quickest
 # make test-versions   the quick tests in a new environment: with another PYTHON=..., or with LOWEST=1 for the oldest
 #                      Python packages that setup.cfg allows
@@ -121,7 +122,7 @@ service_python = $(shell for each in python3 /usr/bin/python3 /usr/bin/python3.1
 kernel_wireguard = unshare $$([ "$$(id -u)" = 0 ] || echo --user --map-root-user) --net \
 	ip link add probe type wireguard 2>/dev/null
 
-.PHONY: demo test test-long test-machines test-versions check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
+.PHONY: demo test test-long test-hosts test-machines test-versions check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
 
 demo: .venv/installed | demo-packages
 	@KEEP='$(KEEP)' $(bin)/python -m scenarios.demo
@@ -132,6 +133,11 @@ test: .venv/installed-dev | test-packages
 
 test-long: .venv/installed-dev | test-packages
 	$(bin)/python -m pytest -m '(long or hypothesis) and not kernel' --hypothesis-profile=thorough $(PYTEST_FLAGS) --ignore tests/machines
+
+# ONLY='...' runs the combinations that a failure names. Each failure waits a minute, so the run ends after five.
+test-hosts: .venv/installed-dev | test-packages
+	SMEG_HOSTS_SEED='$(SEED)' SMEG_HOSTS_COUNT='$(or $(COUNT),200)' SMEG_HOSTS_ONLY='$(ONLY)' \
+	  $(bin)/python -m pytest --maxfail=5 tests/hosts
 
 test-machines: WORKERS = 3
 test-machines: .venv/installed-dev

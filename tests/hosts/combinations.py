@@ -1,0 +1,68 @@
+"""The things that a host can combine. The first value of each is that of a plain member."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, fields
+from random import Random
+from typing import Literal, get_args, get_type_hints
+
+Switch = Literal["", "yes"]
+
+
+@dataclass(frozen=True)
+class Combination:
+    offers_exit: Switch = ""
+    """The laptop then uses the host as its exit."""
+    uses_exit: Literal["", "yes", "local-names", "gone"] = ""
+    """The exit is `far`. With `gone`, that has stopped being one."""
+    share: Literal["", "translated", "untranslated"] = ""
+    """The host shares its LAN, in both families."""
+    both_ways: Switch = ""
+    office: Literal["translated", "untranslated"] = "translated"
+    """`far` always shares the office."""
+    office_both_ways: Switch = ""
+    container: Switch = ""
+    """It has a published port, and its engine has turned forwarding on."""
+    router: Switch = ""
+    """The host's owner has made it the router of its LAN."""
+    private_uplink: Switch = ""
+    """The link to the host's gateway also has a private IPv4 network."""
+    phone: Switch = ""
+    second_mesh: Literal["", "member", "bridge"] = ""
+    replaced_key: Switch = ""
+    """The former key still counts."""
+    rules: Literal["", "outwards", "inwards", "mixed"] = ""
+    firewall: Literal["", "iptables", "inet"] = ""
+    rp_filter: Literal["0", "1", "2"] = "0"
+
+    def __str__(self) -> str:
+        changed = [each.name for each in fields(self) if getattr(self, each.name) != each.default]
+        return " ".join(f"{name}={getattr(self, name)}" for name in changed) or "plain"
+
+
+CHOICES: dict[str, tuple[str, ...]] = {name: get_args(kind) for name, kind in get_type_hints(Combination).items()}
+_WEIGHTS = {"uses_exit": (4, 3, 2, 1), "rules": (3, 1, 1, 1)}
+"""Rules and a missing exit refuse much, which would hide other faults. So they are drawn less often."""
+
+
+def draw(seed: int, number: int) -> Combination:
+    """The combination with this number. It does not depend on the earlier ones."""
+    random = Random(f"{seed} {number}")
+    drawn = {name: random.choices(values, _WEIGHTS.get(name))[0] for name, values in CHOICES.items()}
+    if not drawn["share"]:
+        drawn["both_ways"] = ""
+    return Combination(**drawn)
+
+
+def read(text: str) -> Combination:
+    """The inverse of `str`. Raises `ValueError`."""
+    chosen = {}
+    for word in text.split():
+        name, _, value = word.partition("=")
+        if value in CHOICES.get(name, ()):
+            chosen[name] = value
+        elif word != "plain":
+            raise ValueError(f"{word} is not among the choices: {CHOICES}")
+    if chosen.get("both_ways") and not chosen.get("share"):
+        raise ValueError("both_ways needs share")
+    return Combination(**chosen)

@@ -1,0 +1,192 @@
+"""The daemons of the small internet, and the commands that lead them from one combination to the next."""
+
+from __future__ import annotations
+
+import json
+import re
+from ipaddress import ip_address, ip_network
+
+from scenarios.real.hosts import World
+from tests.hosts.combinations import Combination
+from tests.hosts.model import RULES
+from tests.hosts.network import CONTAINERS, FIXED, LAN, OFFICE, PRIVATE_UPLINK, Addresses, shell
+from tests.hosts.owner import change_host
+from tests.nodes import Node, all_at_once, wait_for, wait_for_value, wait_until_all_alive
+
+HOME, WORK = "home", "work"
+_MAY_SHARE_LAN = [word for network in LAN for word in ("--prefix", network)]
+
+
+class Meshes:
+    """`far` is the admin of the mesh `home`, and `partner` that of `work`."""
+
+    def __init__(self, world: World) -> None:
+        backend = world.wireguard()
+        names = ("host", "far", "laptop", "partner")
+        nodes = [Node(world.hosts[name], backend, publicEndpoint=FIXED[name, 4]) for name in names]
+        self.host, self.far, self.laptop, self.partner = self.nodes = nodes
+        self._phone = world.hosts["phone"]
+        self.now = Combination()
+        change_host(self.host.host, None, self.now)
+        all_at_once(node.start for node in nodes)
+        self.far.cli_in_process("new-mesh", HOME, "--ipv4", "10.20.0.0/16")
+        self.partner.cli_in_process("new-mesh", WORK, "--ipv4", "10.30.0.0/16")
+        _join(self.host, self.far, "--exit", *_MAY_SHARE_LAN)
+        _join(self.laptop, self.far)
+        wait_until_all_alive(nodes[:3], HOME)
+        self.far.cli_in_process("exit", "offer")
+        _share(self.far, OFFICE, "office", self.now.office, self.now.office_both_ways)
+
+    def move_to(self, new: Combination) -> None:
+        old, self.now = self.now, new
+
+        def differs(*names: str) -> bool:
+            return any(getattr(old, name) != getattr(new, name) for name in names)
+
+        # `exit use` reports it if the internet is not reached. So the exits are set up without such obstacles.
+        exits_change = differs("uses_exit", "offers_exit")
+        rules_change = exits_change or differs("rules", "share", "phone", "replaced_key")
+        phone_changes = differs("phone", "replaced_key")
+        change_host(self.host.host, old, new)
+        if old.rules and rules_change:
+            self.far.cli_in_process("rules", "remove")
+        if old.phone and phone_changes:
+            shell(self._phone, "wg-quick down ./wg0.conf")
+            self.host.cli_in_process("delete-static", HOME, "phone")
+        if differs("second_mesh"):
+            self._change_second_mesh(old, new)
+        if differs("replaced_key"):
+            self.host.cli("rotate-key", HOME, *([] if new.replaced_key else ["--end-old"]))
+        if differs("share", "both_ways"):
+            _share(self.host, LAN, "lan", new.share, new.both_ways)
+        if differs("office", "office_both_ways"):
+            _share(self.far, OFFICE, "office", new.office, new.office_both_ways)
+        if exits_change:
+            self._change_exits(old, new)
+        if new.phone and phone_changes:
+            self._add_phone()
+        if new.rules and rules_change:
+            self._converge()
+            self.far.cli_in_process("rules", "apply", "-", "--yes", input=_rules(new))
+        self._aim_laptop_at_host()
+        self._converge()
+
+    def _change_second_mesh(self, old: Combination, new: Combination) -> None:
+        self.host.reconfigure(advertiseRoutes=new.second_mesh == "bridge")
+        if not old.second_mesh:
+            _join(self.host, self.partner, *_MAY_SHARE_LAN)
+        elif not new.second_mesh:
+            self.host.cli_in_process("leave-mesh", WORK, "--yes")
+
+    def _add_phone(self) -> None:
+        added = self.host.ask_in_process("export", HOME, "--static", "phone")
+        (self._phone.folder / "wg0.conf").write_text(added["configuration"])
+        shell(self._phone, "wg-quick up ./wg0.conf")
+
+        def known() -> list[str]:
+            return [row["address"] for row in self.far.call("members", mesh=HOME).get("statics", [])]
+
+        wait_for_value("the admin can name the phone in rules", known, [added["address"]], 10)
+
+    def _change_exits(self, old: Combination, new: Combination) -> None:
+        if old.uses_exit == "gone":
+            self.far.cli_in_process("exit", "offer")
+        if old.offers_exit and not new.offers_exit:
+            self.laptop.cli_in_process("exit", "off")
+            self.host.cli_in_process("exit", "offer", "--stop")
+        if old.uses_exit and not new.uses_exit:
+            self.host.cli_in_process("exit", "off")
+        if new.uses_exit and new.uses_exit != old.uses_exit:
+            self._use_exit(self.host, self.far, *(["--local-names"] if new.uses_exit == "local-names" else []))
+        if new.offers_exit and not old.offers_exit:
+            self.host.cli_in_process("exit", "offer")
+            self._use_exit(self.laptop, self.host)
+        if new.uses_exit == "gone":
+            self.far.cli_in_process("exit", "offer", "--stop")
+
+    def _use_exit(self, user: Node, exit_: Node, *options: str) -> None:
+        def is_offered() -> bool:
+            return any(row["name"] == exit_.name and row["ipv4"] for row in user.call("exits")["exits"])
+
+        wait_for(f"{user.name} knows the exit {exit_.name}", is_offered, 10)
+        self._converge()
+        done = user.cli("exit", "use", exit_.name, *options, check=False)
+        assert done.returncode == 0, f"{user.name}: exit use {exit_.name}: {done.stdout}{done.stderr}"
+
+    def _aim_laptop_at_host(self) -> None:
+        """Route the host's private networks into the laptop's tunnel to its exit. Otherwise no probe would get as far
+        as the host, which has to refuse them."""
+        networks = [*CONTAINERS, PRIVATE_UPLINK, *([] if self.now.share else LAN[:1])]
+        lines = [f"ip -{family} route flush proto static" for family in (4, 6)]
+        if self.now.offers_exit:
+            lines += [f"ip route add {network} dev smeg-{HOME} proto static" for network in networks]
+        shell(self.laptop.host, *lines)
+
+    def _converge(self) -> None:
+        """The digests are compared here, because `smeg-cli converge` learns those of others only by heartbeats."""
+
+        def agree() -> bool:
+            return len({node.call("converge", mesh=HOME)["digest"] for node in (self.host, self.far, self.laptop)}) == 1
+
+        wait_for("all members know the same", agree, 10)
+
+    def addresses(self) -> Addresses:
+        """The addresses that exist now. It waits until the daemons have chosen them."""
+        found = dict(FIXED)
+        wait_for("all addresses are chosen", lambda: self._add_chosen(found), 10)
+        if self.now.phone:
+            (line,) = re.findall("^Address = .*", (self._phone.folder / "wg0.conf").read_text(), re.MULTILINE)
+            found |= {("phone.mesh", ip_address(each).version): each for each in re.findall(r"(\S+)/", line)}
+        absent = [
+            *([] if self.now.container else ["container", "host.bridge"]),
+            *([] if self.now.private_uplink else ["host.private", "neighbour.private"]),
+        ]
+        return {key: address for key, address in found.items() if key[0] not in absent}
+
+    def _add_chosen(self, found: Addresses) -> bool:
+        """Add the addresses in the meshes. Returns whether none is missing."""
+        for mesh, suffix in [(HOME, "mesh"), *([(WORK, "work")] if self.now.second_mesh else [])]:
+            members = self.host.members(mesh)
+            if len(members) < 2 or not all(row.get("ipv4") for row in members.values()):
+                return False
+            for name, row in members.items():
+                found |= {(f"{name}.{suffix}", 4): row["ipv4"], (f"{name}.{suffix}", 6): row["address"]}
+        if self.now.replaced_key:
+            found["host.former", 6] = self.host.members(HOME)["host"]["former_address"]
+        ranged = {"printer.range": (HOME, "office", 20)}
+        if self.now.share:
+            ranged |= {"desktop.range": (HOME, "lan", 20), "host.range": (HOME, "lan", 1)}
+            ranged |= {"desktop.work_range": (WORK, "lan", 20)} if self.now.second_mesh else {}
+        ranges = {
+            (row["mesh"], row["site"]): row["range"] for row in self.host.call("shares")["shares"] if row["range"]
+        }
+        for name, (mesh, site, number) in ranged.items():
+            if (mesh, site) not in ranges:
+                return False
+            found[name, 4] = str(ip_network(ranges[mesh, site])[number])
+        return True
+
+
+def _join(node: Node, admin: Node, *rights: str) -> None:
+    node.call("join-mesh", token=admin.ask_in_process("invite", *rights)["token"])
+
+
+def _share(node: Node, networks: tuple[str, ...], site: str, how: str, both_ways: str) -> None:
+    options = [*(["--no-translate"] if how == "untranslated" else []), *(["--both-ways"] if both_ways else [])]
+    # With --both-ways, the command reads the routes of its host.
+    run = node.cli if both_ways else node.cli_in_process
+    for network in networks:
+        run(*(["share", network, "--site", site, *options] if how else ["unshare", network]))
+
+
+def _rules(c: Combination) -> str:
+    """The file with the rules of the model, without the phone and the LAN where the mesh does not have them."""
+    absent = {*([] if c.phone else ["phone"]), *([] if c.share else ["lan"])}
+    groups = {"office": ["site:office", OFFICE[1]], **({"lan": ["site:lan", LAN[1]]} if c.share else {})}
+    allow = [
+        {"from": source, "to": destination}
+        for source, destinations in RULES[c.rules].items()
+        for destination in destinations.split()
+        if not {source, destination} & absent
+    ]
+    return json.dumps({"groups": groups, "allow": allow})

@@ -1,0 +1,48 @@
+"""The requests that are tried in every combination, as far as their machines and addresses exist."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from itertools import product
+from typing import NamedTuple
+
+DNS, OPEN, CLOSED, PUBLISHED = 53, 80, 81, 8080
+"""Ports. The firewall `inet` admits `OPEN`, but not `CLOSED`. `PUBLISHED` leads from the host to its container."""
+
+
+class Probe(NamedTuple):
+    client: str
+    target: str
+    """The name of an address: that of its machine, and after a dot which one, if the machine has several."""
+    port: int
+    family: int
+    protocol: str
+
+    def __str__(self) -> str:
+        return f"{self.client} -> {self.target}:{self.port} (IPv{self.family}, {self.protocol})"
+
+
+_FROM_INSIDE = """web web:53 neighbour neighbour:53 neighbour.private neighbour.private:53
+    laptop.mesh far.mesh partner.work printer printer.range printer:53"""
+_TARGETS = {
+    "host": f"{_FROM_INSIDE} container desktop desktop:53 desktop.range phone.mesh",
+    "container": f"{_FROM_INSIDE} host.mesh desktop desktop:53",
+    "desktop": f"{_FROM_INSIDE} host.mesh host.lan host.lan:8080",
+    "laptop": """web web:53 neighbour neighbour.private container phone.mesh partner.work
+        host.mesh host.mesh:81 host.mesh:8080 host.former host.lan host.lan:8080 host.range host.range:8080
+        desktop desktop.range desktop:53 printer printer:53""",
+    "printer": "host host:8080 host.mesh host.mesh:8080 laptop.mesh desktop desktop.range",
+    "phone": "host.mesh host.mesh:8080 laptop.mesh desktop.range printer.range",
+    "partner": "host.work host.work:8080 laptop.mesh desktop desktop.work_range",
+    "neighbour": "host host:8080 host.private host.mesh host.former host.work laptop.mesh desktop desktop.range",
+    "web": "host host:81 host:8080 desktop",
+}
+
+
+def probes(absent: Container[str], addresses: Container[tuple[str, int]]) -> Iterator[Probe]:
+    """`absent` are machines, and `addresses` the names and families of the addresses that exist."""
+    for client, targets in _TARGETS.items():
+        for word, family, protocol in product(targets.split(), (4, 6), ("tcp", "udp")):
+            target, _, port = word.partition(":")
+            if client not in absent and (target, family) in addresses:
+                yield Probe(client, target, int(port or OPEN), family, protocol)

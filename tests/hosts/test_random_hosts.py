@@ -1,0 +1,99 @@
+"""Real packets agree with the model, in one combination after another. `docs/testing.md` says how to run more."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import replace
+
+import pytest
+
+from tests.hosts.agents import Agents, Comparison
+from tests.hosts.combinations import Combination, draw, read
+from tests.hosts.meshes import Meshes
+from tests.hosts.model import ANYTHING, expected
+from tests.hosts.network import build
+from tests.hosts.owner import changed_forwarding
+from tests.hosts.probes import probes
+from tests.left_out import need
+from tests.nodes import make_world, wait_for, wait_for_value
+
+SEED = int(os.environ.get("SMEG_HOSTS_SEED") or 1)
+COUNT = int(os.environ.get("SMEG_HOSTS_COUNT") or 30)
+ONLY = [read(text) for text in os.environ.get("SMEG_HOSTS_ONLY", "").split(";") if text.strip()]
+QUICK = 3
+"""combinations that are not marked as `long`."""
+COMBINATIONS = ONLY or [draw(SEED, number) for number in range(COUNT)]
+
+
+class Bench:
+    """Keeps one world for all combinations. After a failure it makes a new one, so that each fault is reported once."""
+
+    def __init__(self) -> None:
+        self._stack = ExitStack()
+        self._running: tuple[Meshes, Agents] | None = None
+        self.last = Combination()
+
+    def check(self, combination: Combination) -> None:
+        meshes, agents = self._running or self._start()
+        before, self.last = meshes.now, combination
+        try:
+            meshes.move_to(combination)
+            _compare(meshes, agents)
+        except (Exception, pytest.fail.Exception) as failure:
+            self.close()
+            failure.add_note(f"seed {SEED}: {combination}")
+            failure.add_note(f"alone: make test-hosts ONLY='{combination}'")
+            failure.add_note(f"after the one before: make test-hosts ONLY='{before}; {combination}'")
+            raise
+
+    def _start(self) -> tuple[Meshes, Agents]:
+        need("iptables-restore", "ip6tables-restore", "wg-quick")
+        self.close()
+        world = self._stack.enter_context(make_world())
+        build(world)
+        self._running = Meshes(world), Agents(world.hosts.values())
+        return self._running
+
+    def close(self) -> None:
+        self._running = None
+        self._stack.close()
+
+
+def _compare(meshes: Meshes, agents: Agents) -> None:
+    c, addresses = meshes.now, meshes.addresses()
+    present = {"container": c.container, "phone": c.phone, "partner": c.second_mesh}
+    absent = {name for name, exists in present.items() if not exists}
+    claims = {probe: claim for probe in probes(absent, addresses) if (claim := expected(c, probe)) != ANYTHING}
+    comparison = Comparison(agents, claims, addresses)
+    try:
+        wait_for("the packets agree with the model", comparison.agrees, 20)
+    except pytest.fail.Exception as failure:
+        problems = {node.name: node.problems() for node in meshes.nodes}
+        pytest.fail(f"{failure.msg}\n{comparison.report()}\nproblems in `status`: {problems}", pytrace=False)
+    if c == _without_forwarding(c):
+        wait_for_value("forwarding is as before", lambda: list(changed_forwarding(meshes.host.host, c)), [], 10)
+
+
+def _without_forwarding(c: Combination) -> Combination:
+    """The same host without anything for which smegmesh has to forward."""
+    return replace(c, offers_exit="", share="", both_ways="", phone="", second_mesh="", replaced_key="")
+
+
+@pytest.fixture(scope="module")
+def bench() -> Iterator[Bench]:
+    made = Bench()
+    yield made
+    made.close()
+
+
+@pytest.mark.parametrize(
+    "number", [pytest.param(n, marks=[pytest.mark.long] if n >= QUICK else []) for n in range(len(COMBINATIONS))]
+)
+def test_real_packets_agree_with_the_model(bench: Bench, number: int) -> None:
+    bench.check(COMBINATIONS[number])
+
+
+def test_a_host_that_offers_nothing_any_more_forwards_as_before(bench: Bench) -> None:
+    bench.check(_without_forwarding(bench.last))
