@@ -47,10 +47,11 @@ OFFER_TIMEOUT = 7.0
 CHECK_EVERY = 30.0
 RETRY_AFTER = 5.0
 """seconds until the next check, if something could not be set up."""
-COST_FACTOR = 20.0
-CREDIT = 30.0
-"""Other programs may change the host all the time. So each second of checking for them has to be paid for with
-`COST_FACTOR` seconds, of which `CREDIT` may be owed. A few changes in a row are then repaired at once."""
+PAUSE_FACTOR = 20.0
+"""The pause after a check for the changes of other programs, as a multiple of the time that it took. They may change
+the host all the time."""
+LONGEST_PAUSE = 1.0
+"""seconds. The pause is longer only if a check takes more than a quarter of this."""
 _STILL_BUSY = Problem(
     NOT_SET_UP, "the setting is saved, but this host is not set up for it yet", "see `smeg-cli status`"
 )
@@ -73,7 +74,7 @@ class HostActor(Actor):
         self._inputs: object = None
         """The inputs of the last check."""
         self._check_at = inf
-        self._paid_until = -inf
+        self._paused_until = -inf
         self._outcome: Outcome | None = None
         self._filters: dict[str, m.FilterWanted] = {}
         self._new_filters: set[str] = set()
@@ -96,9 +97,9 @@ class HostActor(Actor):
                 self._waiting.append((message, now))
                 self._check_at = now
             case m.Readable() if self._watch.has_changed():
-                self._check_at = min(self._check_at, max(now, self._paid_until - CREDIT))
-            case m.DeviceReady():
-                # The interface may be a new one, without addresses.
+                self._check_at = min(self._check_at, max(now, self._paused_until))
+            case m.DeviceReady() | m.ForwardingNeeded():
+                # The interface may be a new one, or have got its addresses.
                 self._check_at = now
             case m.FilterWanted(mesh):
                 self._filters[mesh] = message
@@ -165,6 +166,9 @@ class HostActor(Actor):
         layout, plan = make()
         opens_firewalls = meshes.settings.opens_firewalls
         applied = self._keeper.apply(plan, lambda: make(False)[1], facts, meshes.interfaces, opens_firewalls)
+        before = self._outcome.applied.firewall_failures if self._outcome is not None else ()
+        for failure in set(applied.firewall_failures) - set(before):
+            self.runtime.log("warning", "another program's firewall was not changed", problem=failure)
         self._outcome = Outcome(layout, plan, applied, meshes.dns.problem)
         unused = meshes.interfaces - existing - {each.interface for each in self._filters.values()}
         self._without_table &= unused
@@ -177,10 +181,10 @@ class HostActor(Actor):
 
     def _schedule_check(self, schedule: Schedule, was_due: bool) -> None:
         ended = self.runtime.now()
-        if was_due:
-            self._paid_until = max(self._paid_until, ended) + COST_FACTOR * (ended - schedule.now)
+        cost = ended - schedule.now
+        self._paused_until = ended + min(PAUSE_FACTOR * cost, max(LONGEST_PAUSE, 4 * cost))
         has_failed = self._outcome is not None and self._outcome.applied.is_worth_retrying
-        regular = max(ended + (RETRY_AFTER if has_failed else CHECK_EVERY), self._paid_until - CREDIT)
+        regular = ended + (RETRY_AFTER if has_failed else CHECK_EVERY)
         self._check_at = regular if was_due else min(self._check_at, regular)
         schedule.wake_at(self._check_at)
 

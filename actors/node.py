@@ -98,6 +98,7 @@ class Node(Actor):
             out += self._request(request, now)
         if self._stop is None:
             self._start_daemon_actors(schedule)
+            out += self._reloading.confirm_switches()
             out += self._reloading.end_pause(schedule) if self._is_ready else []
         elif self._stop.advance(now):
             self.address.tell(m.Stop())

@@ -47,6 +47,8 @@ class ReloadHandler:
         self._supervisor = supervisor
         self._problems = problems
         self._meshes = meshes
+        self._unconfirmed: list[m.Request] = []
+        """Commands of `SWITCHES` that were saved, and are yet to be passed to the Host actor."""
 
     def reload(self, ticket: int | None, now: float) -> list[Message]:
         """`ticket` is None after SIGHUP, when nobody waits for an answer."""
@@ -65,11 +67,19 @@ class ReloadHandler:
         if self._factory.environment.for_config is None:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         config = self._factory.config
-        out = self._apply(compare(config, _save_switch(config, request, self._runtime.wall())), now)
+        change = compare(config, _save_switch(config, request, self._runtime.wall()))
+        self._unconfirmed.append(request)
+        if self._supervisor.restart_time(_HOST_ACTOR) is not None:
+            # That actor has failed. `exit off` must not have to wait for its restart.
+            self._supervisor.replace(_HOST_ACTOR, now)
+        return self._apply(change, now)
+
+    def confirm_switches(self) -> list[Message]:
+        """Let the Host actor reply once it has set up the host. Until then, packets can bypass an exit."""
+        requests, self._unconfirmed = self._unconfirmed, []
         if _HOST_ACTOR not in self._supervisor.slots:
-            return [*out, m.Reply(request.ticket, {})]
-        # The Host actor replies once it has set up the host. Until then, packets can bypass an exit.
-        return [*out, *self._supervisor.forward(_HOST_ACTOR, request, _NOT_SET_UP)]
+            return [m.Reply(request.ticket, {}) for request in requests]
+        return [reply for request in requests for reply in self._supervisor.forward(_HOST_ACTOR, request, _NOT_SET_UP)]
 
     def end_pause(self, schedule: Schedule) -> list[Message]:
         """Use the exit again if the time of `exit off --for` is over."""

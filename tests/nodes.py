@@ -251,9 +251,9 @@ def wait_until_all_alive(nodes: list[Node], mesh: str) -> None:
 def left_over(node: Node) -> list[str]:
     """Everything that an ended daemon has left on its host, except its state."""
     found = [f"interface {name}" for name in node.interfaces()]
-    routes = node.host.run(["ip", "-6", "route", "show", "table", "all"]).stdout
-    found += [f"route {line}" for line in routes.splitlines() if "smeg-" in line]
-    rules = node.host.run(["ip", "-6", "rule"]).stdout
+    routes = node.host.run(["ip", "route", "show", "table", "all"]).stdout
+    found += [f"route {line}" for line in routes.splitlines() if "smeg" in line or f"proto {PROTOCOL}" in line]
+    rules = node.host.run(["sh", "-c", "ip -4 rule; ip -6 rule"]).stdout
     found += [f"rule {line}" for line in rules.splitlines() if f"proto {PROTOCOL}" in line]
     tables = node.host.run(["sh", "-c", "nft list tables 2>/dev/null || true"]).stdout
     found += [line for line in tables.splitlines() if "smeg-" in line]

@@ -14,13 +14,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from smeg.host.layout import Layout
+from smeg.host.layout import WHOLE_HOST, Layout
 from smeg.model.exits import DNS_PORT
-from smeg.model.forwarding import Mode
+from smeg.model.forwarding import Mode, Setting
 from smeg.model.host_plan import HostLink, MeshOnHost, Sysctls
 from smeg.model.openings import Opening
 
-WHOLE_HOST = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding"}
 _ON = "1"
 _STRICT = 1
 _LOOSE = "2"
@@ -39,7 +38,7 @@ def forwards(sysctls: Sysctls, interface: str, family: int) -> bool:
 
 
 @dataclass(frozen=True)
-class Forwarding:
+class ForwardingPlan:
     """`is_filtered`: the table of the packet path is in the kernel. Without it, commands open nothing."""
 
     layout: Layout
@@ -83,21 +82,15 @@ class Forwarding:
         """The interfaces on which only smegmesh has turned on forwarding."""
         if not self._opens(family):
             return []
-        if family == 6 and not self._has_ipv6_setting_per_interface:
+        if family == 6 and self._ipv6_setting is Setting.HOST:
             # A container engine that starts later finds forwarding on, and relies on it.
             return [link.name for link in self.layout.facts.links if not link.is_for_containers]
         return [link.name for link in self.outer_links(family) if not forwards(self._owners, link.name, family)]
 
     def inside(self, family: int) -> list[str]:
         """The interfaces with machines for which this host is the router, by the will of its owner."""
-        links, opened = self.layout.facts.links, self.opened(family)
-        has_uplink = any(link.default_routes for link in links)
-        return [
-            link.name
-            for link in self.outer_links(family)
-            if link.is_for_containers or (has_uplink and not link.default_routes and not link.is_tunnel)
-            if forwards(self._owners, link.name, family) and link.name not in opened
-        ]
+        behind = {link.name for link in self.outer_links(family) if self.layout.is_behind(link)}
+        return [name for name in behind.difference(self.opened(family)) if forwards(self._owners, name, family)]
 
     def _opens(self, family: int) -> bool:
         if family == 6 and (self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router):
@@ -105,14 +98,14 @@ class Forwarding:
         return self._by_command(family) and self._owners.get(WHOLE_HOST[family]) != _ON
 
     @property
-    def _has_ipv6_setting_per_interface(self) -> bool:
-        return forwarding_of("all", 6) in self._owners
+    def _ipv6_setting(self) -> Setting:
+        return Setting.INTERFACE if forwarding_of("all", 6) in self._owners else Setting.HOST
 
     @property
     def _is_ipv6_router(self) -> bool:
         """Whether `forwarding: host` turns on forwarding for the whole host, for good."""
         meshes = self.layout.meshes
-        between = any(mesh.forwards_between_members for mesh in meshes) and not self._has_ipv6_setting_per_interface
+        between = any(mesh.forwards_between_members for mesh in meshes) and self._ipv6_setting is Setting.HOST
         return self.layout.settings.forwarding is Mode.HOST and bool(meshes) and (between or self._by_configuration)
 
     # Settings.
@@ -128,7 +121,7 @@ class Forwarding:
         if family == 6:
             if self._owners.get(WHOLE_HOST[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
                 return
-            if self._is_ipv6_router or (self._opens(6) and not self._has_ipv6_setting_per_interface):
+            if self._is_ipv6_router or (self._opens(6) and self._ipv6_setting is Setting.HOST):
                 yield from self._whole_host_ipv6()
                 return
         meshes = (

@@ -19,6 +19,8 @@ _NOT_INTERNET = ("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16",
                  "224.0.0.0/4", "255.255.255.255", "::1", "fc00::/7", "fe80::/10", "ff00::/8")  # fmt: skip
 NOT_INTERNET = tuple(map(ip_network, _NOT_INTERNET))
 """RFC 1918, RFC 3927, RFC 6598, RFC 4193, RFC 4291."""
+WHOLE_HOST = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding"}
+"""The settings that turn on forwarding for all interfaces."""
 
 
 @dataclass(frozen=True)
@@ -45,9 +47,23 @@ class Layout:
         return 4 in self.kept_in and not self.settings.exit.local_names
 
     @cached_property
-    def near(self) -> list[Network]:
-        """The destinations that do not take an exit."""
+    def private(self) -> list[Network]:
+        """The machines whose packets take the exit if this host forwards them."""
         return [*NOT_INTERNET, *self.offered]
+
+    @cached_property
+    def near(self) -> list[Network]:
+        """The destinations that do not take an exit. A network with public addresses counts only if it is behind this
+        host. Otherwise a hostile router could declare any part of the internet to be local."""
+        containers = _networks(link for link in self.facts.links if link.is_for_containers)
+        is_router = self.facts.sysctls.get(WHOLE_HOST[6]) == "1"
+        lans = _networks(link for link in self.facts.links if is_router and self.is_behind(link))
+        return [*self.private, *containers, *(each for each in lans if each.version == 6 and each.prefixlen >= 64)]
+
+    def is_behind(self, link: HostLink) -> bool:
+        """Whether the machines at this interface would reach the internet through this host."""
+        has_uplink = any(each.default_routes for each in self.facts.links)
+        return link.is_for_containers or (has_uplink and not link.default_routes and not link.is_tunnel)
 
     @cached_property
     def direct_dns(self) -> list[Network]:
@@ -152,6 +168,8 @@ class Layout:
             "shared": self.shared,
             "local": [*_networks(self.facts.links), *self.hidden_servers],
             "public_links": self.public_links,
+            "not_internet": NOT_INTERNET,
+            "private": self.private,
             "near": self.near,
             "direct_dns": self.direct_dns,
             "offered": self.offered,

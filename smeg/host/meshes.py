@@ -19,7 +19,7 @@ from smeg.model.load_sharing import DEFAULT, OVERLAY_BITS, is_part_of_default
 from smeg.model.members import Members
 from smeg.routing.problems import exit_gone
 
-_ALL_INPUTS = frozenset({m.RoutesChanged, m.StaticClientsServed, m.ForwardingNeeded})
+_ALL_INPUTS = frozenset({m.RoutesChanged, m.StaticClientsServed, m.ForwardingNeeded, m.FilterWanted})
 
 
 @dataclass(slots=True)
@@ -64,6 +64,8 @@ class HostMeshes:
                 self._meshes.pop(message.mesh, None)
             case m.MembersChanged():
                 self._mesh(message.mesh).members = message.members
+            case m.FilterWanted() if message.filter is not None:
+                self._update(self._mesh(message.mesh), message)
             case m.DeviceReady() | m.RoutesChanged() | m.StaticClientsServed() | m.ForwardingNeeded():
                 self._update(self._mesh(message.mesh), message)
         self._decide_on_exit()

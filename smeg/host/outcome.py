@@ -9,7 +9,7 @@ from ipaddress import IPv6Network
 
 from smeg import messages as m
 from smeg.errors import Problem
-from smeg.host.forwarding import Forwarding, forwards
+from smeg.host.forwarding import ForwardingPlan, forwards
 from smeg.host.layout import Layout
 from smeg.model.forwarding import MESH_ADDRESSES_OPEN, TABLES_NOT_HELD
 from smeg.model.host_plan import HostPlan, MeshOnHost, Sysctls
@@ -53,6 +53,8 @@ class Applied:
     sysctls: Sysctls = field(default_factory=dict)
     """The values that the kernel has now."""
     closed: Mapping[Opening, Problem] = field(default_factory=dict)
+    firewall_failures: tuple[str, ...] = ()
+    """The errors about firewalls that keep no opening closed."""
 
     @property
     def is_worth_retrying(self) -> bool:
@@ -116,7 +118,7 @@ class Outcome:
             yield Problem(TABLES_NOT_HELD, message, "tables that survive a reload need Linux 5.12 and libnftables")
 
     def _not_forwarded(self, mesh: MeshOnHost, family: int) -> Problem | None:
-        forwarding = Forwarding(self.layout, is_filtered=not self.applied.table_error)
+        forwarding = ForwardingPlan(self.layout, is_filtered=not self.applied.table_error)
         beyond = forwarding.beyond(mesh, family)
         if not beyond and not forwarding.between_members(mesh, family):
             return None

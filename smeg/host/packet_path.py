@@ -30,7 +30,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from smeg.host.forwarding import Forwarding
+from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
 from smeg.host.nft_text import FAMILIES, MESHES, TableForBothFamilies, only
 from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
@@ -66,7 +66,7 @@ Chains = Iterator[tuple[str, str, list[str]]]
 
 def packet_path(layout: Layout) -> str:
     """The contents of the table."""
-    forwarding = Forwarding(layout, is_filtered=True)
+    forwarding = ForwardingPlan(layout, is_filtered=True)
     containers = [link.name for link in layout.facts.links if link.is_for_containers]
     interfaces = {
         "opened": {family: forwarding.opened(family) for family in (4, 6)},
@@ -96,6 +96,16 @@ def _guard_addresses(layout: Layout) -> Chains:
         f"daddr @shared {forged} drop",
     ]
     yield "guard", "filter hook prerouting priority raw", rules
+    if layout.is_exit:
+        # The users of an exit can send packets to any address, also to one that this host has in a private network.
+        not_offered = (
+            f"daddr @not_internet daddr != @own daddr != @offered {_FROM_MESH} {_REQUEST} fib daddr type local"
+        )
+        yield (
+            "private_addresses",
+            "filter hook prerouting priority mangle - 1",
+            [f"{_QUERY} accept", f"{not_offered} drop"],
+        )
 
 
 def _remember_requests(layout: Layout) -> Chains:
@@ -118,8 +128,8 @@ def _remember_requests(layout: Layout) -> Chains:
         f"{to_this_host} {_TCP_OR_UDP} th dport < {layout.facts.first_ephemeral_port} {_STAY_DIRECT}",
         f"{to_this_host} meta l4proto != {{ tcp, udp }} {_STAY_DIRECT}",
         f"fib daddr type local {_GO_DIRECT}",
-        f"saddr != @near {_REQUEST} ct mark 0 ct mark set {_DIRECT}",
-        f'saddr != @near {_GO_DIRECT} comment "machines with public addresses do not take the exit"',
+        f"saddr != @private {_REQUEST} ct mark 0 ct mark set {_DIRECT}",
+        f'saddr != @private {_GO_DIRECT} comment "machines with public addresses do not take the exit"',
     ]
     yield "exit_requests", "filter hook prerouting priority mangle", rules
 
@@ -159,6 +169,7 @@ def _mark_arriving(layout: Layout) -> Chains:
     rules = [
         f"{_ANSWER} ct mark {_DIRECT} {_GO_DIRECT}",
         f"daddr @offered {_FROM_MESH} {_REQUEST} {_GO_DIRECT}",
+        f"daddr @direct_dns {_FROM_OUTSIDE} {_QUERY} {_GO_DIRECT}",
         f"daddr @public_links {_FROM_MESH} {_ANSWER} {_GO_DIRECT}",
         f"{only(4)} daddr @near {_FROM_OUTSIDE} {_ANSWER} {_GO_DIRECT}",
     ]
@@ -245,6 +256,9 @@ def _filter(layout: Layout) -> Chains:
         f'saddr @offered {_REQUEST} reject comment "shared one way"',
         "iifname @opened saddr != @offered drop",
     ]
+    if layout.is_exit:
+        # The users of an exit accept packets with any source address from it.
+        rules += ["ct status dnat accept", f"meta mark {_EXIT} accept", f"iifname != @inside {_REQUEST} drop"]
     yield "into_meshes", "", rules
 
 

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from ipaddress import IPv4Network, IPv6Network
 
-from smeg.host.forwarding import Forwarding
+from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout, without_clashes
 from smeg.host.packet_path import packet_path
 from smeg.host.routing_rules import routing_rules
@@ -41,7 +41,7 @@ def plan_host(
     packet path could be loaded."""
     usable, clashes = without_clashes(meshes, facts)
     layout = Layout(settings, tuple(usable), facts, keeps_in)
-    forwarding = Forwarding(layout, is_filtered)
+    forwarding = ForwardingPlan(layout, is_filtered)
     must_hold = keeps_in or has_rules or layout.is_exit or bool(layout.shares)
     is_needed = keeps_in or bool(usable or facts.mesh_addresses)
     return layout, HostPlan(

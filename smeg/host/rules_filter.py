@@ -17,7 +17,7 @@ from dataclasses import replace
 from math import ceil
 
 from smeg.host.nft_text import FAMILIES, MESHES, base_chain, chain, collapsed
-from smeg.model.device import EXIT_MARK
+from smeg.model.device import DIRECT_MARK, EXIT_MARK
 from smeg.model.host_plan import Filter
 from smeg.model.own_pings import IDENTIFIER, SELF_TEST
 from smeg.rules.access import Sources, Target
@@ -83,7 +83,13 @@ def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) ->
         "ct direction reply accept",
         *to_this_host,
     ]
-    answering = [f'oifname != "{interface}" accept', "ct direction original accept", *to_this_host]
+    # With an exit in use, an answer to the outside still has the interface of its first route here.
+    answering = [
+        f'oifname != "{interface}" accept',
+        f"meta mark {DIRECT_MARK:#x} accept",
+        "ct direction original accept",
+        *to_this_host,
+    ]
     passing = [
         f'iifname != "{interface}" oifname != "{interface}" accept',
         "jump towards",

@@ -21,3 +21,11 @@ class Mode(StrEnum):
     """Forwarding for the whole host, if the interface of the mesh is not enough."""
     NONE = "none"
     """Nothing. Missing forwarding is only reported."""
+
+
+class Setting(StrEnum):
+    """The narrowest setting by which a kernel turns on IPv6 forwarding."""
+
+    INTERFACE = "interface"
+    """Since Linux 6.17."""
+    HOST = "host"

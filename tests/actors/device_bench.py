@@ -30,7 +30,6 @@ from smeg.model.device import (
     SetPeer,
     WgPeer,
 )
-from smeg.model.forwarding import Forwarding, Mode, Setting
 from smeg.model.hooks import Hooks
 from smeg.model.members import Members
 from tests.builders import MadeMesh, NodeLedger
@@ -40,15 +39,10 @@ OWN, OTHER = HOME.founder("own"), HOME.founder("other", serial=2)
 HERE, THERE = Endpoint("192.0.2.1", 51820), Endpoint("192.0.2.2", 51820)
 NAMED = Endpoint("other.example", 51820)
 FEW, MANY = 50, 6000
-CONFIGURED = m.DeviceConfigured(HOME.id, 1420, 25, Mode.MESH, False, False, Hooks())
+CONFIGURED = m.DeviceConfigured(HOME.id, 1420, 25, False, Hooks())
 PLAIN = DeviceSettings((51820,), CONFIGURED, 0.0)
 SETTLED = 60.0
 """seconds until all peers have been sent a keepalive."""
-
-
-def beyond(mode: Mode) -> DeviceSettings:
-    """The settings of a node with networks behind it."""
-    return replace(PLAIN, configured=replace(CONFIGURED, forwarding=mode, leads_beyond=True))
 
 
 @cache
@@ -76,8 +70,6 @@ class Device(DryRunBackend):
         self.reads: list[float] = []
         self.set: list[WgPeer] = []
         self.broken = False
-        self.forwards = Forwarding(host=False, interface=False)
-        self.turned_on: list[Setting] = []
         self._runtime = runtime
 
     def read(self) -> DeviceState:
@@ -85,13 +77,6 @@ class Device(DryRunBackend):
         if self.broken:
             raise LocalError("device-failed", "it cannot be read")
         return super().read()
-
-    def forwarding(self) -> Forwarding:
-        return self.forwards
-
-    def turn_on(self, setting: Setting) -> None:
-        self.turned_on.append(setting)
-        self.forwards = Forwarding(setting is Setting.HOST, True)
 
     def apply(self, operations: tuple[Operation, ...]) -> None:
         self.planned.append(self._runtime.time)
@@ -153,7 +138,9 @@ class Bench:
         actor = DeviceActor(host, HOME.id, OWN.key, spec, settings, self._open, self.names)
         self._address = actor.address
         for each in (recipient, actor):
-            host.start(each).tell(Directory(1, {(ActorKind.CONTROL, ""): recipient.address}))
+            host.start(each).tell(
+                Directory(1, {(kind, ""): recipient.address for kind in (ActorKind.CONTROL, ActorKind.HOST)})
+            )
         self.move_members(endpoint)
         self.runtime.run(runs)
         self.warned = warnings(self)

@@ -29,7 +29,6 @@ from smeg.model.device import (
     Table,
     WgPeer,
 )
-from smeg.model.forwarding import Forwarding, Mode, Setting
 from smeg.model.members import Members
 from smeg.tunnels.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
 from tests.actors.device_bench import (
@@ -42,9 +41,7 @@ from tests.actors.device_bench import (
     SETTLED,
     THERE,
     Bench,
-    beyond,
     members,
-    warnings,
 )
 from tests.builders import older
 
@@ -97,7 +94,7 @@ def test_while_nothing_happens_the_interface_is_read_twice_a_minute() -> None:
     assert bench.runtime.delivered - before == 600 / CHECK_INTERVAL, "it wakes for nothing else"
 
 
-# Settings of the host that keep packets from being forwarded.
+# The need to forward packets.
 
 
 def with_a_client(count: int) -> Members:
@@ -107,40 +104,13 @@ def with_a_client(count: int) -> Members:
     return Members.of({**table, last.key: replace(last, certified=replace(last.certified, grant=grant))})
 
 
-def test_nothing_is_turned_on_while_nobody_relies_on_it() -> None:
-    bench = Bench(FEW)
-    assert bench.device.turned_on == []
-    bench.run(CHECK_INTERVAL)
-    assert warnings(bench) == []
-
-
 def test_for_clients_packets_are_forwarded_only_while_relays_have_to_decrypt_them() -> None:
-    bench = Bench(FEW)
-    bench.on_message(m.MembersChanged(HOME.id, 2, with_a_client(FEW)))
-    bench.run(1.0)
-    assert bench.device.turned_on == []
-    members = with_a_client(FEW)
-    bench.on_message(m.MembersChanged(HOME.id, 3, older(members, members)))
-    bench.run(1.0)
-    assert bench.device.turned_on == [Setting.INTERFACE]
-    assert warnings(bench) == []
-
-
-def test_forwarding_that_may_not_be_turned_on_is_a_problem_until_it_is_on() -> None:
-    bench = Bench(FEW, settings=beyond(Mode.NONE))
-    assert bench.warned == [["no-forwarding"]]
-    bench.device.forwards = Forwarding(host=True, interface=False)
-    bench.run(CHECK_INTERVAL)
-    assert warnings(bench) == [[]]
-    assert bench.device.turned_on == []
-
-
-def test_forwarding_that_was_turned_off_is_on_again_after_the_next_check() -> None:
-    bench = Bench(FEW, settings=beyond(Mode.HOST))
-    assert bench.warned == [[]]
-    bench.device.forwards = Forwarding(host=False, interface=False)
-    bench.run(CHECK_INTERVAL)
-    assert bench.device.turned_on == [Setting.HOST] * 2
+    bench, members = Bench(FEW), with_a_client(FEW)
+    for version, (known, reported) in enumerate([(members, []), (older(members, members), [True]), (members, [False])]):
+        bench.forget()
+        bench.on_message(m.MembersChanged(HOME.id, 2 + version, known))
+        bench.run(1.0)
+        assert [each.between_members for each in bench.received if isinstance(each, m.ForwardingNeeded)] == reported
 
 
 # Differences that the actor finds when it reads the interface.

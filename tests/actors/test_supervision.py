@@ -21,7 +21,9 @@ from smeg import messages as m
 from smeg.backoff import RESET_AFTER
 from smeg.config.configuration import Config, defaults
 from smeg.core import Message
+from smeg.edges.disk.exit_switch import read_switch
 from smeg.errors import LocalError, Problem
+from smeg.model.exits import ExitSwitch
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 from tests.actors.failing import (
@@ -377,13 +379,16 @@ def test_a_mesh_that_cannot_be_read_is_read_again_later(world: World) -> None:
     assert world.run(LOAD_RETRY + 1.0, lambda: is_working(host, "one"))
 
 
-class ConfirmingExit(Actor):
-    """Plays the Exit actor, and answers every command."""
+class ConfirmingHost(Actor):
+    """Plays the Host actor, and answers every command with the setting that it has."""
 
     kind = ActorKind.HOST
+    ipv4_for_all = False
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        return [m.Reply(message.ticket, {"by": self.address.actor_id})] if isinstance(message, m.Request) else []
+        if isinstance(message, m.HostConfigured):
+            self.ipv4_for_all = message.settings.shared.ipv4_for_all
+        return [m.Reply(message.ticket, {"on": self.ipv4_for_all})] if isinstance(message, m.Request) else []
 
 
 def host_with_exit(state_dir: Path, ready: bool = True) -> Host:
@@ -398,17 +403,30 @@ def host_with_exit(state_dir: Path, ready: bool = True) -> Host:
     simulated = node._factory.environment
 
     def for_config(config: Config) -> ActorEnvironment:
-        exit_actor = OptionalActor(lambda _: ConfirmingExit(host.runtime), (config.shared,))
-        return replace(simulated, config=config, optional={ActorKind.HOST: exit_actor}, for_config=for_config)
+        host_actor = OptionalActor(lambda _: ConfirmingHost(host.runtime))
+        return replace(simulated, config=config, optional={ActorKind.HOST: host_actor}, for_config=for_config)
 
     node._factory.environment = for_config(replace(defaults("own", True, {}), state_dir=state_dir))
     return host
 
 
-def test_a_setting_is_confirmed_by_the_exit_actor_that_has_it(tmp_path: Path) -> None:
+def test_a_setting_is_confirmed_by_the_host_actor_after_it_has_got_it(tmp_path: Path) -> None:
     host = host_with_exit(tmp_path)
-    first, same, changed = (host.ask("ipv4", on=on)["by"] for on in (True, True, False))
-    assert first == same != changed
+    settings = [False, True, True, False]
+    assert [host.ask("ipv4", on=on)["on"] for on in settings] == settings
+
+
+@pytest.mark.parametrize("sleeps", [False, True])
+def test_an_exit_that_was_left_for_a_while_is_used_again_by_itself(tmp_path: Path, sleeps: bool) -> None:
+    host = host_with_exit(tmp_path)
+    host.ask("exit", use=True, node="", or_direct=False)
+    host.ask("exit", use=False, **{"for": 300})
+    host.world.run(100.0)
+    assert read_switch(tmp_path).use_now is False
+    if sleeps:
+        vars(host.runtime)["wall"] = lambda: read_switch(tmp_path).paused_until
+    host.world.run(2.0 if sleeps else 202.0)
+    assert read_switch(tmp_path) == ExitSwitch(use=True)
 
 
 def test_a_setting_that_comes_before_the_daemon_is_ready_is_confirmed(tmp_path: Path) -> None:
@@ -418,7 +436,7 @@ def test_a_setting_that_comes_before_the_daemon_is_ready_is_confirmed(tmp_path: 
     assert host.replies[1].problem is None
 
 
-def test_a_command_in_the_inbox_of_an_exit_actor_that_fails_is_answered(tmp_path: Path) -> None:
+def test_a_command_in_the_inbox_of_a_host_actor_that_fails_is_answered(tmp_path: Path) -> None:
     host = host_with_exit(tmp_path)
     host.ask("ipv4", on=True)
     vars(actor_of(host, ActorKind.HOST))["handle"] = raising

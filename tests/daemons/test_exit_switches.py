@@ -7,11 +7,12 @@ from functools import partial
 import pytest
 
 from scenarios.real.hosts import World
+from smeg.host.packet_path import KEEPING_IN
 from tests.nodes import Node, all_at_once, start_mesh
 
 
 def tables(node: Node) -> str:
-    return str(node.host.run(["nft", "list", "tables"]).stdout)
+    return str(node.host.run(["nft", "list", "ruleset"]).stdout)
 
 
 @pytest.fixture(scope="module")
@@ -29,11 +30,11 @@ def test_an_offer_holds_at_once_while_the_interface_of_a_former_key_exists(node:
     node.call("exit", offer=False)
 
 
-def test_simultaneous_commands_are_all_answered_and_leave_one_actor(node: Node) -> None:
+def test_simultaneous_commands_are_all_answered_and_the_last_one_holds(node: Node) -> None:
     all_at_once(partial(node.call, "exit", use=True, node="", or_direct=number % 3 == 0) for number in range(8))
     node.call("exit", use=False)
-    assert "smeg-exit" not in tables(node)
-    # A second actor would notice this change, and load its table again.
+    assert KEEPING_IN not in tables(node)
+    # This change makes the daemon check the host again.
     node.host.run(["nft", "add", "table", "inet", "other"])
     node.call("exit", offer=True)
-    assert "smeg-exit" not in tables(node)
+    assert KEEPING_IN not in tables(node)

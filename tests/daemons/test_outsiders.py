@@ -43,20 +43,22 @@ def test_a_neighbour_reaches_no_mesh_address_but_members_and_the_office_do() -> 
                 for mesh, address in own.items()
             )
 
-        def tables() -> list[str]:
-            return a.host.run(["nft", "list", "tables", "ip6"]).stdout.split("\n")[:-1]
+        def guarded() -> set[str]:
+            """The meshes in which the address of this host is guarded."""
+            rules = a.host.run(["nft", "list", "ruleset"]).stdout
+            return {mesh for mesh, address in own.items() if address in rules}
 
         wait_for("members read it", only_members_and_the_office_read_it, 30)
         status = b.call("status")
         assert (status["healthy"], [note["code"] for note in status["notes"]]) == (True, ["mesh-addresses-open"])
         assert "nft is not installed" in status["notes"][0]["message"]
         a.host.run(["nft", "flush", "ruleset"])
-        wait_for("it is guarded again", lambda: len(tables()) == 2, 10)
+        wait_for("it is guarded again", lambda: guarded() == {"red", "blue"}, 10)
         a.kill9()
         assert not reads(neighbour, own["red"], neighbour.address(6))
         a.start()
         wait_for("as before", only_members_and_the_office_read_it, 30)
         a.call("leave-mesh", mesh="red")
-        wait_for("one is left", lambda: tables() == ["table ip6 smeg-blue"], 10)
+        wait_for("one is left", lambda: guarded() == {"blue"}, 10)
         a.stop()
-        assert (tables(), left_over(a)) == ([], [])
+        assert left_over(a) == []

@@ -5,13 +5,11 @@ from __future__ import annotations
 import socket
 from dataclasses import replace
 from ipaddress import IPv6Interface, IPv6Network
-from pathlib import Path
 
 from smeg.device.plan import difference
 from smeg.edges.wireguard.routes import PROTOCOL
 from smeg.model.device import (
     DIRECT_MARK,
-    EXIT_MARK,
     AddAddress,
     AddRoute,
     RemoveAddress,
@@ -19,7 +17,6 @@ from smeg.model.device import (
     SetInterface,
     Table,
 )
-from smeg.model.forwarding import Forwarding, Setting
 from tests.edges.devices import (
     GOSSIP_PORT,
     NAME,
@@ -75,7 +72,6 @@ def rules_lead_to_the_tables_that_hold_routes_in_the_order_that_counts(kind: str
     assert rules() == []
     backend.apply((AddRoute(IPv6Network("::/0"), Table.UNMARKED), AddRoute(PREFIXES[1], Table.OWN)))
     shared = [
-        f"21244: from all fwmark {EXIT_MARK:#x} lookup {DIRECT_MARK} proto 83",
         "21248: from all lookup main suppress_prefixlength 0 proto 83",
         "21249: from all tos 0x0c lookup main proto 83",
         f"21249: from all ipproto tcp sport {GOSSIP_PORT} lookup main proto 83",
@@ -216,22 +212,6 @@ def rules_that_a_killed_daemon_left_go_when_the_next_begins(kind: str) -> None:
     backend.close()
 
 
-def packets_of_others_are_passed_on_for_the_interface_alone_or_for_the_host(kind: str) -> None:
-    backend = opened(kind)
-    conf = Path("/proc/sys/net/ipv6/conf")
-    (conf / NAME / "accept_ra").write_text("1")
-    found = backend.forwarding()
-    assert not found.host
-    if found.interface is not None:
-        assert not found.interface
-        backend.turn_on(Setting.INTERFACE)
-        assert backend.forwarding() == Forwarding(host=False, interface=True)
-    backend.turn_on(Setting.HOST)
-    assert backend.forwarding().host
-    assert (conf / NAME / "accept_ra").read_text() == "2\n", "a router believes others only when it is told to"
-    backend.close()
-
-
 ROUTE_CHECKS = (
     packets_to_some_addresses_can_be_smaller_and_nobody_takes_that_for_a_route,
     rules_lead_to_the_tables_that_hold_routes_in_the_order_that_counts,
@@ -241,5 +221,4 @@ ROUTE_CHECKS = (
     a_rule_that_somebody_removed_is_missed_and_comes_back,
     wireguards_packets_bear_the_mark_also_after_somebody_took_it,
     rules_that_a_killed_daemon_left_go_when_the_next_begins,
-    packets_of_others_are_passed_on_for_the_interface_alone_or_for_the_host,
 )

@@ -27,57 +27,30 @@ commands.run.__defaults__ = "", 200.0
 """
 """Gives programs more time. On a busy or emulated machine, `nft` may need long for the kernel to load its modules."""
 TABLES = """
-import json, subprocess, sys
-from ipaddress import ip_address, ip_network
+import json, sys
 from pathlib import Path
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.system.address_guard import AddressGuard
-from smeg.edges.wireguard.exit_guard import ExitGuard, blocks
-from smeg.edges.wireguard.host_ipv4 import set_shared_routes
-from smeg.edges.wireguard.offer import HostOffer
+from smeg.edges.host_setup.tables import Tables, instead_of_rules
 from smeg.edges.wireguard.relay_offload import RelayOffload
-from smeg.edges.wireguard.rules_table import RulesTable
+from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.enforced_rules import Instead
-from smeg.model.host_plan import Attachment, GuardSettings, Offered
-from smeg.model.shares import Share
 from smeg.rules.access import targets
 from smeg.rules.signed_rules import check
 from smeg.tunnels.relaying import Flow
-from tests.rules.entities import ENTITIES, MESH, OFFICE, RANGE, key
+from tests.edges.keeper_checks import everything_at_once_is_set_up
+from tests.rules.entities import ENTITIES, MESH, key
 
-def output(*command):
-    return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+everything_at_once_is_set_up(Path(sys.argv[1]))
 
-output("ip", "link", "add", "smeg-x", "up", "type", "bridge")
-six, four = ip_network("2001:db8::/32"), ip_network("10.7.0.0/16")
-mesh = [Attachment("smeg-x", four[1], four, MESH, has_exit=True)]
-
-problems = AddressGuard("smeg-x").ensure([MESH[1]], [six]) + AddressGuard("smeg-x", "ip").ensure([four[1]])
-assert not problems, problems
-
-rules = RulesTable("smeg-x")
-rules.block_if_missing()
-assert rules.instead() is Instead.CLOSED
-assert rules.enforce(None, 0) == ""
+tables = Tables()
+assert tables.ensure_rules("smeg-x", None) == "" and instead_of_rules("smeg-x") is Instead.CLOSED
+assert tables.ensure_rules("smeg-x", open_filter("smeg-x")) == ""
 ports = ["icmp", "ssh", "53/udp", "20-30"]
 allow = [{"from": ["ada", "site:office"], "to": ["all"], "ports": ports}, {"from": ["bo"], "to": ["internet"]}]
 signed = check(json.dumps({"allow": allow}), ENTITIES, {}).signed
-error = rules.enforce(targets(signed.access(ENTITIES), key("web"), [MESH]), 51800)
-assert not error, error
-
-shares, phones = (Share(OFFICE, "office", 129),), (ip_network("10.7.192.0/18"),)
-offered = Offered(True, frozenset([six]), frozenset([six]), shares, phones, {RANGE: OFFICE})
-problems = HostOffer(manage=False, forwards=True).ensure(offered, mesh)
-assert not problems, problems
-set_shared_routes({OFFICE: "smeg-x"})
-assert output("ip", "-4", "rule").count("\\n") == 3 + 3
-
-guard = ExitGuard(Path(sys.argv[1]))
-for settings in (GuardSettings(or_direct=True), GuardSettings(ipv4=True, offered=frozenset([OFFICE, six]))):
-    problem = guard.ensure(settings, mesh)
-    assert problem is None, problem
-assert blocks()
-guard.lift()
+for name in ("web", "ada"):
+    error = tables.ensure_rules("smeg-x", rules_filter("smeg-x", targets(signed.access(ENTITIES), key(name), [MESH]), 51800))
+    assert not error and not tables.held.error, (error, tables.held.error)
 
 relay = RelayOffload(40000)
 flows = {Flow(Endpoint(host, 5000), 7, Endpoint(host, 5001)) for host in sys.argv[2:]}

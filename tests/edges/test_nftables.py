@@ -14,7 +14,8 @@ pytestmark = pytest.mark.skipif(shutil.which("nft") is None, reason="nft is not 
 SCRIPT = """
 import subprocess
 from smeg.edges.system import nftables
-from smeg.edges.system.nftables import NftablesTable, chain
+from smeg.edges.system.nftables import NftablesTable
+from smeg.host.nft_text import chain
 
 def nft(*words):
     return subprocess.run(["nft", *words], capture_output=True, text=True).stdout

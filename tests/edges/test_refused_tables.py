@@ -23,25 +23,27 @@ echo "$text" | {nft} "$@"
 """An `nft` that refuses input with the pattern in `REFUSED`."""
 RULES = """
 import os
-from smeg.edges.wireguard.rules_table import RulesTable
+from smeg.edges.host_setup.tables import Tables, instead_of_rules
+from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.enforced_rules import Instead
 from smeg.rules.access import Target
 
-def after_a_refusal(table):
+def after_a_refusal(tables):
     os.environ["REFUSED"] = "."
-    assert table.enforce([Target((), is_self=True)], 1) == "Error: refused"
+    assert tables.ensure_rules("eth0", rules_filter("eth0", [Target((), is_self=True)], 1)) == "Error: refused"
     os.environ["REFUSED"] = "nothing at all"
-    return table.instead()
+    return instead_of_rules("eth0")
 
-table = RulesTable("eth0")
-assert after_a_refusal(table) is Instead.OPEN
-table.block_if_missing()
-assert after_a_refusal(table) is Instead.CLOSED
-assert table.enforce(None, 0) == ""
-assert after_a_refusal(table) is Instead.OPEN
-assert table.enforce([Target((), is_self=True)], 2) == ""
-assert after_a_refusal(table) is Instead.EARLIER_RULES
-assert after_a_refusal(RulesTable("eth0")) is Instead.EARLIER_RULES, "also for the next daemon"
+tables = Tables()
+assert after_a_refusal(tables) is Instead.OPEN
+assert tables.ensure_rules("eth0", None) == ""
+assert after_a_refusal(tables) is Instead.CLOSED
+assert tables.ensure_rules("eth0", open_filter("eth0")) == ""
+assert after_a_refusal(tables) is Instead.OPEN
+assert tables.ensure_rules("eth0", rules_filter("eth0", [Target((), is_self=True)], 2)) == ""
+assert after_a_refusal(tables) is Instead.EARLIER_RULES
+assert Tables().ensure_rules("eth0", None) == ""
+assert after_a_refusal(Tables()) is Instead.EARLIER_RULES, "also for the next daemon"
 """
 RELAY = """
 import os, socket, struct

@@ -7,7 +7,9 @@ import sys
 from itertools import product
 from random import Random
 
-from smeg.edges.wireguard.rules_table import replacing, rules_filter
+from smeg.edges.system.nftables import replacement
+from smeg.host.nft_text import contents
+from smeg.host.rules_filter import rules_filter
 from smeg.rules.access import targets
 from tests.left_out import need
 from tests.nodes import make_world, wait_for
@@ -118,4 +120,5 @@ def address(entity: object) -> str:
 
 def table(rules: list[dict[str, list[str]]]) -> str:
     """Input for `nft` by which the server enforces these rules."""
-    return replacing("eth0", rules_filter("eth0", targets(signed(rules).access(ENTITIES), key("web"), [MESH]), 0))
+    wanted = rules_filter("eth0", targets(signed(rules).access(ENTITIES), key("web"), [MESH]), 0)
+    return replacement("inet", "eth0", contents(wanted))

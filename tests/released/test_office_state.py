@@ -11,6 +11,7 @@ import pytest
 from scenarios.real.hosts import Host, World
 from smeg.answers.exits import exits
 from smeg.answers.shares import shares_answer
+from smeg.host.packet_path import TABLE
 from tests.released import office
 from tests.released.kept import RELEASES, put_state, since
 from tests.released.network import PATIENT, Node
@@ -69,7 +70,7 @@ def test_the_block_of_an_exit_loads_at_boot_and_stays_until_the_exit_is_turned_o
     node = left_by_release(world, release, "four")
     node.host.run(["nft", "-f", "state/exit.nft"])
     clean_up(node.host)
-    assert office.table_names(node.host) == {"inet smeg-exit"}
-    assert "drop" in office.tables(node.host)["inet smeg-exit"]
+    assert office.table_names(node.host) == {f"inet {TABLE}"}
+    assert "drop" in office.tables(node.host)[f"inet {TABLE}"]
     node.do(("exit", "off", "--config", "node.yaml"))
     assert office.table_names(node.host) == set()

@@ -80,6 +80,7 @@ class HostKeeper:
             sysctl_problem=sysctl_problem,
             sysctls=self._settings.read(_interface_names(facts)),
             closed=self._firewalls.ensure(plan.openings, interfaces, opens_firewalls),
+            firewall_failures=tuple(self._firewalls.failures),
         )
 
     def _save_for_boot(self, wanted: Filter | None) -> Problem | None:

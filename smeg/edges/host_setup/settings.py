@@ -15,7 +15,7 @@ from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError, Problem
-from smeg.host.forwarding import WHOLE_HOST
+from smeg.host.layout import WHOLE_HOST
 from smeg.host.outcome import NO_PERMISSION
 from smeg.model.host_plan import Sysctls
 

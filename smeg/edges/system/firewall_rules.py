@@ -76,7 +76,7 @@ def needed_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
     return [replace(rule, family=opening.family) for rule in rules] if len(chain.families) > 1 else rules
 
 
-def own_rules(chain: FilterChain) -> list[FilterRule]:
+def added_rules(chain: FilterChain) -> list[FilterRule]:
     """The rules that any release of smegmesh has put into a chain."""
     return [rule for rule in chain.rules if rule.comment.startswith(COMMENT_PREFIX)]
 
@@ -133,7 +133,7 @@ def _input_rules(opening: Opening) -> Iterator[AcceptRule]:
 
 
 def _owners_rules(chain: FilterChain) -> list[str]:
-    ours = {rule.text for rule in own_rules(chain)}
+    ours = {rule.text for rule in added_rules(chain)}
     return [text for text in chain.reachable_rules if text not in ours]
 
 

@@ -24,7 +24,7 @@ from smeg.edges.system.firewall_rules import (
     insert_command,
     interface_of,
     needed_rules,
-    own_rules,
+    added_rules,
 )
 from smeg.edges.system.host_watch import filter_generation
 from smeg.edges.system.interfaces import MESH_PREFIX
@@ -173,7 +173,7 @@ def _is_closed_firewalld(chain: FilterChain) -> bool:
 
 
 def _missing_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
-    present = {rule.comment for rule in own_rules(chain)}
+    present = {rule.comment for rule in added_rules(chain)}
     return [rule for rule in needed_rules(chain, opening) if rule.comment not in present]
 
 
@@ -181,7 +181,7 @@ def _removals(chain: FilterChain, wanted: Collection[Opening], request: _Request
     """The commands that remove smegmesh's obsolete rules from a chain."""
     needed = {rule.comment for opening in wanted for rule in needed_rules(chain, opening)}
     of_others = request.existing - request.interfaces
-    for rule in own_rules(chain):
+    for rule in added_rules(chain):
         if rule.comment not in needed and interface_of(rule) not in of_others:
             yield delete_command(chain, rule)
 

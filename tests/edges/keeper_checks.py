@@ -1,0 +1,160 @@
+"""Checks of `HostKeeper` against the real kernel. Each runs as root in a network namespace of its own, and gets an
+empty state folder."""
+
+from __future__ import annotations
+
+import subprocess
+from contextlib import closing
+from dataclasses import replace
+from ipaddress import IPv4Network
+from pathlib import Path
+from random import Random
+
+from smeg.edges.host_setup.keeper import HostKeeper, is_blocked, stop_keeping_in
+from smeg.edges.system.host_watch import HostWatch
+from smeg.host.outcome import Applied
+from smeg.host.packet_path import KEEPING_IN, TABLE
+from smeg.model.exits import ExitSwitch
+from smeg.model.forwarding import Mode
+from smeg.model.shared_here import SharedHere
+from smeg.model.shares import Share
+from tests.host.hosts import FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WORK, Case, random_case
+
+NETWORKS = """
+for name in wan lan smeg-home smeg-work; do
+  ip link add $name type bridge; ip link set $name addrgenmode none up
+done
+ip address add 203.0.113.2/24 dev wan; ip address add 2001:db8:f::2/64 dev wan nodad
+ip address add 192.168.1.1/24 dev lan; ip address add 2001:db8:1::1/64 dev lan nodad
+ip -4 route replace default via 203.0.113.1; ip -6 route replace default via 2001:db8:f::1
+echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter
+"""
+STATE = """
+nft --stateless list ruleset; ip -4 rule; ip -6 rule; ip route show table all proto 83; ip -6 route show table all proto 83
+ip -4 -brief address
+cd /proc/sys/net; grep -H . ipv?/conf/[adlw]*/*forwarding ipv4/conf/[adlw]*/src_valid_mark ipv6/conf/[adlw]*/accept_ra
+"""
+EVERYTHING = Case(
+    ExitSwitch(use=True, offer=True),
+    SharedHere((Share(LAN, "oslo"),), {LAN_6: True}, both_ways=frozenset({LAN, LAN_6})),
+    meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN, FAR_LAN_6), phones=IPv4Network("10.7.192.0/18")), WORK),
+)
+NOTHING = Case(meshes=())
+
+
+def sh(script: str) -> str:
+    return subprocess.run(["sh", "-ec", script], check=True, capture_output=True, text=True).stdout
+
+
+def state() -> list[str]:
+    return sorted(sh(STATE).split("\n"))
+
+
+class Keeper(HostKeeper):
+    def __init__(self, folder: Path) -> None:
+        self.repaired: list[str] = []
+        super().__init__(folder, lambda name, before, value, is_repair: self.repaired.extend([name] * is_repair))
+
+    def set_up(self, case: Case) -> Applied:
+        case = replace(case, facts=self.read())
+        names = [HOME.interface, WORK.interface]
+        applied = self.apply(case.plan(), lambda: case.plan(is_filtered=False), case.facts, names, True)
+        assert applied == Applied(sysctls=applied.sysctls), (applied, case)
+        return applied
+
+
+def everything_at_once_is_set_up(folder: Path) -> None:
+    sh(NETWORKS)
+    before = state()
+    with closing(Keeper(folder)) as keeper:
+        keeper.set_up(EVERYTHING)
+        assert is_blocked()
+        sh(f"nft --check -f {folder}/exit.nft")
+        keeper.set_up(NOTHING)
+        keeper.set_up(NOTHING)
+    assert (state(), is_blocked()) == (before, False)
+
+
+def any_plan_follows_any_other_and_is_applied_only_once(folder: Path) -> None:
+    sh(NETWORKS)
+    before = state()
+    with closing(Keeper(folder)) as keeper:
+        for seed in range(25):
+            case = replace(random_case(Random(seed)), mode=Mode.MESH)
+            # The guard of an address goes only after the address.
+            keeper.set_up(case)
+            keeper.set_up(case)
+            with closing(HostWatch()) as watch:
+                keeper.set_up(case)
+                assert not watch.has_changed(), seed
+        keeper.set_up(NOTHING)
+        keeper.set_up(NOTHING)
+    assert state() == before
+    assert not list(folder.glob("*.json")) + list(folder.glob("*.nft"))
+
+
+def whatever_another_program_removes_comes_back(folder: Path) -> None:
+    sh(NETWORKS)
+    with closing(Keeper(folder)) as keeper:
+        keeper.set_up(EVERYTHING)
+        whole = state()
+        for damage in (
+            "nft flush ruleset",
+            f"nft flush chain inet {TABLE} {KEEPING_IN}",
+            "ip -4 rule flush proto 83; ip -6 rule flush proto 83",
+            "ip -4 route flush table all proto 83; ip -6 route flush table all proto 83",
+            "ip -4 address flush dev smeg-home",
+            "ip link delete smeg.dead-end",
+            "echo 0 >/proc/sys/net/ipv4/conf/wan/forwarding",
+        ):
+            sh(damage)
+            assert state() != whole, damage
+            keeper.set_up(EVERYTHING)
+            assert state() == whole, damage
+        assert keeper.repaired == ["ipv4/conf/wan/forwarding"]
+
+
+def the_held_table_survives_a_flush_and_ends_with_its_owner(folder: Path) -> None:
+    sh(NETWORKS)
+    with closing(Keeper(folder)) as keeper:
+        keeper.set_up(EVERYTHING)
+        sh("nft flush ruleset")
+        assert sh("nft list tables") == f"table inet {TABLE}.held\n"
+        assert KEEPING_IN in sh("nft list ruleset")
+        keeper.set_up(EVERYTHING)
+    assert sh("nft list tables") == f"table inet {TABLE}\n"
+
+
+def the_next_daemon_knows_which_forwarding_is_the_owners(folder: Path) -> None:
+    sh(NETWORKS)
+    sharing = Case(shared=SharedHere((Share(LAN, "oslo"),)))
+    for owner_turns_it_on in (False, True):
+        with closing(Keeper(folder)) as keeper:
+            keeper.set_up(sharing)
+        sh(f"echo {int(owner_turns_it_on)} >/proc/sys/net/ipv4/ip_forward")
+        with closing(Keeper(folder)) as keeper:
+            keeper.set_up(sharing)
+            assert ("opened4" in sh("nft list ruleset")) is not owner_turns_it_on
+            assert keeper.set_up(NOTHING).sysctls["ipv4/conf/lan/forwarding"] == str(int(owner_turns_it_on))
+
+
+def without_a_daemon_the_exit_is_left_and_the_share_stays_guarded(folder: Path) -> None:
+    sh(NETWORKS)
+    with closing(Keeper(folder)) as keeper:
+        keeper.set_up(EVERYTHING)
+    stop_keeping_in(folder)
+    rules = sh("nft list ruleset")
+    assert not is_blocked()
+    assert "chain exit_" not in rules
+    assert "opened4" in rules
+    assert "dev wan" in sh("ip route get 9.9.9.9")
+    assert "dev smeg-home" in sh("ip route get 192.168.7.7")
+
+
+CHECKS = (
+    any_plan_follows_any_other_and_is_applied_only_once,
+    whatever_another_program_removes_comes_back,
+    the_held_table_survives_a_flush_and_ends_with_its_owner,
+    the_next_daemon_knows_which_forwarding_is_the_owners,
+    without_a_daemon_the_exit_is_left_and_the_share_stays_guarded,
+)

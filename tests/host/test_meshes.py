@@ -1,0 +1,67 @@
+"""The inputs of a host's plan, from the messages about its meshes."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Interface, IPv4Network, IPv6Network
+
+from smeg import messages as m
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Route
+from smeg.host.meshes import HostMeshes
+from smeg.model import ipv4
+from smeg.model.exits import ExitSwitch
+from smeg.model.host_plan import Filter, HostSettings
+from smeg.model.load_sharing import DEFAULT
+from smeg.model.route_policy import MeshPolicy, RoutePolicy
+
+HOME = "a" * 32
+OTHER = NodeKey(bytes(32))
+ACCEPTING = RoutePolicy(general=MeshPolicy(accept_defaults=True))
+READY = m.DeviceReady(HOME, "smeg-home", "kernel", 51820, former_interface="smeg-home-1")
+ADDRESS = IPv4Interface("10.7.0.1/16")
+WITH_EXIT = m.RoutesChanged(HOME, 1, (Route(DEFAULT, OTHER),), (), (Route(ipv4.EVERYTHING, OTHER),), ADDRESS)
+WITHOUT_EXIT = m.RoutesChanged(HOME, 2, (), address=ADDRESS)
+
+
+def test_the_command_keeps_traffic_in_at_once_and_the_configuration_from_the_first_exit_on() -> None:
+    commanded = HostMeshes(HostSettings(ACCEPTING, ExitSwitch(use=True)), kept_in=False)
+    configured = HostMeshes(HostSettings(ACCEPTING), kept_in=False)
+    assert (commanded.keeps_in, commanded.awaits_exit(), configured.keeps_in) == (True, True, False)
+    for meshes, blocked in ((commanded, "Traffic"), (configured, "IPv6 traffic")):
+        meshes.handle(READY)
+        meshes.handle(WITH_EXIT)
+        assert (meshes.keeps_in, meshes.awaits_exit(), meshes.blocked_problem()) == (True, False, None)
+        meshes.handle(WITHOUT_EXIT)
+        problem = meshes.blocked_problem()
+        assert problem is not None
+        assert problem.message.startswith(f"{blocked} to the internet is blocked")
+        meshes.handle(m.HostConfigured(HostSettings()))
+        assert (meshes.keeps_in, meshes.blocked_problem()) == (False, None)
+
+
+def test_the_block_of_an_earlier_daemon_stays_only_while_an_exit_is_wanted() -> None:
+    assert HostMeshes(HostSettings(ACCEPTING), kept_in=True).keeps_in
+    assert not HostMeshes(HostSettings(), kept_in=True).keeps_in
+
+
+def test_an_interface_is_known_when_all_its_inputs_have_come() -> None:
+    meshes = HostMeshes(HostSettings(), kept_in=False)
+    rules = (m.FilterWanted(HOME, "smeg-home", each) for each in (None, Filter("")))
+    for message in (WITHOUT_EXIT, m.StaticClientsServed(HOME, 1, ()), READY, m.ForwardingNeeded(HOME, False), *rules):
+        assert not meshes.knows(["smeg-home", "smeg-home-1"])
+        meshes.handle(message)
+    assert meshes.knows(["smeg-home", "smeg-home-1"])
+    assert not meshes.knows(["smeg-work"])
+
+
+def test_routes_are_sorted_into_shared_networks_and_other_meshes() -> None:
+    def route(prefix: str, overlay: bool = False) -> Route:
+        return Route(IPv6Network(prefix), OTHER, overlay)
+
+    exits = (route("::/0"), route("2000::/4"), route("3000::/4"))
+    routes = (*exits, route("2001:db8::/49"), route("2001:db8:0:8000::/49"), route("fd0c::/69", overlay=True))
+    meshes = HostMeshes(HostSettings(), kept_in=False)
+    meshes.handle(READY)
+    meshes.handle(m.RoutesChanged(HOME, 1, routes, address=ADDRESS, beyond=(IPv4Network("192.168.1.0/24"),)))
+    (mesh,) = meshes.on_host()
+    assert list(map(str, (*mesh.shared, *mesh.bridged))) == ["192.168.1.0/24", "2001:db8::/48", "fd0c::/64"]

@@ -1,0 +1,88 @@
+"""An offer counts as set up only if the kernel has everything for it. Otherwise a problem says why."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from ipaddress import IPv4Network
+from random import Random
+
+from smeg.errors import Problem
+from smeg.host.outcome import CODES, Applied, Outcome
+from smeg.model.exits import ExitSwitch
+from smeg.model.ipv4 import mapped
+from smeg.model.load_sharing import DEFAULT
+from smeg.model.shared_here import SharedHere
+from smeg.model.shares import Share
+from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, UPLINK, Case, random_case
+
+OFFERING = Case(ExitSwitch(offer=True), SharedHere((Share(LAN, "oslo"),), {LAN_6: True}))
+ALL = {DEFAULT, mapped(LAN), LAN_6}
+NO_NFT = "nft is not installed"
+
+
+def outcome(case: Case, refused: str = "nothing", dns: Problem | None = None, **errors: object) -> Outcome:
+    """`refused`: the kernel does not accept the settings whose names begin with this."""
+    layout, plan = case.planned()
+    wanted = case.plan(is_filtered="table_error" not in errors).sysctls
+    kernel = {**case.facts.sysctls, **{name: value for name, value in wanted.items() if not name.startswith(refused)}}
+    return Outcome(layout, plan, Applied(sysctls=kernel, **errors), dns)
+
+
+def judged(found: Outcome) -> tuple[set, set, set[str]]:
+    """The offers that work, those that have failed, and the codes of the problems."""
+    ((checked, _),) = found.offers
+    return set(checked.checked - checked.failed), set(checked.failed), {each.code for each in found.problems}
+
+
+def test_offers_that_are_set_up_have_no_problem() -> None:
+    assert judged(outcome(OFFERING)) == (ALL, set(), set())
+
+
+def test_without_nftables_every_offer_of_a_command_fails() -> None:
+    assert judged(outcome(OFFERING, table_error=NO_NFT)) == (set(), ALL, {"exit-untranslated", "mesh-addresses-open"})
+
+
+def test_without_forwarding_the_offers_of_that_family_fail() -> None:
+    assert judged(outcome(OFFERING, refused="ipv4")) == ({LAN_6}, {DEFAULT, mapped(LAN)}, {"no-forwarding"})
+    assert judged(outcome(OFFERING, refused="ipv6")) == ({mapped(LAN)}, {DEFAULT, LAN_6}, {"no-forwarding"})
+
+
+def test_an_exit_without_an_ipv6_uplink_works_without_ipv6_forwarding() -> None:
+    case = OFFERING.with_facts(links=(replace(UPLINK, default_routes=frozenset({4})), INSIDE))
+    assert DEFAULT in judged(outcome(case, refused="ipv6"))[0]
+
+
+def test_an_advertised_network_needs_more_forwarding_than_the_default_allows() -> None:
+    assert judged(outcome(Case(advertised=frozenset({ADVERTISED})))) == (set(), {ADVERTISED}, {"no-forwarding"})
+
+
+def test_a_clash_withdraws_what_needs_ipv4() -> None:
+    case = OFFERING.with_facts(ipv4_routes=(IPv4Network("10.7.3.0/24"),))
+    assert judged(outcome(case)) == ({LAN_6}, {DEFAULT, mapped(LAN)}, {"ipv4-clash"})
+
+
+def test_an_exit_waits_for_its_dns_server_and_fails_with_it() -> None:
+    case = replace(OFFERING, meshes=(replace(HOME, answers_dns=False),))
+    assert judged(outcome(case)) == (ALL - {DEFAULT}, set(), set())
+    assert judged(outcome(case, dns=Problem("dns", "the port is taken"))) == (ALL - {DEFAULT}, {DEFAULT}, {"dns"})
+
+
+def test_a_closed_firewall_withdraws_an_offer_unless_it_is_left_to_its_owner() -> None:
+    closed = {each: Problem("packet-filter", "it drops") for each in OFFERING.plan().openings if each.family == 4}
+    found = outcome(OFFERING, closed=closed)
+    assert judged(found) == ({LAN_6}, {DEFAULT, mapped(LAN)}, {"packet-filter"})
+    layout = replace(found.layout, settings=replace(found.layout.settings, opens_firewalls=False))
+    assert judged(replace(found, layout=layout)) == (ALL, set(), {"packet-filter"})
+
+
+def test_the_use_of_an_exit_fails_without_its_table() -> None:
+    found = outcome(Case(ExitSwitch(use=True)), table_error=NO_NFT)
+    assert [each.code for each in found.exit_problems()] == ["exit-open"]
+
+
+def test_every_offer_that_fails_has_its_problem_in_status() -> None:
+    for random in map(Random, range(150)):
+        errors = {"table_error": NO_NFT} if random.random() < 0.3 else {}
+        found = outcome(random_case(random), random.choice(["nothing", "ipv4", "ipv6"]), **errors)
+        assert {problem for _, failed in found.offers for problem in failed.values()} <= set(found.problems)
+        assert {problem.code for problem in found.problems} <= set(CODES)

@@ -1,0 +1,143 @@
+"""The plan of a host: its addresses, routes and settings. `tests/random_hosts/` shows what real packets do."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from ipaddress import IPv4Interface, IPv4Network, ip_address, ip_interface
+from random import Random
+
+import pytest
+
+from smeg.host.forwarding import forwarding_of
+from smeg.host.layout import WHOLE_HOST
+from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN
+from smeg.model.exits import ExitSwitch
+from smeg.model.forwarding import Mode
+from smeg.model.host_plan import HostFacts, HostLink, HostPlan
+from smeg.model.kernel_routing import MAIN_TABLE
+from smeg.model.shared_here import SharedHere
+from smeg.model.shares import Share
+from tests.host.hosts import ADVERTISED, FAR_LAN, HOME, INSIDE, LAN, LAN_6, UPLINK, WORK, Case, random_case, sysctls
+
+SHARING = Case(shared=SharedHere((Share(LAN, "oslo"),)))
+USING = Case(exit=ExitSwitch(use=True))
+CASES = [random_case(Random(seed)) for seed in range(150)]
+
+
+def test_a_host_without_meshes_and_exit_needs_nothing() -> None:
+    assert Case(meshes=()).plan() == HostPlan()
+
+
+def test_an_ordinary_member_changes_no_setting_rule_or_firewall_and_holds_no_table() -> None:
+    plan = Case().with_facts(sysctls=sysctls(rp_filter=1)).plan()
+    assert (plan.sysctls, plan.rules, plan.openings, plan.at_boot) == ({}, frozenset(), (), None)
+    assert plan.packet_path is not None
+    assert not plan.packet_path.is_held
+
+
+@pytest.mark.parametrize(
+    ("address", "route", "clashes"),
+    [
+        ("10.0.3.50/8", "10.0.0.0/8", False),
+        ("10.0.0.2/32", "10.6.0.0/15", False),
+        ("10.7.3.50/8", "10.0.0.0/8", True),
+        ("192.168.9.2/24", "10.7.0.0/16", True),
+        ("192.168.9.2/24", "10.7.3.0/24", True),
+    ],
+)
+def test_only_an_address_or_a_narrow_route_inside_the_mesh_is_a_clash(address: str, route: str, clashes: bool) -> None:
+    facts = HostFacts((HostLink("wan", (ip_interface(address),)),), ipv4_routes=(IPv4Network(route),))
+    plan = Case(meshes=(HOME, WORK), facts=facts).plan()
+    assert set(plan.addresses) == ({"smeg-work"} if clashes else {"smeg-home", "smeg-work"})
+    assert ["10.7.0.0/16" in each.message for each in plan.clashes.values()] == [True] * clashes
+
+
+def test_of_two_meshes_with_one_network_the_one_with_an_exit_has_ipv4() -> None:
+    work = replace(WORK, address=IPv4Interface("10.7.0.2/16"), has_ipv4_exit=True)
+    assert set(Case(meshes=(HOME, work)).plan().addresses) == {"smeg-work"}
+
+
+def test_a_share_does_not_capture_the_gateway_or_the_dns_server() -> None:
+    case = Case(meshes=(replace(HOME, shared=(FAR_LAN,)),))
+    rules = case.with_facts(servers=(ip_address("192.168.7.1"), ip_address("9.9.9.9"))).plan().rules
+    first = min(rule for rule in rules if rule.destination)
+    assert (first.destination, first.table) == ("192.168.7.1/32", MAIN_TABLE)
+    assert first.priority < min(rule.priority for rule in rules if rule.source)
+
+
+def test_a_share_opens_single_interfaces_and_leaves_the_switch_of_the_whole_host_to_its_owner() -> None:
+    assert set(SHARING.plan().sysctls) == {forwarding_of(name, 4) for name in ("smeg-home", "wan", "lan")}
+    assert all(WHOLE_HOST[4] not in case.plan().sysctls for case in CASES)
+
+
+def test_an_older_kernel_keeps_its_router_advertisements_when_ipv6_forwarding_is_turned_on() -> None:
+    plan = Case(shared=SharedHere(ipv6={LAN_6: True})).with_facts(sysctls=sysctls(is_old=True)).plan()
+    *first, last = plan.sysctls.items()
+    assert last == (WHOLE_HOST[6], "1")
+    assert ("ipv6/conf/wan/accept_ra", "2") in first
+    assert not plan.lasting_sysctls, "it is off again afterwards"
+
+
+@pytest.mark.parametrize(
+    ("mode", "is_old", "expected"),
+    [
+        (Mode.MESH, False, {forwarding_of("smeg-home", 6)}),
+        (Mode.HOST, False, {forwarding_of("smeg-home", 6)}),
+        (Mode.MESH, True, set()),
+        (Mode.HOST, True, {WHOLE_HOST[6]}),
+        (Mode.NONE, False, set()),
+    ],
+)
+def test_a_bridge_turns_on_no_more_than_it_needs_and_may(mode: Mode, is_old: bool, expected: set[str]) -> None:
+    case = Case(mode=mode, meshes=(replace(HOME, forwards_between_members=True),))
+    plan = case.with_facts(sysctls=sysctls(is_old=is_old)).plan()
+    assert {name for name in plan.sysctls if "forwarding" in name} == expected
+
+
+def test_forwarding_host_makes_a_router_for_good() -> None:
+    assert WHOLE_HOST[6] in Case(advertised=frozenset({ADVERTISED}), mode=Mode.HOST).plan().lasting_sysctls
+
+
+def test_without_the_table_commands_open_nothing() -> None:
+    for case in CASES:
+        meshes = tuple(replace(mesh, forwards_between_members=False) for mesh in case.meshes)
+        plan = replace(case, advertised=frozenset(), meshes=meshes).plan(is_filtered=False)
+        assert ([name for name in plan.sysctls if "forwarding" in name], plan.openings) == ([], ())
+
+
+def test_every_interface_that_a_command_opens_is_guarded_by_a_held_table() -> None:
+    for case in CASES:
+        plan = case.plan()
+        for link in (UPLINK, INSIDE):
+            for family in (4, 6):
+                if forwarding_of(link.name, family) in plan.sysctls:
+                    assert plan.packet_path is not None
+                    (guarded,) = (line for line in plan.packet_path.chains.split("\n") if f"set opened{family}" in line)
+                    assert plan.packet_path.is_held
+                    assert f'"{link.name}"' in guarded
+
+
+def test_a_strict_rp_filter_stays_strict_outside_the_meshes() -> None:
+    wanted = USING.with_facts(sysctls=sysctls(rp_filter=1)).plan().sysctls
+    assert wanted == {
+        "ipv4/conf/smeg-home/rp_filter": "2",
+        "ipv4/conf/wan/src_valid_mark": "1",
+        "ipv4/conf/lan/src_valid_mark": "1",
+    }
+    assert USING.plan().sysctls == {}
+
+
+def test_the_table_for_the_boot_names_no_network_of_the_host_and_outlasts_a_pause() -> None:
+    assert USING.plan().at_boot == replace(USING, meshes=()).with_facts(links=()).plan().at_boot
+    paused = Case(exit=ExitSwitch(use=True, paused_until=1)).plan()
+    assert paused.at_boot == USING.plan().at_boot
+    assert paused.packet_path == Case().plan().packet_path
+
+
+def test_a_host_that_uses_no_exit_has_none_of_its_chains() -> None:
+    for case in CASES:
+        plan = case.plan()
+        chains = plan.packet_path.chains if plan.packet_path is not None else ""
+        names = {line.split()[1] for line in chains.split("\n") if line.startswith("  chain exit_")}
+        assert names <= set(EXIT_CHAINS), "`exit off` without a daemon removes these"
+        assert (KEEPING_IN in names) is bool(names) is plan.keeps_in
