@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 pytest_plugins = ("tests.alone", "tests.left_out")
 
 LONGEST = (
-    "all_versions", "random_networks", "mixed_versions", "restart", "bad_links", "backends",
+    "all_versions", "random_networks", "random_hosts", "mixed_versions", "restart", "bad_links", "backends",
     "default_route", "shared_networks", "exit_closed", "real_scenarios", "page", "up", "scripts", "real_mesh",
     "exit_daemons", "offices", "nobody_answers", "pasted_pages", "first_machines", "doctor_on_hosts", "port_mapping",
     "ring_of_meshes", "nat64", "clients", "at_home", "exits_on_hosts", "api", "api_schema",

@@ -13,10 +13,10 @@ from itertools import count
 from pathlib import Path
 
 from scenarios.real.hosts import Host
-from tests.hosts.model import NOTHING, sees
-from tests.hosts.network import Addresses
-from tests.hosts.probes import CLOSED, DNS, OPEN, Probe
 from tests.nodes import PATIENCE
+from tests.random_hosts.model import NOTHING, sees
+from tests.random_hosts.network import Addresses
+from tests.random_hosts.probes import CLOSED, DNS, OPEN, Probe
 
 _PROGRAM = Path(__file__).with_name("agent.py").read_text()
 _DNS_SERVERS = ("resolver", "web", "neighbour", "desktop", "printer")

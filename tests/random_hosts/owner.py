@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from scenarios.real.hosts import Host
-from tests.hosts.combinations import Combination
-from tests.hosts.model import forwards
-from tests.hosts.network import CONTAINERS, FIXED, LAN, assigning, shell
-from tests.hosts.probes import OPEN, PUBLISHED
+from tests.random_hosts.combinations import Combination
+from tests.random_hosts.model import forwards
+from tests.random_hosts.network import CONTAINERS, FIXED, LAN, assigning, shell
+from tests.random_hosts.probes import OPEN, PUBLISHED
 
 _MESH_PORTS = "51800-51899"
 _INTERFACES = ("all", "default", "eth0", "lan0")

@@ -9,15 +9,15 @@ from dataclasses import replace
 
 import pytest
 
-from tests.hosts.agents import Agents, Comparison
-from tests.hosts.combinations import Combination, draw, read
-from tests.hosts.meshes import Meshes
-from tests.hosts.model import ANYTHING, expected
-from tests.hosts.network import build
-from tests.hosts.owner import changed_forwarding
-from tests.hosts.probes import probes
 from tests.left_out import need
 from tests.nodes import make_world, wait_for, wait_for_value
+from tests.random_hosts.agents import Agents, Comparison
+from tests.random_hosts.combinations import Combination, draw, read
+from tests.random_hosts.meshes import Meshes
+from tests.random_hosts.model import ANYTHING, expected
+from tests.random_hosts.network import build
+from tests.random_hosts.owner import changed_forwarding
+from tests.random_hosts.probes import probes
 
 SEED = int(os.environ.get("SMEG_HOSTS_SEED") or 1)
 COUNT = int(os.environ.get("SMEG_HOSTS_COUNT") or 30)

@@ -11,8 +11,8 @@ The container has private addresses. The desktop in the host's LAN has a private
 
 from __future__ import annotations
 
-from tests.hosts.combinations import Combination
-from tests.hosts.probes import CLOSED, DNS, OPEN, PUBLISHED, Probe
+from tests.random_hosts.combinations import Combination
+from tests.random_hosts.probes import CLOSED, DNS, OPEN, PUBLISHED, Probe
 
 NOTHING, ANYTHING = "nothing", "anything"
 RULES = {

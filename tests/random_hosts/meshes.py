@@ -7,11 +7,11 @@ import re
 from ipaddress import ip_address, ip_network
 
 from scenarios.real.hosts import World
-from tests.hosts.combinations import Combination
-from tests.hosts.model import RULES
-from tests.hosts.network import CONTAINERS, FIXED, LAN, OFFICE, PRIVATE_UPLINK, Addresses, shell
-from tests.hosts.owner import change_host
 from tests.nodes import Node, all_at_once, wait_for, wait_for_value, wait_until_all_alive
+from tests.random_hosts.combinations import Combination
+from tests.random_hosts.model import RULES
+from tests.random_hosts.network import CONTAINERS, FIXED, LAN, OFFICE, PRIVATE_UPLINK, Addresses, shell
+from tests.random_hosts.owner import change_host
 
 HOME, WORK = "home", "work"
 _MAY_SHARE_LAN = [word for network in LAN for word in ("--prefix", network)]
@@ -45,8 +45,9 @@ class Meshes:
 
         # `exit use` reports it if the internet is not reached. So the exits are set up without such obstacles.
         exits_change = differs("uses_exit", "offers_exit")
-        rules_change = exits_change or differs("rules", "share", "phone", "replaced_key")
-        phone_changes = differs("phone", "replaced_key")
+        # A phone knows the host's key, and the rules know the phone's.
+        phone_changes = bool(old.phone or new.phone) and differs("phone", "replaced_key")
+        rules_change = exits_change or phone_changes or differs("rules", "share")
         change_host(self.host.host, old, new)
         if old.rules and rules_change:
             self.far.cli_in_process("rules", "remove")
