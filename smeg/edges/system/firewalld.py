@@ -10,6 +10,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses
 from itertools import product
 
@@ -170,13 +172,20 @@ def _zones_of_interfaces() -> dict[str, str]:
 
 
 def _has_unsaved_changes() -> bool:
-    """Whether a reload would change any zone or policy that is in use. Some that come with firewalld are turned off."""
-    for option in ("--list-all-zones", "--list-all-policies"):
-        running = _settings(run(["firewall-cmd", option]).output)
-        permanent = _settings(run(["firewall-cmd", "--permanent", option]).output)
-        if any(permanent.get(name) != settings for name, settings in running.items()):
-            return True
-    return False
+    """Whether a reload would change any zone or policy that is in use. Some that come with firewalld are turned off.
+
+    True if that cannot be found out.
+    """
+    options = ("--list-all-zones", "--list-all-policies")
+    commands = [["firewall-cmd", *which, option] for option in options for which in ([], ["--permanent"])]
+    # Each listing takes about a second.
+    with ThreadPoolExecutor(len(commands)) as pool:
+        listings = list(pool.map(partial(run, timeout=_TIMEOUT), commands))
+    if not all(listing.worked for listing in listings):
+        return True
+    settings = [_settings(listing.output) for listing in listings]
+    pairs = zip(settings[::2], settings[1::2], strict=True)
+    return any(permanent.get(name) != each for running, permanent in pairs for name, each in running.items())
 
 
 def _settings(listed: str) -> dict[str, list[str]]:

@@ -19,12 +19,12 @@ from smeg.edges.system.commands import run
 from smeg.edges.system.firewall_chains import FilterChain, has_legacy, read_filters
 from smeg.edges.system.firewall_rules import (
     AcceptRule,
+    added_rules,
     command_for_user,
     delete_command,
     insert_command,
     interface_of,
     needed_rules,
-    added_rules,
 )
 from smeg.edges.system.host_watch import filter_generation
 from smeg.edges.system.interfaces import MESH_PREFIX
@@ -135,10 +135,12 @@ class Firewalls:
         if is_current:
             for chain, command in obsolete:
                 self._run(chain, command)
-        if chain_of_firewalld := next(filter(_is_closed_firewalld, self._chains), None):
-            is_alone = request.existing <= request.interfaces
-            if error := self._policy.ensure(request.openings, request.manage, is_alone):
-                self._errors[chain_of_firewalld.program, chain_of_firewalld.name] = error
+        for chain in filter(_is_closed_firewalld, self._chains):
+            # firewall-cmd is slow, and firewalld logs an error when it is asked for a policy that it does not have.
+            if not request.is_empty or any(f"policy_{firewalld.POLICY}" in text for text in chain.reachable_rules):
+                is_alone = request.existing <= request.interfaces
+                if error := self._policy.ensure(request.openings, request.manage, is_alone):
+                    self._errors[chain.program, chain.name] = error
         return is_current
 
     def _run(self, chain: FilterChain, command: list[str]) -> None:
