@@ -33,12 +33,11 @@ def network(text: str) -> str:
 
 
 def tag(text: str) -> str:
-    """A valid tag, unchanged."""
+    """A tag as a DNS label."""
     try:
-        values.tag(text)
+        return values.tag(text)
     except ValueError as error:
         raise click.BadParameter(f"it {error}; a tag is {LABEL_RULE}") from None
-    return text
 
 
 def address(text: str) -> str:

@@ -113,7 +113,7 @@ def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
 def _find(directory: MemberDirectory, text: str) -> AdminCertificate:
     """The newest certificate of an admin, found by its node or by the beginning of its key's id."""
     admins = directory.admins[::-1]
-    named = [admin for admin in admins if len(text) >= 4 and node_id(admin.key).startswith(text)]
+    named = [admin for admin in admins if len(text) >= 4 and node_id(admin.key).startswith(text.lower())]
     if not named:
         target = directory.find_any(text)
         named = [admin for admin in admins if directory.holder(admin) == target]

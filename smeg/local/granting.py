@@ -49,7 +49,7 @@ def _change_tags(context: MeshContext, member: Member, arguments: Arguments) -> 
     """The documents that give tags to a member, or take them away, and all tags that it has then."""
     settings, name = context.directory.settings(), tags.of_member(member.key)
     before, named = tags.tags_of(member, settings), tags.checked(arguments["tags"])
-    after = tags.checked(before - named if arguments.get("revoke") is True else before | named)
+    after = tags.changed(before, named, arguments.get("revoke") is True)
     value = tags.value(after, member.certified.joined_with)
     documents = context.authority.sign_setting(name, value, settings.get(name)) if after != before else ()
     return documents, sorted(after)

@@ -55,7 +55,7 @@ class StaticClientHost(Behaviour):
             raise LocalError("too-many-static", message, hint)
         added = clients[-1]
         answer = {
-            "name": arguments.get("name"),
+            "name": added.name,
             "address": str(overlay_address(mesh, added.wireguard)),
             "ipv4": str(static_client_address(mesh, added.wireguard)),
             "prefix": str(overlay_prefix(mesh)),

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from ipaddress import IPv6Address
 
+from smeg.dns_labels import label_or_text
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
@@ -26,12 +27,13 @@ def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | 
 
     `devices` are those that `members` vouch for. Raises `LocalError` (`ambiguous-node`).
     """
+    meant = ".".join(map(label_or_text, text.lower().split(".")))
     matches: dict[IPv6Address, str] = {}
     for address, (peer, client) in devices.items():
         full_names = [f"{client.name}.{name}" for name in _names_of(members[peer])]
-        if text.lower() in (client.name, str(address), *full_names):
+        if meant in (client.name, str(address), *full_names):
             matches[address] = full_names[0]
-    if not matches or any(text in _names_of(member) for member in members.values()):
+    if not matches or any(meant in _names_of(member) for member in members.values()):
         return None
     if len(matches) > 1:
         message = f"{text!r} could be any of the devices {', '.join(list(matches.values())[:5])}"

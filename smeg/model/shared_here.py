@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
+from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
 from smeg.model.shares import MAX_SHARES, Share, check, read_shares
 
@@ -25,7 +26,7 @@ class SharedHere:
         """The settings after a `share` request. Raises `LocalError` (`bad-argument`)."""
         match asked:
             case {"network": str(text), "site": str(site), "translated": bool(translated)}:
-                network = read_network(text)
+                network, site = read_network(text), label_or_text(site)
             case _:
                 raise LocalError("bad-argument", "the request names no network", "use `smeg-cli share`")
         others = self._without(network)

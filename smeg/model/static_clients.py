@@ -23,7 +23,7 @@ from typing import Any
 import orjson
 
 from smeg.clock import check_clock
-from smeg.dns_labels import LABEL_RULE, did_you_mean
+from smeg.dns_labels import LABEL_RULE, did_you_mean, label_or_text
 from smeg.documents.addresses import overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import MAX_TIME, Role
@@ -125,7 +125,7 @@ def clients_after_command(
 ) -> tuple[StaticClient, ...]:
     """The static clients of this node after a command. `until` is when the node's own membership ends. Raises
     `LocalError`."""
-    name = str(arguments.get("name", ""))
+    name = label_or_text(str(arguments.get("name", "")))
     if command == "delete-static":
         return _without_client(clients, name)
     check_clock(wall)

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 
 import orjson
 
-from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label
+from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label, label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, base32
 from smeg.documents.records import Member
@@ -40,8 +40,8 @@ def value(tags: Iterable[str], entrance: bytes | None = None) -> bytes:
 
 
 def checked(tags: Iterable[object]) -> frozenset[str]:
-    """Raises `LocalError` if any of these cannot be a tag."""
-    found = frozenset(map(str, tags))
+    """Tags that somebody has typed, as DNS labels. Raises `LocalError` if any of these cannot be a tag."""
+    found = frozenset(label_or_text(str(tag)) for tag in tags)
     for tag in found:
         if not is_label(tag):
             # Only rules write `tag:` before a tag.
@@ -50,9 +50,22 @@ def checked(tags: Iterable[object]) -> frozenset[str]:
             raise LocalError(
                 "bad-argument", f"the tag {tag[:60]!r} is not {LABEL_RULE}{suggestion}", "choose another word"
             )
-    if len(found) > MAX_TAGS:
-        raise LocalError("bad-argument", f"a member can have {MAX_TAGS} tags, not {len(found)}", "leave some out")
-    return found
+    return _limited(found)
+
+
+def changed(before: Iterable[str], named: frozenset[str], revoke: bool) -> frozenset[str]:
+    """A member's tags after `named` ones are given or taken away. Raises `LocalError`.
+
+    Release 3 signed tags beyond ASCII as they were typed, and no rule matches those. They go when they are named.
+    """
+    others = frozenset(tag for tag in before if label_or_text(tag) not in named)
+    return others if revoke else _limited(others | named)
+
+
+def _limited(tags: frozenset[str]) -> frozenset[str]:
+    if len(tags) > MAX_TAGS:
+        raise LocalError("bad-argument", f"a member can have {MAX_TAGS} tags, not {len(tags)}", "leave some out")
+    return tags
 
 
 def tags_of(member: Member, settings: Mapping[str, Setting]) -> frozenset[str]:
