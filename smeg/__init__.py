@@ -7,7 +7,7 @@ folders are layers: each one imports only from those below it.
     edges                 sockets, WireGuard, the disk, the resolver
     answers               status, events, metrics and graphs for people and programs
     liveness, local       the detection of dead members; this node's own part in a mesh
-    paths                 agreements with single members on a path
+    host, paths           the plan of this host; agreements with single members on a path
     rules, tunnels        who may reach whom; whether tunnels answer, and relaying
     names, routing        the DNS zone; routes between meshes
     membership            the members of a mesh

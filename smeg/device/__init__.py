@@ -14,7 +14,7 @@
 | the table and the MTU of each route | `recursive_routes.py`, `route_sizes.py` |
 | the paths that an earlier daemon has left | `inherited_paths.py` |
 | a former WireGuard key, of a member and of this node | `former_keys.py`, `former_interface.py` |
-| forwarding and packet filters of the host | `host_forwarding.py` |
+| whether the host has to forward; when another program has changed it | `host_forwarding.py`, `link_watch.py` |
 | the name of an interface; its file for wg-quick | `interface_names.py`, `wg_quick.py` |
 | the descriptors that wake the actor | `descriptors.py` |
 

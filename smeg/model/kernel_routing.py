@@ -20,7 +20,7 @@ among all of their routes counts."""
 METRIC = 512
 """The metric of the routes. Routes to directly connected networks (256) take precedence over them, and they take
 precedence over default routes from router advertisements (1024)."""
-DEAD_END = "smeg.dead-end"
+DEAD_END = "smeg_dead_end"
 """The name of an interface that leads nowhere. It does not begin like those of the meshes."""
 DEAD_END_METRIC = 4_100_000_000
 """The metric of the default route to that interface. The route to an exit comes before it."""

@@ -11,7 +11,6 @@ across_meshes              the questions that concern several meshes at once
 mesh_ipv4                  IPv4 addresses and shared networks in one mesh
 advertisement_budget       which advertisements a bridge publishes if not all fit
 advertisement_labels       the annexes in which advertisements travel
-host_planner               what the host needs for IPv4, exits and shared networks
 probing                    when the uplink of an exit, or a network behind this node, counts as lost
 problems                   the texts of the problems that all of these report
 """

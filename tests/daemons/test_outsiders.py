@@ -20,12 +20,12 @@ def test_a_neighbour_reaches_no_mesh_address_but_members_and_the_office_do() -> 
         b = Node(world.host("b"), backend)
         neighbour = world.host("neighbour")
         b.host.run(["sh", "-c", "mount --bind /dev/null $(command -v nft || echo /usr/sbin/nft)"])
+        a.host.run(["ip", "address", "add", f"{OFFICE}1/64", "dev", "eth0", "nodad"])
         all_at_once(node.start for node in (a, b))
         for mesh in ("red", "blue"):
             a.call("new-mesh", name=mesh)
             b.call("join-mesh", token=a.call("invite", mesh=mesh)["token"])
         own = {mesh: a.address(mesh) for mesh in ("red", "blue")}
-        a.host.run(["ip", "address", "add", f"{OFFICE}1/64", "dev", "eth0", "nodad"])
         neighbour.run(["ip", "address", "add", f"{OFFICE}2/64", "dev", "eth0", "nodad"])
         for address in own.values():
             a.host.start([sys.executable, "-IS", "-m", "http.server", "81", "--bind", address])

@@ -131,11 +131,11 @@ def test_a_bridge_opens_its_packet_filter_after_each_reload_and_no_rule_stays_at
         return sorted(line.strip() for line in lines if "smegmesh" in line)
 
     rules = sorted(
-        rule
+        f"meta nfproto ipv6 {rule}"
         for mesh in ring.meshes_of("ne")
         for rule in (
-            f'iifname "smeg-*" oifname "smeg-{mesh}" accept comment "smegmesh smeg-{mesh} from members"',
-            f'iifname "smeg-{mesh}" oifname "smeg-*" accept comment "smegmesh smeg-{mesh} to members"',
+            f'iifname "smeg-*" oifname "smeg-{mesh}" accept comment "smegmesh smeg-{mesh} IPv6 from members"',
+            f'iifname "smeg-{mesh}" oifname "smeg-*" accept comment "smegmesh smeg-{mesh} IPv6 to members"',
         )
     )
     for _ in range(2):

@@ -104,7 +104,7 @@ def whatever_another_program_removes_comes_back(folder: Path) -> None:
             "ip -4 rule flush proto 83; ip -6 rule flush proto 83",
             "ip -4 route flush table all proto 83; ip -6 route flush table all proto 83",
             "ip -4 address flush dev smeg-home",
-            "ip link delete smeg.dead-end",
+            "ip link delete smeg_dead_end",
             "echo 0 >/proc/sys/net/ipv4/conf/wan/forwarding",
         ):
             sh(damage)

@@ -81,7 +81,7 @@ def rules_lead_to_the_tables_that_hold_routes_in_the_order_that_counts(kind: str
     assert sorted(rules()) == sorted([f"21246: from fd00::1 lookup {DIRECT_MARK + index} proto 83", *shared])
     backend.apply((RemoveAddress(IPv6Interface("fd00::1/64")), AddAddress(IPv6Interface("fd00::2/64"))))
     assert f"21246: from fd00::2 lookup {DIRECT_MARK + index} proto 83" in rules()
-    assert len(rules()) == 7
+    assert len(rules()) == 6
     backend.apply((RemoveRoute(PREFIXES[1], Table.OWN),))
     assert sorted(rules()) == sorted(shared)
     backend.apply((RemoveRoute(IPv6Network("::/0"), Table.UNMARKED),))
@@ -94,9 +94,9 @@ def rules_that_another_device_needs_stay(kind: str) -> None:
     near.apply((AddRoute(IPv6Network("::/0"), Table.UNMARKED),))
     far.apply((AddAddress(IPv6Interface("fd00::1/64")), AddRoute(PREFIXES[1], Table.OWN)))
     far.apply((AddRoute(PREFIXES[0], Table.UNMARKED),))
-    assert len(rules()) == 7
+    assert len(rules()) == 6
     near.close()
-    assert len(rules()) == 7
+    assert len(rules()) == 6
     assert far.read().unmarked_routes == (PREFIXES[0],)
     far.apply((RemoveRoute(PREFIXES[0], Table.UNMARKED),))
     assert len(rules()) == 1

@@ -6,7 +6,7 @@
 | reaching other hosts outside the meshes | `underlay`, `resolver`, `nameservers`, `nat64`, `sockets`, `route_lookup` |
 | the DNS queries of an exit's users | `dns_forwarder` |
 | probes | `pings`, `exit_probe`, `udp_probes`, `tcp_probe`, `traffic_sample` |
-| smegmesh's own tables of nftables | `nftables`, `address_guard` |
+| smegmesh's own tables of nftables | `nftables` |
 | the firewalls of other programs | `firewalls`, `firewall_chains`, `firewall_rules`, `firewalld`, `firewall_advice` |
 | ports on a router | `port_mapping`, with `port_control`, `nat_pmp`, `upnp` and `router` |
 | the names of members | `hosts_file`, `resolved`, `short_names` |
