@@ -61,6 +61,7 @@ class Machine(Shell):
         self.name, self.release = name, release
         self.address = f"{NETWORK}.{number}"
         """Its address on the wire, at every boot."""
+        self.hardware_address = hardware_address(number)
         self._router, self._number, self._disk = router, number, f"/run/machines/{name}"
         self._boot = 0
         self._nspawn: subprocess.Popen[bytes] | None = None
@@ -108,7 +109,7 @@ class Machine(Shell):
         assert self._nspawn is None, f"{self.name} is on"
         self._boot += 1
         values = {"groups": self._router.groups, "base": trees.base(self.release)}
-        script = self._script(_POWER, hardware=hardware_address(self._number), **values)
+        script = self._script(_POWER, hardware=self.hardware_address, **values)
         with self._router.file(f"{self._disk}/console").open("ab") as console:
             self._nspawn = subprocess.Popen(
                 self._router.argv(script), stdin=subprocess.DEVNULL, stdout=console, stderr=console, process_group=0

@@ -20,6 +20,7 @@ BUILD_PACKAGES = ("make", "python3-venv")
 """The packages that `make install` and `make deb` need on a minimal Debian."""
 COMMIT = os.environ.get("SMEG_COMMIT") or None
 """The commit that is tested instead of the working tree."""
+RELEASE_3 = "22a930f3"
 _KEEP_SECONDS = 24 * 3600
 _PIP_SETTINGS = ("index-url", "extra-index-url", "trusted-host", "proxy", "timeout", "default-timeout")
 

@@ -10,7 +10,6 @@ from tests.machines.router import INTERNET
 from tests.machines.user import ANYBODY, form_mesh, install, ping, wait_until_all_reach_each_other
 from tests.machines.watching import files_left, no_ping_lost, traces_in_the_running_system
 
-RELEASE_3 = "22a930f3"
 DAEMON = "systemctl show --property=MainPID --value smeg-node"
 
 
@@ -50,10 +49,10 @@ def test_an_upgrade_loses_no_ping_a_removal_keeps_the_keys_and_a_purge_leaves_no
 
 
 def test_an_upgrade_from_release_3_loses_no_ping(bed: Bed) -> None:
-    if not packages.has_commit(RELEASE_3):
+    if not packages.has_commit(packages.RELEASE_3):
         pytest.skip("this clone lacks the commit of release 3")
     one, two = bed.boot("one", "two")
-    install(one, two, commit=RELEASE_3)
+    install(one, two, commit=packages.RELEASE_3)
     form_mesh(one, two)
     one.run("smeg-cli service install --api")
     daemons = {one.run(DAEMON), two.run(DAEMON)}

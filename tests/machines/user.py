@@ -44,6 +44,11 @@ def mesh_name(machine: Machine) -> str:
     return f"{machine.name}.home.smeg"
 
 
+def mesh_addresses(asker: Machine, member: Machine) -> list[str]:
+    """The IPv4 and the IPv6 address of a member, as another one finds them."""
+    return [asker.eventually(f"getent ahostsv{family} {mesh_name(member)}").split()[0] for family in (4, 6)]
+
+
 def ping(target: Machine | str) -> str:
     """The command that sends one ping to a name or an address, or to a machine through the mesh."""
     return f"ping -n -c 1 -W 1 {target if isinstance(target, str) else mesh_name(target)}"

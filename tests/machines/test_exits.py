@@ -1,0 +1,175 @@
+"""An exit keeps traffic in, and the rules keep it out, whatever systemd does to firewall and kernel."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.machines.bed import Bed
+from tests.machines.machine import Machine
+from tests.machines.router import ADDRESS, INTERNET, INTERNET_NAME
+from tests.machines.traffic import (
+    INTERNET_6,
+    Running,
+    address_6,
+    boot_with_internet,
+    capture,
+    command,
+    wait_until_seen_as,
+    ways_out,
+)
+from tests.machines.traffic_program import PORT
+from tests.machines.user import form_mesh, install, mesh_addresses, ping
+from tests.nodes import wait_for
+
+CYCLES = """
+for verb in $(yes start reload stop | head -n 10); do
+  systemctl reset-failed
+  systemctl $verb nftables
+done
+"""
+SSH = 22
+HARDENED = """net.ipv4.conf.*.rp_filter=1
+net.ipv4.conf.*.forwarding=0
+net.ipv4.conf.*.src_valid_mark=0
+net.ipv4.ip_forward=0
+net.ipv6.conf.all.forwarding=0
+"""
+
+
+@pytest.fixture(scope="module")
+def machines(shared_bed: Bed) -> list[Machine]:
+    paris, laptop = made = boot_with_internet(shared_bed, paris=(), laptop=["systemd-resolved"])
+    install(*made)
+    form_mesh(paris, laptop)
+    paris.run("smeg-cli exit offer")
+    return made
+
+
+@pytest.fixture
+def paris(machines: list[Machine]) -> Machine:
+    """An exit."""
+    return machines[0]
+
+
+@pytest.fixture
+def laptop(machines: list[Machine]) -> Iterator[Machine]:
+    """A member that uses no exit yet."""
+    yield machines[1]
+    for machine in machines:
+        machine.run("systemctl reset-failed; systemctl start smeg-node")
+    machines[1].run("smeg-cli exit off")
+
+
+def use_exit(laptop: Machine, paris: Machine) -> None:
+    laptop.eventually("smeg-cli exit use")
+    wait_until_seen_as(laptop, paris)
+
+
+@pytest.mark.parametrize("daemon", ["start", "stop"], ids=["running", "stopped"])
+def test_no_packet_leaves_beside_the_exit_while_nftables_is_started_reloaded_and_stopped(
+    shared_bed: Bed, paris: Machine, laptop: Machine, daemon: str
+) -> None:
+    direct = capture(shared_bed, laptop)
+    from_before = Running(laptop, "talk", *ways_out(laptop))
+    for end in (f"{INTERNET} port {PORT}", f"{INTERNET_6} port {PORT}", f"{ADDRESS} port 53"):
+        wait_for(f"the capture sees packets to {end}", lambda end=end: any(end in each for each in direct.lines()), 10)
+    direct.stop()
+    use_exit(laptop, paris)
+    leaks = capture(shared_bed, laptop)
+    through_exit = Running(laptop, "talk", *ways_out(laptop))
+    try:
+        laptop.run(f"systemctl {daemon} smeg-node")
+        laptop.run(CYCLES)
+        laptop.run("systemctl start smeg-node")
+        wait_until_seen_as(laptop, paris)
+        assert leaks.lines() == []
+    finally:
+        for each in (from_before, through_exit, leaks):
+            each.stop()
+
+
+def test_no_query_of_resolved_leaves_beside_the_exit_while_the_daemon_runs(
+    shared_bed: Bed, paris: Machine, laptop: Machine
+) -> None:
+    use_exit(laptop, paris)
+    leaks = capture(shared_bed, laptop)
+    queries = Running(laptop, "talk", ",127.0.0.53,53")
+    try:
+        laptop.run(CYCLES)
+        wait_until_seen_as(laptop, paris)
+        assert leaks.lines() == []
+    finally:
+        queries.stop()
+        leaks.stop()
+
+
+def test_no_packet_passes_the_rules_while_nftables_is_started_reloaded_and_stopped(
+    paris: Machine, laptop: Machine
+) -> None:
+    ways = [f",{address},{PORT}" for address in mesh_addresses(paris, laptop)]
+    arrived, sender = Running(laptop, "listen"), Running(paris, "talk", *ways)
+    wait_for("packets of both families arrive", lambda: len(set(arrived.lines())) == 2, 10)
+    sender.stop()
+    arrived.stop()
+    paris.write("/root/rules.yaml", "allow: [{from: laptop}]")
+    paris.run("smeg-cli rules apply /root/rules.yaml")
+    paris.eventually(f"! {ping(laptop)}")
+    arrived, sender = Running(laptop, "listen"), Running(paris, "talk", *ways)
+    try:
+        laptop.run(CYCLES)
+        laptop.eventually(ping(paris))
+        assert arrived.lines() == []
+    finally:
+        sender.stop()
+        arrived.stop()
+        paris.run("smeg-cli rules remove")
+
+
+def test_hardened_settings_of_the_kernel_are_repaired_and_logged(paris: Machine, laptop: Machine) -> None:
+    use_exit(laptop, paris)
+    for machine in (laptop, paris):
+        cursor = machine.run("journalctl --sync; journalctl -n0 --show-cursor").split()[-1]
+        machine.write("/etc/sysctl.d/90-hardened.conf", HARDENED)
+        machine.run("systemctl restart systemd-sysctl")
+        wait_until_seen_as(laptop, paris)
+        setting = "rp_filter" if machine is laptop else "forwarding"
+        machine.eventually(f"journalctl --unit=smeg-node --after-cursor='{cursor}' | grep {setting}")
+
+
+def test_after_a_reboot_nothing_leaks_and_requests_from_outside_are_answered(
+    shared_bed: Bed, paris: Machine, laptop: Machine
+) -> None:
+    router = shared_bed.router
+    early = "[Unit]\nDefaultDependencies=no\n[Install]\nWantedBy=sysinit.target\n[Service]\nExecStart="
+    programs = {
+        "talk": command(laptop, "talk", *ways_out(laptop), ",127.0.0.53,53"),
+        "ssh": command(laptop, "serve", SSH),
+    }
+    use_exit(laptop, paris)
+    for name, program in programs.items():
+        laptop.write(f"/etc/systemd/system/{name}-test.service", f"{early}{program}\n")
+        laptop.run(f"systemctl enable --now {name}-test")
+
+    def wait_for_answers() -> None:
+        for source, address in ((INTERNET, laptop.address), (INTERNET_6, address_6(laptop))):
+            router.eventually(f"{command(router, 'ask', address, SSH, source)} | grep -x {source}")
+
+    wire = capture(shared_bed, laptop)
+    try:
+        paris.run("systemctl stop smeg-node; ip link delete smeg-home || true")
+        laptop.reboot()
+        wait_for_answers()
+        assert not laptop.succeeds(ping(INTERNET))
+        laptop.run("systemctl stop smeg-node")
+        wait_for_answers()
+        assert not laptop.succeeds(f"timeout 2 getent hosts {INTERNET_NAME}")
+        for machine in (paris, laptop):
+            machine.run("systemctl start smeg-node")
+        wait_until_seen_as(laptop, paris)
+        wait_for_answers()
+        assert [line for line in wire.lines() if f" port {SSH} to " not in line] == []
+    finally:
+        wire.stop()
+        laptop.run("systemctl disable --now talk-test ssh-test")
