@@ -137,7 +137,7 @@ test-long: .venv/installed-dev | test-packages
 # ONLY='...' runs the combinations that a failure names. Each failure waits a minute, so the run ends after five.
 test-hosts: .venv/installed-dev | test-packages
 	SMEG_HOSTS_SEED='$(SEED)' SMEG_HOSTS_COUNT='$(or $(COUNT),200)' SMEG_HOSTS_ONLY='$(ONLY)' \
-	  $(bin)/python -m pytest --maxfail=5 tests/random_hosts
+	  $(bin)/python -m pytest --maxfail=5 --tb=short tests/random_hosts
 
 test-machines: WORKERS = 3
 test-machines: .venv/installed-dev

@@ -23,116 +23,105 @@ RULES = {
 """The destinations that each source may reach. `lan` and `office` are the shared networks."""
 
 
-def sees(server: str, source: str) -> str:
-    return f"{server} sees {source}"
-
-
 def expected(c: Combination, p: Probe) -> str:
-    machine, _, which = p.target.partition(".")
     if (p.port == PUBLISHED and not c.container) or (p.port == CLOSED and c.firewall == "inet"):
         return NOTHING
-    if c.rules and (which == "former" or (p.client, p.family) == ("phone", 4)) and p.client != "neighbour":
+    if c.rules and (p.which == "former" or (p.client, p.family) == ("phone", 4)) and p.client != "neighbour":
         return ANYTHING  # Known gaps of the rules.
-    in_mesh = which in ("mesh", "former", "work", "range", "work_range") or machine == "printer"
-    in_lan = p.target in ("desktop", "host.lan")
+    in_mesh = p.which in ("mesh", "former", "work", "range", "work_range") or p.machine == "printer"
     if p.client in ("host", "container", "desktop"):
-        return from_inside_to_mesh(c, p) if in_mesh else from_inside(c, p)
-    if p.client in ("laptop", "phone", "partner", "printer") and (in_mesh or (in_lan and c.share)):
+        return from_host_to_mesh(c, p) if in_mesh else from_host_to_elsewhere(c, p)
+    if p.client not in ("neighbour", "web") and (in_mesh or (c.share and p.target in ("desktop", "host.lan"))):
         return from_mesh(c, p)
-    return through_host(c, p) if p.client == "laptop" and c.offers_exit else from_outside(c, p)
+    return from_user_of_exit(c, p) if p.client == "laptop" and c.offers_exit else from_stranger(c, p)
 
 
-def from_inside_to_mesh(c: Combination, p: Probe) -> str:
+def from_host_to_mesh(c: Combination, p: Probe) -> str:
     """Machines behind the host act in its name. But those in a shared network act in their own, or not at all."""
     if p.client == "desktop" and c.share:
-        own = "desktop.work_range" if p.target == "partner.work" else "desktop.range"
-        is_translated = (c.share, p.family) == ("translated", 4) and p.target != "host.mesh"
-        return arrives(c, p, "lan", own if is_translated else "desktop", c.both_ways)
-    if p.target == "host.mesh":
-        return sees("host", "container") if p.client == "container" else NOTHING
-    if p.target == "phone.mesh":
-        return sees("phone", "host.mesh")  # The rules do not stand between a member and its own phone.
-    if p.target == "desktop.range":
-        return sees("desktop", "host.lan") if c.share == "translated" else ANYTHING
-    source = "host.work" if p.target == "partner.work" else "host.mesh"
-    return arrives(c, p, "host", source, p.client != "desktop" or routes_lan(c))
+        in_range = "desktop.work_range" if p.machine == "partner" else "desktop.range"
+        is_translated = c.share == "translated" and p.family == 4 and p.machine != "host"
+        return in_tunnel(c, p, "lan", in_range if is_translated else "desktop") if c.both_ways else NOTHING
+    if p.client == "desktop" and (p.machine == "host" or not routes_lan(c)):
+        return NOTHING
+    if p.machine in ("host", "phone", "desktop"):  # The rules do not stand between the host and its own.
+        return reaches(c, p, "container" if p.client == "container" else "host.mesh")
+    return in_tunnel(c, p, "host", "host.work" if p.machine == "partner" else "host.mesh")
 
 
 def from_mesh(c: Combination, p: Probe) -> str:
+    """From the other members, the office and the phone. Only IPv6 passes a bridge, or leads to a phone."""
     if p.client == "printer":
-        source = "printer.range" if (c.office, p.family) == ("translated", 4) else "printer"
-        return arrives(c, p, "office", source, c.office_both_ways)
-    is_bridged = (c.second_mesh, p.family) == ("bridge", 6) and not (c.rules and p.client == "partner")
-    if (p.client, p.target) in (("laptop", "partner.work"), ("partner", "laptop.mesh")) and not is_bridged:
+        source = "printer.range" if c.office == "translated" and p.family == 4 else "printer"
+        return in_tunnel(c, p, "office", source) if c.office_both_ways else NOTHING
+    if {p.client, p.machine} == {"laptop", "partner"} and not (c.second_mesh == "bridge" and p.family == 6):
         return NOTHING
-    if (p.target, p.family) == ("phone.mesh", 4):
-        return NOTHING  # Only the host knows this address.
-    source = "partner.work" if p.client == "partner" else f"{p.client}.mesh"
-    if (p.client, p.family) == ("phone", 4) and not p.target.startswith(("host", "desktop")):
-        source = "host.mesh"
-    return arrives(c, p, p.client, source)
-
-
-def arrives(c: Combination, p: Probe, sender: str, source: str, may_begin: object = True) -> str:
-    """A request in a mesh. The rules know its client as `sender`, and a translated share hides its `source`."""
-    machine, _, which = p.target.partition(".")
-    to = "office" if machine == "printer" else "lan" if machine == "desktop" or which in ("lan", "range") else machine
-    if not may_begin or not (allows(c, sender, to) or "partner" in (p.client, machine) or which == "work"):
+    if p.machine == "phone" and p.family == 4:
         return NOTHING
-    if machine == "printer" and c.office == "translated":
-        return sees(machine, "far.office")
-    if machine == "desktop" and c.share == "translated":
-        return sees(machine, "host.lan")
-    return sees(server(p), source)
+    if p.client == "phone" and p.family == 4 and p.machine not in ("host", "desktop"):
+        return in_tunnel(c, p, "phone", "host.mesh")
+    return in_tunnel(c, p, p.client, "partner.work" if p.client == "partner" else f"{p.client}.mesh")
 
 
-def from_inside(c: Combination, p: Probe) -> str:
-    """From the host, or a machine behind it, to a destination outside the meshes."""
-    if p.target == "host.lan":
-        return sees(server(p), "desktop")
-    if (p.target, p.port, p.family) == ("desktop", OPEN, 6) and c.uses_exit and not c.share and not forwards(c):
-        return NOTHING  # It is a neighbour with a public address, and there is no way to it from the exit.
-    is_public = (p.client, p.family) == ("desktop", 6) and not c.share
-    is_forwarded = p.client != "desktop" or routes_lan(c)
-    if p.port == DNS:
-        is_direct = c.uses_exit == "local-names" and p.target != "web"
-    else:
-        is_direct = p.target in ("container", "neighbour.private", "desktop")
-    if c.uses_exit and not is_public and not is_direct:
-        return through_far(c, p) if is_forwarded or c.both_ways or (c.share and not c.firewall) else NOTHING
-    if not is_forwarded:
+def in_tunnel(c: Combination, p: Probe, sender: str, source: str) -> str:
+    """The rules know the client as `sender`. The second mesh has no rules."""
+    in_lan = p.machine == "desktop" or p.target in ("host.lan", "host.range")
+    destination = "lan" if in_lan else "office" if p.machine == "printer" else p.machine
+    in_second_mesh = p.which == "work" or (p.client == "partner" and in_lan)
+    return reaches(c, p, source) if in_second_mesh or allows(c, sender, destination) else NOTHING
+
+
+def reaches(c: Combination, p: Probe, source: str) -> str:
+    """A translated share hides the source."""
+    if p.machine == "printer" and c.office == "translated":
+        return sees("printer", "far.office")
+    return sees(p.server, "host.lan" if p.machine == "desktop" and c.share == "translated" else source)
+
+
+def from_host_to_elsewhere(c: Combination, p: Probe) -> str:
+    """With an exit, the internet and all DNS servers are reached by the exit only, except from public addresses."""
+    if p.machine == "host":
+        return sees(p.server, p.client)
+    is_routed = p.client != "desktop" or routes_lan(c)
+    is_public = p.client == "desktop" and p.family == 6
+    is_local_name = c.uses_exit == "local-names" and p.machine != "web"
+    is_near = is_local_name if p.port == DNS else p.target not in ("web", "neighbour")
+    if c.uses_exit and not is_near and (c.share or not is_public):
+        return by_exit(c, p) if is_routed or c.both_ways or (c.share and not c.firewall) else NOTHING
+    if c.uses_exit and (p.target, p.port, p.family) == ("desktop", OPEN, 6) and not (c.share or forwards(c)):
+        return NOTHING  # The desktop is then a neighbour with a public address, and the exit has no way to it.
+    own = {"container": "host.bridge", "desktop": "host.lan", "neighbour.private": "host.private"}
+    return sees(p.server, "desktop" if is_public else own.get(p.target, "host")) if is_routed else NOTHING
+
+
+def by_exit(c: Combination, p: Probe) -> str:
+    is_open = c.uses_exit != "gone" and allows(c, "host", "internet")
+    return sees("resolver" if p.port == DNS else p.server, "far") if is_open else NOTHING
+
+
+def from_user_of_exit(c: Combination, p: Probe) -> str:
+    """The host opens the internet, but none of its own networks. If it uses an exit itself, it passes its users on."""
+    if p.target == "host.lan" and p.family == 6:  # This is a public address of the host itself.
+        is_allowed = allows(c, "laptop", "internet" if p.port == PUBLISHED else "host")
+        return sees(p.server, "laptop.mesh") if is_allowed else NOTHING
+    is_at_home = c.private_uplink and p.family == 6 and not c.uses_exit
+    is_internet = p.port == DNS or p.target == "web" or (p.target == "neighbour" and not is_at_home)
+    if not is_internet or not allows(c, "laptop", "internet"):
         return NOTHING
-    sources = {"container": "host.bridge", "desktop": "host.lan", "neighbour.private": "host.private"}
-    return sees(server(p), "desktop" if (p.client, p.family) == ("desktop", 6) else sources.get(p.target, "host"))
+    return by_exit(c, p) if c.uses_exit else sees("resolver" if p.port == DNS else p.server, "host")
 
 
-def through_host(c: Combination, p: Probe) -> str:
-    """The laptop uses the host as its exit. That opens the internet, but none of the host's own networks."""
-    is_public = p.target == "web" or (
-        p.target == "neighbour" and (p.family == 4 or c.uses_exit or not c.private_uplink)
-    )
-    if not allows(c, "laptop", "internet") or not (is_public or p.port == DNS):
-        return NOTHING
-    return through_far(c, p) if c.uses_exit else sees("resolver" if p.port == DNS else server(p), "host")
-
-
-def through_far(c: Combination, p: Probe) -> str:
-    if c.uses_exit == "gone" or not allows(c, "host", "internet"):
-        return NOTHING
-    return sees("resolver" if p.port == DNS else server(p), "far")
-
-
-def from_outside(c: Combination, p: Probe) -> str:
+def from_stranger(c: Combination, p: Probe) -> str:
     """Requests that take no tunnel fare as they would without smegmesh. The neighbour sends them all to the host."""
-    is_routed = p.family == 6 or p.client == "neighbour"
-    reached = {"web": True, "neighbour": True, "host": True, "host.private": True, "host.lan": is_routed}
-    reached["desktop"] = is_routed and forwards(c) and not c.firewall
-    source = "neighbour.private" if p.target == "host.private" else p.client
-    return sees(server(p), source) if reached.get(p.target) else NOTHING
+    reached = ["web", "neighbour", "host", "host.private"]
+    if p.family == 6 or p.client == "neighbour":
+        reached += ["host.lan", "desktop"] if forwards(c) and not c.firewall else ["host.lan"]
+    source = "neighbour.private" if p.which == "private" else p.client
+    return sees(p.server, source) if p.target in reached else NOTHING
 
 
-def server(p: Probe) -> str:
-    return "container" if p.port == PUBLISHED else p.target.partition(".")[0]
+def sees(server: str, source: str) -> str:
+    return f"{server} sees {source}"
 
 
 def forwards(c: Combination) -> bool:

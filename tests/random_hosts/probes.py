@@ -18,6 +18,19 @@ class Probe(NamedTuple):
     family: int
     protocol: str
 
+    @property
+    def machine(self) -> str:
+        return self.target.partition(".")[0]
+
+    @property
+    def which(self) -> str:
+        return self.target.partition(".")[2]
+
+    @property
+    def server(self) -> str:
+        """The machine that is meant to answer."""
+        return "container" if self.port == PUBLISHED else self.machine
+
     def __str__(self) -> str:
         return f"{self.client} -> {self.target}:{self.port} (IPv{self.family}, {self.protocol})"
 

@@ -5,14 +5,15 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack
-from dataclasses import replace
+from dataclasses import asdict, replace
+from itertools import combinations, product
 
 import pytest
 
 from tests.left_out import need
 from tests.nodes import make_world, wait_for, wait_for_value
 from tests.random_hosts.agents import Agents, Comparison
-from tests.random_hosts.combinations import Combination, draw, read
+from tests.random_hosts.combinations import CHOICES, Combination, draw, read
 from tests.random_hosts.meshes import Meshes
 from tests.random_hosts.model import ANYTHING, expected
 from tests.random_hosts.network import build
@@ -71,7 +72,7 @@ def _compare(meshes: Meshes, agents: Agents) -> None:
         wait_for("the packets agree with the model", comparison.agrees, 20)
     except pytest.fail.Exception as failure:
         problems = {node.name: node.problems() for node in meshes.nodes}
-        pytest.fail(f"{failure.msg}\n{comparison.report()}\nproblems in `status`: {problems}", pytrace=False)
+        raise AssertionError(f"{failure.msg}\n{comparison.report()}\nproblems in `status`: {problems}") from None
     if c == _without_forwarding(c):
         wait_for_value("forwarding is as before", lambda: list(changed_forwarding(meshes.host.host, c)), [], 10)
 
@@ -97,3 +98,17 @@ def test_real_packets_agree_with_the_model(bench: Bench, number: int) -> None:
 
 def test_a_host_that_offers_nothing_any_more_forwards_as_before(bench: Bench) -> None:
     bench.check(_without_forwarding(bench.last))
+
+
+def test_the_200_combinations_have_every_choice_together_with_every_other() -> None:
+    drawn = [asdict(draw(1, number)) for number in range(200)]
+    for one, other in combinations(CHOICES, 2):
+        missing = set(product(CHOICES[one], CHOICES[other])) - {(each[one], each[other]) for each in drawn}
+        assert missing == ({("", "yes")} if (one, other) == ("share", "both_ways") else set()), (one, other)
+
+
+def test_the_text_in_a_failure_leads_to_the_same_combination() -> None:
+    for combination in (Combination(), *COMBINATIONS):
+        assert read(str(combination)) == combination
+    with pytest.raises(ValueError, match="share=all"):
+        read("share=all")
