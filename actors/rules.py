@@ -1,6 +1,7 @@
 """The actor that works out the rules of this host's meshes: it makes one table of nftables for each mesh interface.
 
-1. The rules are a setting of the mesh that an admin has signed. Gossip delivers it, in `AuthorityChanged`.
+1. The rules are a setting of the mesh that an admin has signed. Gossip delivers it, in `AuthorityChanged`. That
+   message also comes when a trial is over.
 2. `rules_of` unpacks it: the YAML text, and the id that each name had when it was signed.
 3. `known_entities` lists the members, phones and networks, and `targets` computes which of their addresses may reach
    which ports here. This is repeated when members or annexes change.
@@ -27,15 +28,17 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminDocument
-from smeg.documents.signed_settings import newest
+from smeg.documents.signed_settings import Setting
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.enforced_rules import SETTING, Instead, equal_but_for_reports
 from smeg.model.ipv4 import network_of, static_client_network
 from smeg.model.members import Members
+from smeg.model.standing import NO_CLOCK, SettingsClock, standing_of
 from smeg.rules.access import Targets, targets
-from smeg.rules.entities import known_entities
-from smeg.rules.signed_rules import SignedRules, rules_in, rules_of
+from smeg.rules.entities import Network, known_entities
+from smeg.rules.senders import Senders, senders
+from smeg.rules.signed_rules import SignedRules, rules_of
 from smeg.schedule import Schedule
 
 EXPIRY_EVERY = 30.0
@@ -55,14 +58,18 @@ class _Mesh:
     members: Members = field(default_factory=Members)
     annexes: Mapping[NodeKey, Mapping[str, Annex]] = field(default_factory=dict)
     admin_documents: Mapping[NodeKey, AdminDocument] = field(default_factory=dict)
+    clock: SettingsClock = NO_CLOCK
     started: bool = False
     interface: str = ""
     """Empty until the interface is ready."""
+    former_interface: str = ""
     changed: bool = True
     paused_until: float = 0.0
     inputs: object = None
     """The values from which `targets` was computed."""
     targets: Targets = ()
+    senders: Senders = field(default_factory=Senders)
+    networks: tuple[Network, ...] = ()
     sent: object = None
     """The values from which the last `FilterWanted` was made."""
     loading: tuple[int, float] | None = None
@@ -72,6 +79,10 @@ class _Mesh:
     reported: tuple[int, str, Instead] = (0, "", Instead.OPEN)
     """The value of `enforced` that the other members know."""
     report_at: float | None = None
+
+    def setting(self) -> Setting | None:
+        """The version of the rules that counts."""
+        return standing_of(SETTING, self.admin_documents.values(), self.clock).setting
 
     @property
     def knows_rules(self) -> bool:
@@ -107,10 +118,11 @@ class RulesActor(Actor):
                 mesh.annexes = message.annexes
             case m.AuthorityChanged():
                 mesh = self._mark_changed(message.mesh)
-                if mesh.admin_documents is not message.admin_documents:
-                    mesh.admin_documents = message.admin_documents
+                if mesh.admin_documents is not message.admin_documents or mesh.clock != message.clock:
+                    mesh.admin_documents, mesh.clock = message.admin_documents, message.clock
                     mesh.paused_until = 0.0
             case m.DeviceReady():
+                self._mesh(message.mesh).former_interface = message.former_interface
                 return self._open(self._mark_changed(message.mesh), message.interface)
             case m.MeshStarted():
                 self._mark_changed(message.mesh).started = True
@@ -153,16 +165,16 @@ class RulesActor(Actor):
         is_new = mesh.interface != interface
         mesh.interface = interface
         mesh.paused_until = 0.0
-        if not is_new or (mesh.knows_rules and rules_in(newest(mesh.admin_documents.values())).text is None):
+        if not is_new or (mesh.knows_rules and rules_of(mesh.setting()).text is None):
             return []
         if self._dry_run is None:
-            return [m.FilterWanted(mesh.id, interface, None)]
+            return [m.FilterWanted(mesh.id, interface, None, former_interface=mesh.former_interface)]
         self._dry_run(interface).block_if_missing()
         return []
 
     def _update(self, mesh: _Mesh, now: float) -> Iterator[Message]:
         mesh.changed = False
-        setting = newest(mesh.admin_documents.values()).get(SETTING)
+        setting = mesh.setting()
         signed = rules_of(setting)
         version, allowed = (
             (0, None) if setting is None or signed.text is None else (setting.version, self._targets(mesh, signed))
@@ -172,12 +184,14 @@ class RulesActor(Actor):
         if self._dry_run is not None:
             self._dry_run(mesh.interface).enforce(allowed)
             self._loaded(mesh, m.FilterLoaded(mesh.id, 0, version), now)
-        elif mesh.sent != (values := (mesh.interface, version, allowed, self._gossip_port)):
+            return
+        interface, former = mesh.interface, mesh.former_interface
+        arguments = self._gossip_port, former, mesh.networks, mesh.senders
+        if mesh.sent != (interface, version, allowed, arguments):
             number = next(self._numbers)
-            mesh.sent, mesh.loading = values, (number, now)
-            interface, port = mesh.interface, self._gossip_port
-            wanted = open_filter(interface) if allowed is None else rules_filter(interface, allowed, port)
-            yield m.FilterWanted(mesh.id, interface, wanted, number, version)
+            mesh.sent, mesh.loading = (interface, version, allowed, arguments), (number, now)
+            wanted = open_filter(interface) if allowed is None else rules_filter(interface, allowed, *arguments)
+            yield m.FilterWanted(mesh.id, interface, wanted, number, version, former)
 
     def _loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> None:
         if mesh.loading is not None and mesh.loading[0] == loaded.number:
@@ -195,5 +209,6 @@ class RulesActor(Actor):
         networks = overlay_prefix(mesh.id), network_of(mesh.id, admin_documents).network, static_client_network(mesh.id)
         if mesh.inputs != (signed, entities, networks):
             mesh.inputs = signed, entities, networks
-            mesh.targets = targets(signed.access(entities), self._own, networks)
+            access, mesh.networks = signed.access(entities), networks
+            mesh.targets, mesh.senders = targets(access, self._own, networks), senders(access, self._own, networks)
         return mesh.targets

@@ -38,6 +38,8 @@ STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
 """The states of a member."""
 _HOST_NOTES = (MESH_ADDRESSES_OPEN, SLOW_RELAY, TABLES_NOT_HELD)
 """Codes of reported problems that are only notes. They are about the whole host, but every interface reports them."""
+_MESH_NOTES = ("tags-conflict", "ipv4-conflict")
+"""The same, for problems of one mesh."""
 
 
 class Dashboard:
@@ -219,14 +221,14 @@ class Dashboard:
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
         """Problems make the daemon unhealthy. Notes do not."""
         reported = self._journal.problems.of([view.id for view in views])
-        problems = [
-            with_reasons(each, views, self.node, self.policy) for each in reported if each.code not in _HOST_NOTES
-        ]
+        serious = (each for each in reported if each.code not in (*_HOST_NOTES, *_MESH_NOTES))
+        problems = [with_reasons(each, views, self.node, self.policy) for each in serious]
         problems += [problem for view in views for problem in name_conflicts(view, self.node)]
         problems += [problem for view in views for problem in path_problems(view, self.node, now)]
         notes = all_notes(views, self.node, self._keys_without_backup, self.policy)
         notes += withheld_notes(views, self.node, self.policy)
         notes += short_name_notes(self._short_names_in_force, self._name)
+        notes += [problem for problem in reported if problem.code in _MESH_NOTES]
         for code in _HOST_NOTES:
             notes += [problem for problem in reported if problem.code == code][:1]
         return problems, notes

@@ -15,7 +15,6 @@ from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
-from smeg.documents.signed_settings import newest
 from smeg.model.device import PeerStats
 from smeg.model.role_reasons import role_reason
 from smeg.model.shares import member_addresses
@@ -46,7 +45,7 @@ def mesh_row(view: MeshView, own: NodeKey) -> dict[str, Any]:
 def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: float, wall: int) -> list[dict[str, Any]]:
     """The members in one of these states."""
     paths = PathReport(view, own, now, wall)
-    tags = tags_of_members(view.table, newest(view.admin_documents)) if view.authority is not None else {}
+    tags = tags_of_members(view.table, view.admin_documents) if view.authority is not None else {}
     ipv4 = member_addresses(view.ipv4, view.table, view.member_annexes) if view.annexes is not None else {}
 
     def row(member: Member, state: str) -> dict[str, Any]:

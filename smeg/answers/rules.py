@@ -7,18 +7,18 @@ from functools import reduce
 from operator import or_
 from typing import Any
 
+from smeg.answers.allowed import Question, hosts_called
 from smeg.answers.mesh_view import MeshView
-from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.documents.signed_settings import Setting, newest, versions
-from smeg.errors import LocalError
+from smeg.documents.signed_settings import Setting
 from smeg.model.enforced_rules import SETTING, read_body
+from smeg.model.standing import NO_CLOCK, Rival, standing_of
 from smeg.rules.access import Access, indexes
+from smeg.rules.based_on import objection_to_base
 from smeg.rules.differences import differences
-from smeg.rules.entities import Entity, Kind, Network, as_network, in_words, known_entities, with_named_networks
-from smeg.rules.reading import INTERNET, PREFIXES
-from smeg.rules.services import EVERYTHING, listed, read_service
-from smeg.rules.signed_rules import Remarks, SignedRules, check_proposal, rules_in
+from smeg.rules.entities import Entity, Kind, as_network, in_words, known_entities
+from smeg.rules.reading import read
+from smeg.rules.signed_rules import Remarks, SignedRules, check_proposal, rules_of
 from smeg.wire import END_TO_END_SINCE
 
 _FORGEABLE = {
@@ -37,11 +37,12 @@ class RulesReport:
         self._view = view
         self._meshes = meshes
         self._wall = wall
-        self._settings = newest(view.admin_documents)
+        clock = view.authority.clock if view.authority is not None else NO_CLOCK
+        self._standing = standing_of(SETTING, view.admin_documents, clock)
 
     @property
     def _current(self) -> Setting | None:
-        return self._settings.get(SETTING)
+        return self._standing.setting
 
     def _entities(self) -> tuple[Entity, ...]:
         view = self._view
@@ -49,21 +50,25 @@ class RulesReport:
 
     def show(self) -> dict[str, Any]:
         """The rules, and which members enforce them."""
-        signed, present = rules_in(self._settings), self._current
+        signed, present = rules_of(self._current), self._current
         entities = self._entities()
+        winner, lost = self._standing.winner, [self._lost_rules(each) for each in self._standing.lost]
+        made = winner.change if winner is not None and winner.change.at else present
         rows = [self._enforcement_row(key) for key in self._view.table]
         return {
             "mesh": self._view.reference,
             "version": present.version if present is not None else 0,
+            "highest": self._standing.top,
             "text": signed.numbered(present.version).text if present is not None else None,
-            "signed": present.at if present is not None else None,
-            "by": self._signer(present) if present is not None else "",
+            "signed": made.at if made is not None else None,
+            "by": self._signer(made.by) if made is not None else "",
             "trial_until": signed.until or None,
             "members": rows,
             "phones": sum(entity.kind is Kind.PHONE for entity in entities),
             "unproven": list(self._forgeable_sources(signed.access(entities))) if signed.text is not None else [],
             "gone": _gone(signed, entities),
-            "lost_by": [self._signer(each) for each in self._superseded()],
+            "lost_by": [each["by"] for each in lost],
+            "lost": lost,
         }
 
     def _forgeable_sources(self, access: Access) -> Iterator[str]:
@@ -76,15 +81,15 @@ class RulesReport:
             if found := [each for each in unproven if each.kind is kind]:
                 yield f"the source address does not prove that a packet is from {in_words(found, 'or')}: {words}"
 
-    def _superseded(self) -> list[Setting]:
-        """Rules that do not count, because another admin has signed the same version at the same time."""
-        known = versions(self._view.admin_documents).get(SETTING, [])
-        return [each for each in known[1:] if each.version == known[0].version]
+    def _lost_rules(self, lost: Rival) -> dict[str, Any]:
+        change = lost.change
+        text = rules_of(lost.setting).numbered(change.number).text
+        return {"version": change.number, "by": self._signer(change.by), "signed": change.at or None, "text": text}
 
-    def _signer(self, setting: Setting) -> str:
-        """The name of the member whose admin key has signed a setting."""
+    def _signer(self, certificate: bytes) -> str:
+        """The name of the member with the admin key for which this is the hash of a certificate."""
         authority = self._view.authority
-        issuer = authority.issuers.get(setting.by) if authority is not None else None
+        issuer = authority.issuers.get(certificate) if authority is not None else None
         if issuer is None:
             return ""
         if issuer.key in self._view.table:
@@ -108,7 +113,7 @@ class RulesReport:
         liveness = self._view.state_of(key)
         if problem:
             state = "cannot"
-        elif version >= wanted:
+        elif not wanted or version == wanted or version > self._standing.top:
             state = "enforced"
         else:
             state = "not yet" if liveness in ("alive", "unknown") else "off"
@@ -122,11 +127,13 @@ class RulesReport:
 
     def check(self, text: str) -> dict[str, Any]:
         """The mistakes in other rules, and the access that members would gain or lose by them."""
-        checked = check_proposal(text, self._entities(), self._meshes, rules_in(self._settings))
+        checked = check_proposal(text, self._entities(), self._meshes, rules_of(self._current))
         signed = checked.signed
-        changes = [] if checked.mistakes else differences(rules_in(self._settings), signed, self._entities())
+        changes = [] if checked.mistakes else differences(rules_of(self._current), signed, self._entities())
         allows = signed.rules is not None and bool(signed.rules.allow)
+        outdated = None if checked.mistakes else objection_to_base(self._standing, read(text).rules.version)
         return {
+            "outdated": outdated,
             "mistakes": _remarks(checked.mistakes),
             "warnings": _remarks(checked.warnings),
             "blocks_everything": not allows and not checked.mistakes,
@@ -140,62 +147,22 @@ class RulesReport:
 
     def why(self, source: str, destination: str, port: str) -> dict[str, Any]:
         """Whether a member reaches another one, and by which rule. Raises `LocalError`."""
-        signed = rules_in(self._settings)
-        try:
-            services = read_service(port) if port else EVERYTHING
-        except ValueError as error:
-            raise LocalError("bad-argument", f"the port {error}", "give one such as 443, 53/udp or ssh") from error
-        access = signed.access(with_named_networks(self._entities(), self._networks(signed, source, destination)))
-        one, other = self._find(access, source), self._find_destination(access, destination)
-        rule = access.allowing(one, other, services)
-        lines = (signed.text or "").splitlines()[rule.line - 1 : rule.last] if rule is not None else []
-        return {
-            "mesh": self._view.name,
-            "from": access.entities[one].name,
-            "to": access.entities[other].name,
-            "allowed": rule is not None,
-            "line": rule.line if rule is not None and rule.line else None,
-            "rule": " ".join(map(str.strip, lines)),
-            "version": self._current.version if self._current is not None and signed.text is not None else 0,
-            "services": listed(access.services(one, other)),
-        }
+        signed = rules_of(self._current)
+        question = Question(signed, self._entities(), self._view.id, {self._view.id: self._view.name, **self._meshes})
+        version = self._current.version if self._current is not None and signed.text is not None else 0
+        return {"mesh": self._view.name, **question.answer(source, destination, port), "version": version}
 
-    def _networks(self, signed: SignedRules, *names: str) -> dict[Network, str]:
-        """The networks that the rules or these names stand for, and those of this node's other meshes."""
-        found = {network: name for name in names if (network := as_network(name)) is not None} | signed.networks()
-        for mesh in self._meshes.keys() - {self._view.id}:
-            found[overlay_prefix(mesh)] = f"mesh:{self._meshes[mesh]}"
-        return found
-
-    def _find(self, access: Access, name: str) -> int:
-        """The index of the one entity with this name, address or tag. Raises `LocalError`."""
-        network = as_network(name)
-        bitmap = access.where(lambda entity: entity.is_called(name) or network in entity.networks)
-        found = list(indexes(access.bitmap(name) if name.startswith(PREFIXES) and not bitmap else bitmap))
-        if len(found) > 1:
-            message = f"{name!r} could be any of {len(found)} members"
-            raise LocalError("ambiguous-node", message, "`smeg-cli members` lists them")
-        if not found:
-            hint = "`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"
-            raise LocalError("unknown-node", f"no member of {self._view.name} is called {name!r}", hint)
-        return found[0]
-
-    def _find_destination(self, access: Access, name: str) -> int:
-        """Like `_find`. A public address outside the mesh stands for the internet."""
-        index = self._find(access, name)
-        entity = access.entities[index]
-        if entity.kind is not Kind.OUTSIDE:
-            return index
-        if entity.networks[0].is_global:
-            return self._find(access, INTERNET)
-        message = f"{name} is neither in {self._view.name} nor shared there"
-        raise LocalError("unknown-node", message, "for another mesh, ask on one of its members: its own rules decide")
+    def address_of(self, name: str) -> str:
+        """The address by which other meshes know a member or a phone. Empty if there is no such one."""
+        found = hosts_called(self._entities(), name)
+        return str(found[0].networks[0].network_address) if len(found) == 1 else ""
 
 
 def _gone(signed: SignedRules, entities: Iterable[Entity]) -> list[str]:
     """The names in the rules whose nodes are no longer in the mesh."""
     known = {entity.id for entity in entities}
-    return sorted(name for name, ids in signed.names.items() if not name.startswith("mesh:") and known.isdisjoint(ids))
+    of_hosts = (name for name in signed.names if not name.startswith("mesh:") and as_network(name) is None)
+    return sorted(name for name in of_hosts if known.isdisjoint(signed.names[name]))
 
 
 def _remarks(remarks: Remarks) -> list[dict[str, Any]]:

@@ -51,9 +51,17 @@ class EnforcingMember(NodeName):
     problem: str
 
 
+class LostRules(BaseModel):
+    version: int
+    by: str
+    signed: int | None = Field(description="In seconds since 1970.")
+    text: str | None = Field(description="YAML. Null if the admin had removed the rules.")
+
+
 class MeshRules(BaseModel):
     mesh: MeshName
     version: int = Field(description="0 if the mesh never had rules.")
+    highest: int = Field(0, description="The highest version that was signed. It may have lost, or be a lapsed trial.")
     text: str | None = Field(description="YAML. Null if the mesh has no rules.")
     signed: int | None = Field(description="When they were signed, in seconds since 1970.")
     by: str = Field(description="Who signed them.")
@@ -62,7 +70,8 @@ class MeshRules(BaseModel):
     phones: int
     unproven: list[str] = Field(description="A sentence for each kind of allowed source whose packets can be forged.")
     gone: list[str] = Field(description="Names in the rules whose nodes have left the mesh.")
-    lost_by: list[str] = Field(description="Admins who signed this version at the same time. Theirs are not in force.")
+    lost_by: list[str] = Field(description="The admins who signed the rules in `lost`.")
+    lost: list[LostRules] = Field([], description="Rules that another admin signed meanwhile, and that lost.")
 
 
 class RulesMistake(BaseModel):
@@ -80,6 +89,7 @@ class RulesChange(BaseModel):
 
 
 class CheckedRules(BaseModel):
+    outdated: str | None = Field(None, description="Why the version that the text names needs `replace`.")
     mistakes: list[RulesMistake]
     warnings: list[RulesMistake] = Field(description="Names that stand for nobody now.")
     blocks_everything: bool = Field(description="Whether they allow nothing.")
@@ -92,6 +102,7 @@ class AppliedRules(BaseModel):
     version: int
     trial_until: int | None = None
     already: bool = False
+    lost_by: list[str] = Field([], description="Admins whose rules had lost a conflict, which these rules settle.")
 
 
 class Allowed(BaseModel):
@@ -105,6 +116,8 @@ class Allowed(BaseModel):
     rule: str
     version: int
     services: str = Field(description="Everything that the first reaches at the second.")
+    reason: str = Field("", description="Why it is allowed or refused, if the rules for the source do not decide.")
+    notes: list[str] = Field([], description="More to know, such as that another mesh decides differently.")
 
 
 @router.get("/meshes/{mesh}/rules", response_model=MeshRules)

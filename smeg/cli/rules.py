@@ -59,6 +59,10 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
     settings.show(result, lambda _: _show_mistakes(file, result))
     if result["mistakes"]:
         return UNHEALTHY
+    if result.get("outdated"):
+        report("problem", f"{Path(file).name}: {result['outdated']}")
+        report("hint", "`smeg-cli rules apply` takes it only with --replace")
+        return UNHEALTHY
     report("done", f"{file} has no mistakes")
     return 0
 
@@ -118,6 +122,8 @@ def _show_applied(result: Mapping[str, Any]) -> None:
         report("done", f"the mesh has these rules already: version {version}")
         return
     report("done", f"version {version} of the rules is in force now")
+    for name in result.get("lost_by", ()):
+        report("warning", f"these rules also replace those of {name}, which had lost a conflict")
     if result.get("trial_until"):
         report("next", "run `smeg-cli rules confirm` in time, or the former rules come back")
     report("hint", "`smeg-cli rules status` shows who enforces it")
@@ -180,12 +186,27 @@ def remove(settings: CliSettings, mesh: str) -> None:
 
 @rules.command()
 @mesh_argument
+@click.option("--lost", is_flag=True, help="Print the rules that have lost against another admin's instead.")
 @with_settings
-def show(settings: CliSettings, mesh: str) -> None:
+def show(settings: CliSettings, mesh: str, lost: bool) -> None:
     """Print the rules, in the form that `apply` reads."""
     result = settings.ask("rules", {"mesh": mesh})
+    if lost:
+        settings.show({"lost": result.get("lost", [])}, _show_lost)
+        return
     text = result["text"]
     settings.show({"version": result["version"], "text": text}, lambda _: _show_text(text))
+
+
+def _show_lost(result: Mapping[str, Any]) -> None:
+    if not result["lost"]:
+        report("note", "no rules have lost against the present ones")
+    for each in result["lost"]:
+        if each["text"] is None:
+            report("note", f"{each['by']} removed all rules with version {each['version']}")
+        else:
+            report("note", f"{each['by']} signed version {each['version']}, which is not in force")
+            _show_text(each["text"])
 
 
 def _show_text(text: str | None) -> None:
@@ -210,6 +231,7 @@ def status(settings: CliSettings, mesh: str) -> int:
 def _show_status(result: Mapping[str, Any]) -> None:
     if result["text"] is None:
         print_labelled("note", NO_RULES, "yellow")
+        _show_conflict(result)
         return
     rows = rows_of(result, "members")
     enforcing = sum(row["state"] == "enforced" for row in rows)
@@ -222,12 +244,7 @@ def _show_status(result: Mapping[str, Any]) -> None:
         print_labelled(
             "next", "these rules are on trial; run `smeg-cli rules confirm` to keep them, or `rules undo`", "cyan"
         )
-    for name in result["lost_by"]:
-        print_labelled(
-            "note",
-            f"{name} signed version {result['version']} at the same time; those rules are not in force",
-            "yellow",
-        )
+    _show_conflict(result)
     for name in result["gone"]:
         print_labelled(
             "note", f"the rules name {name}, which has left; a new member with this name has no rights", "yellow"
@@ -237,6 +254,12 @@ def _show_status(result: Mapping[str, Any]) -> None:
     columns: dict[str, Cell] = {"NAME": "name", "STATE": "state", "VERSION": "version", "PROBLEM": "problem"}
     if behind := [row for row in rows if row["state"] != "enforced"]:
         show_rows(behind, columns, ("PROBLEM",))
+
+
+def _show_conflict(result: Mapping[str, Any]) -> None:
+    for name in result["lost_by"]:
+        see = "`smeg-cli rules show --lost` prints them"
+        print_labelled("note", f"{name} signed other rules meanwhile; those rules are not in force; {see}", "yellow")
 
 
 def _show_mistakes(file: str, result: Mapping[str, Any]) -> None:

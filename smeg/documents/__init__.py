@@ -13,6 +13,7 @@ this version does not know survive. `docs/tokens.md` and `docs/addresses.md` hav
 | `annexes.py` | other data that a node publishes |
 | `removes.py` | leaves, evictions, and the types of all other documents of admins |
 | `admin_documents.py`, `signed_settings.py` | signing those other documents |
+| `lineage.py` | the field in which a version of a setting says which others it has seen |
 | `verifier.py` | parsing any document and checking its signature, with a cache |
 | `tokens.py`, `pasted_tokens.py` | an invitation as a line of text; finding it in pasted text |
 | `code_endpoints.py` | where to dial a member whose short code was typed with an address |

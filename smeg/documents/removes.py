@@ -30,6 +30,7 @@ from typing import Any
 
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey, Secret, node_key
+from smeg.documents.lineage import Lineage, read_lineage
 from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_PARTS, PREFIX_BYTES, CertifiedNode
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import RemoteError
@@ -156,6 +157,14 @@ class SettingPart(AdminDocument):
     value: bytes = field(repr=False)
     part: int
     parts: int
+    lineage: Lineage | None = field(default=None, compare=False)
+    """None if release 3 has signed it."""
+
+    @property
+    def made_at(self) -> int:
+        """When a person made the change: for a copy, the time of its original."""
+        original = self.lineage.original if self.lineage is not None else None
+        return original.at if original is not None else self.at
 
     def expected_key(self, signer: bytes) -> NodeKey:
         return lasting_key(self.subject, b"", signer)
@@ -323,8 +332,10 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     except RemoteError:
         # Release 2 does not know these fields and accepts the document. Members must agree.
         return eviction
-    is_setting = setting and eviction.subject == setting_key(setting, eviction.serial, part)
-    return SettingPart(**base, setting=setting, value=value, part=part, parts=parts) if is_setting else eviction
+    if not setting or eviction.subject != setting_key(setting, eviction.serial, part):
+        return eviction
+    lineage = read_lineage(fields.unchecked("lineage"), eviction.serial)
+    return SettingPart(**base, setting=setting, value=value, part=part, parts=parts, lineage=lineage)
 
 
 # Keys of nodes that do not exist. Anybody can compute their secret keys, but a node that uses one counts as evicted.

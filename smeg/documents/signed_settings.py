@@ -1,4 +1,4 @@
-"""Settings that admins sign for the whole mesh, such as its rules. Of each setting, the newest version counts.
+"""Settings that admins sign for the whole mesh, such as its rules. `smeg.model.standing` says which version counts.
 
 A long setting has several parts, which count only together. While the parts of a new version arrive, the version before
 is still complete. An empty value stands for no setting.
@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from smeg.documents.keys import Secret, node_key
+from smeg.documents.lineage import Lineage, lineage_as_json
 from smeg.documents.records import MAX_PARTS
 from smeg.documents.removes import AdminDocument, SettingPart, admin_fields, lasting_key, setting_key
 from smeg.documents.signing import Document, Kind, encode, seal
@@ -33,25 +34,40 @@ class Setting:
     at: int
     """When it was signed, in seconds since 1970."""
     tie_break: bytes
-    """Of two settings with the same version, the one with the greater `tie_break` counts."""
+    """The hash of its first document. Of two versions with one number, release 3 takes that with the greater hash."""
+    lineage: Lineage | None = field(default=None, compare=False)
+    """None if release 3 has signed it."""
+    key: bytes = b""
+    """The key of its first document in the replica."""
+    made_at: int = 0
+    """Like `at`, but for a copy the time of its original."""
 
 
 def seal_setting(
-    mesh: str, name: str, version: int, value: bytes, by: Document, seed: Secret, at: int
+    mesh: str,
+    name: str,
+    version: int,
+    value: bytes,
+    by: Document,
+    seed: Secret,
+    at: int,
+    lineage: Lineage | None = None,
 ) -> list[Document]:
-    """Sign a version of a setting. The value has at most `LONGEST` bytes."""
+    """Sign a version of a setting. The value has at most `LONGEST` bytes. Without a `lineage`, the documents are those
+    of release 3."""
     chunks = [value[start : start + PART] for start in range(0, max(1, len(value)), PART)]
     documents = []
     for part, chunk in enumerate(chunks):
         subject = setting_key(name, version, part)
         fields = {"setting": name, "value": encode(chunk), "part": part, "parts": len(chunks), "at": at}
         fields |= {"evicted": encode(subject), **admin_fields(lasting_key(subject, b"", node_key(seed)), version, by)}
+        fields |= {"lineage": lineage_as_json(lineage)} if lineage is not None else {}
         documents.append(seal(Kind.REMOVE, mesh, fields, seed))
     return documents
 
 
 def versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
-    """The versions of each setting that are complete, the newest first."""
+    """The versions of each setting that are complete, the highest number first."""
     signed: defaultdict[tuple[str, int, bytes, int, int], list[SettingPart]] = defaultdict(list)
     for part in documents:
         if isinstance(part, SettingPart):
@@ -61,12 +77,14 @@ def versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
         if len(parts) == count:
             parts.sort(key=lambda part: part.part)
             value = b"".join(part.value for part in parts)
-            by_name[name].append(Setting(name, version, value, by, at, parts[0].hash))
+            first = parts[0]
+            setting = Setting(name, version, value, by, at, first.hash, first.lineage, first.node, first.made_at)
+            by_name[name].append(setting)
     for settings in by_name.values():
         settings.sort(key=lambda setting: (setting.version, setting.tie_break), reverse=True)
     return dict(by_name)
 
 
 def newest(documents: Iterable[AdminDocument]) -> dict[str, Setting]:
-    """The version of each setting that counts."""
+    """The version of each setting that counts for release 3."""
     return {name: settings[0] for name, settings in versions(documents).items()}

@@ -16,7 +16,7 @@ from smeg.documents.admin_documents import seal_admin_change, seal_admin_removal
 from smeg.documents.certificates import EVERYWHERE, AdminCertificate, Grant, Role, new_admin
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
 from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES, Member
-from smeg.documents.removes import AdminChange
+from smeg.documents.removes import AdminChange, SettingPart
 from smeg.errors import LocalError
 from smeg.local.arguments import Arguments, integer_argument
 from smeg.local.authority import LIFETIME, Authority
@@ -158,7 +158,14 @@ def _documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes]
         for certified in member.certified.with_ancestors()
         if certified.admin in certificates and certified.serial <= until
     ]
-    hashes += [each.hash for each in directory.admin_documents.values() if each.by in certificates and each.at <= until]
+    for document in directory.admin_documents.values():
+        made_at = document.made_at if isinstance(document, SettingPart) else document.at
+        if document.by in certificates and made_at <= until:
+            hashes.append(document.hash)
+    # Of some changes of settings only copies are left.
+    lineages = (each.lineage for each in directory.documents(SettingPart) if each.lineage is not None)
+    originals = (each.original for each in lineages if each.original is not None)
+    hashes += [each.hash for each in originals if each.by in certificates and each.at <= until]
     return frozenset(each[:PREFIX_BYTES] for each in hashes)
 
 

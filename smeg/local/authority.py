@@ -30,7 +30,6 @@ from smeg.documents.certificates import (
 )
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import Entropy, Secret, new_secret, node_key, x25519_public
-from smeg.documents.signed_settings import Setting, seal_setting
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.documents.tokens import MESH_NAME, Contact, write_token
 from smeg.documents.verifier import Verifier
@@ -203,10 +202,3 @@ class Authority:
         invite = new_invite(admin.document, seed, node_key(token_key), self._wall(), uses, deadline, grant, TERM)
         token = write_token(self._stored.name, admin.document, invite, token_key, contacts)
         return token, (admin.document.raw, invite.raw)
-
-    def sign_setting(self, name: str, value: bytes, before: Setting | None) -> tuple[bytes, ...]:
-        """The documents that give the whole mesh a setting, instead of the version `before`. Raises `LocalError`."""
-        admin, seed = self.admin()
-        version = before.version + 1 if before is not None else 1
-        signed = seal_setting(self._stored.id, name, version, value, admin.document, seed, self._wall())
-        return admin.document.raw, *(document.raw for document in signed)

@@ -15,6 +15,7 @@ from smeg.local.own_role import OwnRole
 from smeg.local.presence_reports import PresenceReporter
 from smeg.local.rekeying import Rekeying
 from smeg.local.renewing import Renewing
+from smeg.local.setting_copies import SettingCopies
 from smeg.local.static_client_host import StaticClientHost
 from smeg.model.record_settings import MeshSettings
 
@@ -42,6 +43,7 @@ class Behaviours:
             TokenExpiry(context),
             HistoryLists(context),
             self.rules,
+            SettingCopies(context),
             self.static_clients,
             self.contacts,
             self.presence,

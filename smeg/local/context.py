@@ -13,6 +13,7 @@ from smeg.local.directory import MemberDirectory
 from smeg.local.progress import Progress
 from smeg.local.publishing import Publishing
 from smeg.local.saving import Saving
+from smeg.local.setting_signer import SettingSigner
 from smeg.local.settings import Keys
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
@@ -38,6 +39,7 @@ class MeshContext:
         self.progress = Progress()
         self.directory = MemberDirectory(node_key(keys.identity), stored.name)
         self.authority = Authority(stored, verifier, entropy, wall, keys.identity)
+        self.settings = SettingSigner(stored.id, self.authority, self.directory, wall)
         self.saving = Saving(stored)
         self.publishing = Publishing(self.directory, keys.identity, self.saving)
 

@@ -22,12 +22,12 @@ from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member
 from smeg.documents.removes import AdminDocument
-from smeg.documents.signed_settings import Setting, newest
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
 from smeg.membership.presence import is_time_limited
 from smeg.model.former_members import FormerMembers
 from smeg.model.members import Members
+from smeg.model.standing import NO_CLOCK, Standing, standing_of, standings
 
 D = TypeVar("D", bound=AdminDocument)
 
@@ -41,6 +41,8 @@ class MemberDirectory:
         self._former_members = FormerMembers()
         self.members = Members()
         """Without the nodes in quarantine."""
+        self.is_catching_up = False
+        """Whether this node still waits for documents of the mesh, after it has joined or lost its database."""
         self._offline: frozenset[NodeKey] = frozenset()
         self._pruned: frozenset[NodeKey] = frozenset()
         self.quarantined: Mapping[NodeKey, Member] = {}
@@ -49,6 +51,7 @@ class MemberDirectory:
         self.admins: tuple[AdminCertificate, ...] = ()
         """The certificates of the current admins. The longest-serving admin comes first."""
         self.admin_documents: Mapping[NodeKey, AdminDocument] = {}
+        self.settings_clock = NO_CLOCK
         self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
         self._credentials: Mapping[bytes, CertifiedNode] = {}
 
@@ -58,11 +61,13 @@ class MemberDirectory:
                 self._former_members.remember(self.members, message.gone)
                 self.members = message.members
                 self.quarantined = message.quarantined
+                self.is_catching_up = message.arrival.is_awaited
             case m.AuthorityChanged():
                 self.issuers = message.issuers
                 self.admins = message.admins
                 self.admin_documents = message.admin_documents
                 self._credentials = message.credentials
+                self.settings_clock = message.clock
             case m.AnnexesChanged():
                 self.annexes = message.annexes
             case m.LivenessChanged():
@@ -73,9 +78,12 @@ class MemberDirectory:
         """The documents of one type that admins have signed."""
         return [each for each in self.admin_documents.values() if isinstance(each, kind)]
 
-    def settings(self) -> dict[str, Setting]:
+    def settings(self) -> dict[str, Standing]:
         """The settings that admins have signed for the whole mesh."""
-        return newest(self.admin_documents.values())
+        return standings(self.admin_documents.values(), self.settings_clock)
+
+    def setting(self, name: str) -> Standing:
+        return standing_of(name, self.admin_documents.values(), self.settings_clock)
 
     def users_by_invite(self) -> dict[bytes, set[NodeKey]]:
         """For each invitation, all nodes that have ever joined with it, whether they are still in the mesh or not."""

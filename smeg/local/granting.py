@@ -47,12 +47,13 @@ def grant(context: MeshContext, renewing: Renewing, arguments: Arguments) -> Cha
 
 def _change_tags(context: MeshContext, member: Member, arguments: Arguments) -> tuple[tuple[bytes, ...], list[str]]:
     """The documents that give tags to a member, or take them away, and all tags that it has then."""
-    settings, name = context.directory.settings(), tags.of_member(member.key)
-    before, named = tags.tags_of(member, settings), tags.checked(arguments["tags"])
-    after = tags.changed(before, named, arguments.get("revoke") is True)
-    value = tags.value(after, member.certified.joined_with)
-    documents = context.authority.sign_setting(name, value, settings.get(name)) if after != before else ()
-    return documents, sorted(after)
+    before, named = tags.merged_tags(member, context.directory.settings()), tags.checked(arguments["tags"])
+    after = tags.changed(before.tags, named, arguments.get("revoke") is True)
+    if after == before.tags and not before.overruled:
+        return (), sorted(after)
+    value = before.next_value(after, member.certified.joined_with)
+    standing = context.directory.setting(tags.of_member(member.key))
+    return context.settings.change(standing, lambda _: value).documents, sorted(after)
 
 
 def changed_grant(before: Grant, arguments: Arguments) -> Grant:

@@ -44,8 +44,8 @@ def invite(context: MeshContext, arguments: Arguments) -> Change:
     own = Contact(x25519_public(context.keys.curve), context.publishing.record.gossip)
     token, documents = context.authority.invite(arguments, (own, *context.directory.contacts(MAX_CONTACTS - 1)))
     if named := tags.checked(arguments.get("tags") or ()):
-        setting = tags.of_invitation(document_hash(documents[-1]))
-        documents += context.authority.sign_setting(setting, tags.value(named), None)
+        setting = context.directory.setting(tags.of_invitation(document_hash(documents[-1])))
+        documents += context.settings.change(setting, lambda _: tags.value(named)).documents
     return Change(documents=documents, answer={"token": token.reveal().decode()})
 
 

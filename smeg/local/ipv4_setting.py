@@ -20,7 +20,8 @@ def set_ipv4(context: MeshContext, arguments: Arguments) -> Change:
         raise LocalError("bad-argument", f"this cannot be the network of a mesh: {error}", hint) from error
     for_all = wanted != NONE
     value = str(network) if for_all else NONE
-    if (current.network, current.for_all) == (network, for_all):
+    standing = context.directory.setting(SETTING)
+    if (current.network, current.for_all) == (network, for_all) and not standing.lost:
         return Change(answer={"range": value})
-    documents = context.authority.sign_setting(SETTING, value.encode(), context.directory.settings().get(SETTING))
+    documents = context.settings.change(standing, lambda _: value.encode()).documents
     return Change(documents=documents, answer={"range": value})

@@ -1,7 +1,7 @@
 """A check of this host's clock against those of other members, which send their time when they begin a repair.
 
-Certificates and tokens expire by the clock. If this host's clock is wrong, only its user is warned. This node and the
-others go on as before.
+Certificates and tokens expire by the clock. If this host's clock is wrong, its user is warned. Only the times of
+settings are corrected (`settings_watch.py`).
 """
 
 from __future__ import annotations
@@ -22,6 +22,8 @@ MAX_SAMPLES = 16
 """members whose clocks are compared."""
 SAMPLE_LIFETIME = 3600.0
 """seconds."""
+IGNORED_ERROR = 3
+"""seconds of a difference that rounding and a slow line can explain."""
 _BYTES = 8
 
 
@@ -35,6 +37,19 @@ class _Sample:
     received_at: float
     ahead: int
     """seconds by which this host's clock was ahead of the other member's."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClockError:
+    """seconds by which this host's clock is ahead of the median of all known clocks, its own included. An even number
+    of clocks has two medians."""
+
+    likely: int = 0
+    """By the median that is nearer to this host's clock."""
+    most: int = 0
+    """By the slower one."""
+    is_checked: bool = False
+    """Whether other members have told their times, and leave no doubt that further ones could settle."""
 
 
 class Clocks:
@@ -65,6 +80,15 @@ class Clocks:
         newest = list(self._samples.items())[-MAX_SAMPLES:]
         self._samples = {node: sample for node, sample in newest if sample.received_at > now - SAMPLE_LIFETIME}
         return self._update_alarm()
+
+    def error(self, wall: int, now: float, others: int) -> ClockError:
+        """`others` is the number of other members."""
+        if not self._samples or abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW:
+            return ClockError()
+        aheads = [0, *(each.ahead if abs(each.ahead) > IGNORED_ERROR else 0 for each in self._samples.values())]
+        low, high = median_low(aheads), median_high(aheads)
+        is_checked = high - low <= TOLERATED_SKEW or len(self._samples) >= min(others, MAX_SAMPLES)
+        return ClockError(max(low, min(high, 0)), high, is_checked)
 
     def _update_alarm(self) -> list[Message]:
         differences = [sample.ahead for sample in self._samples.values()]

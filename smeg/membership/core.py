@@ -10,7 +10,8 @@
 
 A rumour can get lost, so replicas are also compared: at intervals (`repair_rounds.py`), and when heartbeats show that
 they differ (`DigestDiffers`). `repair.py` exchanges the differences. A node that is not known as a member may ask to
-join (`admission.py`) or introduce itself (`introductions.py`).
+join (`admission.py`) or introduce itself (`introductions.py`). A node that knows nobody yet gets all
+documents at once (`first_state.py`).
 
 This core does not decide who is alive, and sends no document that it has not verified.
 """
@@ -33,11 +34,13 @@ from smeg.errors import RemoteError
 from smeg.membership import history
 from smeg.membership.admission import Admission, refusal_payloads
 from smeg.membership.clocks import Clocks
-from smeg.membership.introductions import MAX_INTRODUCTION_ITEMS, current_records, proof_of_removal, state_for_member
+from smeg.membership.first_state import FirstState, read_outline
+from smeg.membership.introductions import MAX_INTRODUCTION_ITEMS, current_records, introduced_member, proof_of_removal
 from smeg.membership.ledger import DOUBLE_COUNTER, Ledger, LedgerChanges
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.repair_rounds import RepairRounds
 from smeg.membership.rumours import Rumours
+from smeg.membership.settings_watch import SettingsWatch
 from smeg.model.members import Members
 from smeg.schedule import Schedule, Scheduled
 from smeg.wire import PayloadKind, pack, unpack
@@ -51,13 +54,15 @@ ANSWER_RATE = 64 * 1024.0
 ANSWER_BURST = 32 * 1024 * 1024.0
 MAX_ASKERS = 1024
 """nodes whose rates are tracked."""
+FLOOD_ANSWER_INTERVAL = 5.0
+"""seconds between two answers to one member about a flooded invitation."""
 ALARM_LASTS = 600.0
 """seconds from the last `double-counter` until the alarm is over."""
 
 
 class Membership(Scheduled):
     """`identity` and `curve` are this node's secret keys, `wall` returns seconds since 1970, and `documents` were on
-    disk. Only this core may change `ledger`."""
+    disk. Only this core may change `ledger`. `has_others`: whether the mesh is known to have had other members."""
 
     def __init__(
         self,
@@ -70,6 +75,7 @@ class Membership(Scheduled):
         wall: Callable[[], int],
         repair_interval: float,
         documents: Iterable[bytes] = (),
+        has_others: bool = False,
     ) -> None:
         self._mesh = mesh
         self._own = own
@@ -78,7 +84,11 @@ class Membership(Scheduled):
         self.ledger = ledger
         self._admission = Admission(ledger.chain, ledger.replica, ledger.roster, ledger.verifier, identity, curve, wall)
         self._clocks = Clocks(mesh)
+        self._settings_watch = SettingsWatch(self._clocks, wall)
         self._answer_rates = TokenBuckets(ANSWER_RATE, ANSWER_BURST, None, MAX_ASKERS)
+        self._flood_answers = TokenBuckets(1 / FLOOD_ANSWER_INTERVAL, 1.0, None, MAX_ASKERS)
+        self._has_others = has_others
+        self._first_state = FirstState(own, ledger)
         self._rumours = Rumours(ledger)
         self._rounds = RepairRounds(own, ledger, random, repair_interval)
         self._offline: frozenset[NodeKey] = frozenset()
@@ -89,7 +99,9 @@ class Membership(Scheduled):
         self._replies: list[m.Reply] = []
         """Answers to commands. They are sent after the snapshots that show the effects of these commands."""
         self._announced_members = Members()
-        self._announced_roster_version: int | None = None
+        self._announced_basis: object = None
+        """The versions and states from which the last `MembersChanged` was made."""
+        self._members_version = -1
         self._announced_annexes: Map[NodeKey, Map[str, Annex]] = Map()
         self._annexes_version = 0
         self._announced_authority = m.AuthorityChanged(mesh, {}, (), {})
@@ -104,6 +116,8 @@ class Membership(Scheduled):
             waiting = self.ledger.accept_documents([*waiting, *batch], self._wall()).waiting
         # A member with an expired certificate stays if others have seen it. Only now are all their records known.
         self.ledger.roster.expire(self._wall())
+        if self._has_others and all(node == self._own for node in self.ledger.replica.records):
+            self._first_state.expect()
         self._rounds.start(now)
         return list(self.settle(now))
 
@@ -133,6 +147,7 @@ class Membership(Scheduled):
 
     def act(self, schedule: Schedule) -> list[Message]:
         out: list[Message] = []
+        self._first_state.act(schedule)
         if schedule.is_due(self._rumours.due_at):
             out += self._send_rumours(schedule.now)
         if schedule.is_due(self._rounds.due_at):
@@ -145,7 +160,7 @@ class Membership(Scheduled):
         if certificates := self.ledger.chain.pop_new():
             # These come from requests to join. `_react` sends all other documents to the Store actor.
             out.append(m.Learned(self._mesh, tuple(certificates)))
-        return out + self._announce()
+        return out + self._announce(schedule)
 
     def _poll_wall_clock(self) -> list[Message]:
         self.ledger.roster.expire(self._wall())
@@ -182,29 +197,49 @@ class Membership(Scheduled):
             if kind is PayloadKind.INTRODUCTION and items:
                 return self._answer_introduction(message, items[0], items[1:MAX_INTRODUCTION_ITEMS], now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
-        if kind in (PayloadKind.DOCUMENTS, PayloadKind.FULL_STATE):
-            return self._receive_documents(kind, items, message.sender, now)
+        if kind is PayloadKind.STATE_OUTLINE:
+            self._first_state.add_outline(message.curve, read_outline(items), now)
+            return []
+        if kind is PayloadKind.FULL_STATE:
+            return self._receive_state(message, items, now)
+        self._first_state.add_other_message(message.curve)
+        if kind is PayloadKind.DOCUMENTS:
+            return self._receive_documents(items, message.sender, now)
         if message.sender is None:
             raise RemoteError("not-a-member", "the node that asks for a repair is not a member")
         if kind is PayloadKind.CLOCK:
             return self._clocks.compare(message.sender, items, self._wall(), now)
         answer = self.ledger.repair.answer(kind, items)
+        if kind is PayloadKind.ROOT_DIGEST and not answer and not self._first_state.arrival.is_awaited:
+            self._first_state.completed()
         return self._send(message.sender, answer) if self._may_answer(message.sender, answer, now) else []
 
-    def _receive_documents(
-        self, kind: PayloadKind, items: list[bytes], sender: NodeKey | None, now: float
-    ) -> list[Message]:
+    def _receive_documents(self, items: list[bytes], sender: NodeKey | None, now: float) -> list[Message]:
         """Any sender will do: documents are signed, and a joining node does not know the members yet."""
         changes = self.ledger.accept_documents(items, self._wall(), now)
-        out = self._react(changes, sender, now)
-        # `FULL_STATE` has all documents of the mesh for a new node. Its neighbours have these already.
-        if kind is PayloadKind.DOCUMENTS:
-            out += self._spread(changes, sender, now)
-        if len(self._announced_members) < 2 <= len(self.ledger.roster.members):
-            # This node was alone until now. If it waited until thousands of documents are read, it would ask for all of
-            # them again in the meantime.
-            out += self._announce()
-        return out
+        out = self._react(changes, sender, now) + self._spread(changes, sender, now)
+        if changes.flooded and sender is not None and self._flood_answers.take(sender, now):
+            # Repairs do not find credentials that no record names. If those have filled the room here, the sender needs
+            # them to come to the same choice.
+            answer = self.ledger.repair.credentials_of(min(changes.flooded))
+            out += self._send(sender, answer) if self._may_answer(sender, answer, now) else []
+        return out + self._announce_first_members(now)
+
+    def _receive_state(self, message: m.Received, items: list[bytes], now: float) -> list[Message]:
+        """These documents are not passed on, because the neighbours have them already."""
+        state, sender = self._first_state, message.curve
+        # The members so far are certain, and the next ones will be held back.
+        out = self._announce(Schedule(now)) if state.may_mislead(sender) and not state.is_misleading else []
+        changes = self.ledger.accept_documents(items, self._wall(), now)
+        out += self._react(changes, message.sender, now)
+        if state.add_payload(sender, len(message.payload), bool(changes.annexes), now):
+            out += self._send_to_curve(sender, m.Channel.MEMBERSHIP, [pack(PayloadKind.ROOT_DIGEST, [EMPTY])])
+        return out + self._announce_first_members(now)
+
+    def _announce_first_members(self, now: float) -> list[Message]:
+        """If a node that was alone waited until thousands of documents are read, it would ask for all of them again in
+        the meantime."""
+        return self._announce(Schedule(now)) if len(self._announced_members) < 2 <= len(self._certain_members()) else []
 
     def _react(self, changes: LedgerChanges, sender: NodeKey | None, now: float) -> list[Message]:
         """Raise alarms, request missing certificates, notify evicted nodes, and have the new documents saved."""
@@ -245,6 +280,9 @@ class Membership(Scheduled):
 
     def _answer_join_request(self, curve: bytes, items: list[bytes]) -> list[Message]:
         try:
+            if self._first_state.arrival.is_awaited:
+                # It may not know yet that the token is cancelled or used up.
+                raise RemoteError("no-authority", "the node that was asked is still catching up", "try again soon")
             certified = self._admission.admit(items, curve)
         except RemoteError as error:
             self.ledger.refused[error.problem.code] += 1
@@ -258,9 +296,10 @@ class Membership(Scheduled):
         out = self._react(changes, message.sender, now) + self._spread(changes, message.sender, now)
         records = current_records(self.ledger, documents)
         answer = proof_of_removal(self.ledger, records, message.curve, self._wall())
-        state = state_for_member(self.ledger, records, message.curve, digest)
-        if state and self._may_answer(message.curve, state, now):
-            answer += state
+        member, replica = introduced_member(self.ledger, records, message.curve), self.ledger.replica
+        if member is not None and digest != replica.digest.of():
+            state = self._first_state.payloads_for(member) if digest == EMPTY else self.ledger.repair.documents(replica)
+            answer += state if self._may_answer(message.curve, state, now) else []
         return out + self._send_to_curve(message.curve, m.Channel.MEMBERSHIP, answer)
 
     def _may_answer(self, asker: bytes, payloads: list[bytes], now: float) -> bool:
@@ -279,11 +318,11 @@ class Membership(Scheduled):
 
     # Snapshots for the other actors of this node.
 
-    def _announce(self) -> list[Message]:
+    def _announce(self, schedule: Schedule) -> list[Message]:
         # The annexes come before the members, because routes are chosen when the members arrive. Otherwise a node would
         # have no routes at first after a restart.
-        out = self._announce_annexes() + self._announce_authority() + self._announce_members() + self._announce_digest()
-        out += self._replies
+        out = self._announce_annexes() + self._announce_authority(schedule) + self._announce_members()
+        out += [*self._announce_digest(), *self._replies]
         self._replies.clear()
         return out
 
@@ -295,13 +334,14 @@ class Membership(Scheduled):
         self._annexes_version += 1
         return [m.AnnexesChanged(self._mesh, self._annexes_version, annexes)]
 
-    def _announce_authority(self) -> list[Message]:
-        chain = self.ledger.chain
-        if not self._have_admins_signed() and chain.credentials is self._announced_authority.credentials:
+    def _announce_authority(self, schedule: Schedule) -> list[Message]:
+        chain, last = self.ledger.chain, self._announced_authority
+        clock = self._settings_watch.read(self.ledger.replica.admin_documents, len(self._announced_members), schedule)
+        if not self._have_admins_signed() and chain.credentials is last.credentials and clock == last.clock:
             return []
         admins = self.ledger.roster.admins.current()
         self._announced_authority = m.AuthorityChanged(
-            self._mesh, chain.issuers, admins, self.ledger.replica.admin_documents, chain.credentials
+            self._mesh, chain.issuers, admins, self.ledger.replica.admin_documents, chain.credentials, clock
         )
         return [self._announced_authority]
 
@@ -313,22 +353,36 @@ class Membership(Scheduled):
             or self.ledger.replica.admin_documents is not last.admin_documents
         )
 
+    def _certain_members(self) -> Members:
+        """The members, without those whose removals may still be on their way."""
+        members, announced = self.ledger.roster.members, self._announced_members
+        if not self._first_state.is_misleading:
+            return members
+        certain = {key: members.get(key) for key in (self._own, *self._first_state.senders())}
+        changed = {key: member for key, member in certain.items() if member and key not in announced}
+        return announced.change(changed) if changed else announced
+
     def _announce_members(self) -> list[Message]:
-        roster = self.ledger.roster
-        if roster.version == self._announced_roster_version:
+        roster, state = self.ledger.roster, self._first_state
+        basis = roster.version, state.arrival, state.is_misleading
+        if basis == self._announced_basis:
             return []
-        roster.members.prepare()
+        self._announced_basis = basis
+        self._members_version = max(roster.version, self._members_version + 1)
+        members = self._certain_members()
+        members.prepare()
         snapshot = m.MembersChanged(
             self._mesh,
-            roster.version,
-            roster.members,
+            self._members_version,
+            members,
             roster.quarantined,
             own_verdict=roster.verdict(self._own, self._wall()).value,
-            gone=roster.departures(self._announced_members, self._wall()),
+            gone=() if state.is_misleading else roster.departures(self._announced_members, self._wall()),
             expired=roster.expired,
+            arrival=state.arrival,
+            taken_numbers=state.numbers,
         )
-        self._announced_members = roster.members
-        self._announced_roster_version = roster.version
+        self._announced_members = members
         return [snapshot]
 
     def _announce_digest(self) -> list[Message]:

@@ -12,8 +12,10 @@ from smeg.documents.records import CertifiedNode, Member
 from smeg.documents.removes import AdminDocument
 from smeg.errors import Problem
 from smeg.messages.people import Reply
+from smeg.model.arrival import Arrival
 from smeg.model.enforced_rules import Instead
 from smeg.model.members import Members
+from smeg.model.standing import NO_CLOCK, SettingsClock
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +34,10 @@ class MembersChanged:
     verdict."""
     expired: frozenset[NodeKey] = frozenset()
     """Nodes whose certificates have expired. A node with a clock that is behind still treats them as members."""
+    arrival: Arrival = Arrival.COMPLETE
+    """Whether this node has all documents of the mesh. Until then, members and annexes may be missing."""
+    taken_numbers: frozenset[int] | None = None
+    """Until then: the IPv4 numbers of all other nodes, if a member has listed them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +53,8 @@ class AuthorityChanged:
     """Evictions, settings and all else that admins have signed: see `documents.removes`."""
     credentials: Mapping[bytes, CertifiedNode] = field(default_factory=dict)
     """The certificates that have admitted nodes, by hash. This includes nodes that are gone."""
+    clock: SettingsClock = NO_CLOCK
+    """With the documents, it decides which version of a setting counts: see `model.standing`."""
 
 
 @dataclass(frozen=True, slots=True)

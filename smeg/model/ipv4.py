@@ -2,8 +2,8 @@
 
 Each mesh has an IPv4 network, a /16. It follows from the id of the mesh, unless an admin has signed a setting that
 names another one. A member that needs an IPv4 address publishes a 15-bit number in an annex: its address in the lower
-half of that network. It keeps the number as long as it needs one. If two members publish the same number, the lower key
-keeps it. The upper half is for shared networks (`shares`), and for static clients.
+half of that network. It keeps the number as long as it needs one. If two members publish the same number, `seniority`
+says who keeps it. The upper half is for shared networks (`shares`), and for static clients.
 
 In plans of interfaces, IPv4 prefixes are written as IPv4-mapped IPv6 prefixes (RFC 4291, section 2.5.5.2). Only the
 backends of WireGuard tell them apart.
@@ -16,13 +16,14 @@ from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import blake2b
 from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network
-from itertools import count
+from itertools import chain
 
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminDocument
-from smeg.documents.signed_settings import newest
+from smeg.model import seniority
 from smeg.model.members import Members
+from smeg.model.standing import standing_of
 from smeg.prefixes import prefix
 
 LABEL = "ipv4"
@@ -39,6 +40,8 @@ NONE = "none"
 MESH_LENGTH = 16
 """The prefix length of a mesh's network."""
 _NUMBERS = 1 << 15
+_DRAWS = 64
+"""numbers that a member draws before it searches all in order."""
 _STATIC_CLIENTS = (1 << 14) - 2
 """Addresses for static clients. The first and the last one of the network are left out."""
 
@@ -54,7 +57,7 @@ class MeshNetwork:
 
 def network_of(mesh: str, admin_documents: Iterable[AdminDocument] = ()) -> MeshNetwork:
     """The IPv4 network of a mesh. It is a setting among the `admin_documents`."""
-    chosen = newest(admin_documents).get(SETTING)
+    chosen = standing_of(SETTING, admin_documents).setting
     if chosen is not None:
         with suppress(ValueError):
             return MeshNetwork(read_range(chosen.value.decode()), for_all=True)
@@ -102,12 +105,30 @@ def static_client_address(mesh: str, wireguard: bytes) -> IPv4Address:
 
 def numbers(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:
     """The members with an IPv4 address, and their numbers."""
-    taken: dict[int, NodeKey] = {}
-    for node in sorted(node for node, by_label in annexes.items() if LABEL in by_label and node in members):
-        number = _read(annexes[node][LABEL].body)
-        if number:
-            taken.setdefault(number, node)
-    return {node: number for number, node in taken.items()}
+    return kept(published(annexes), members, annexes)
+
+
+def kept(
+    wanted: Mapping[NodeKey, int], members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
+) -> dict[NodeKey, int]:
+    """The same as `numbers`, for a caller that has the `published` numbers already."""
+    by_number: dict[int, NodeKey] = {}
+    contests: dict[int, list[NodeKey]] = {}
+    for node, number in wanted.items():
+        if node in members and (other := by_number.setdefault(number, node)) != node:
+            contests.setdefault(number, [other]).append(node)
+    by_seniority = any(seniority.LABEL in annexes[node] for nodes in contests.values() for node in nodes)
+    by_seniority = by_seniority and seniority.counts(members)
+    for number, nodes in contests.items():
+        claim = seniority.number_claim(number)
+        ranked = ((-seniority.held_for(annexes[node], claim) if by_seniority else 0, node) for node in nodes)
+        by_number[number] = min(ranked)[1]
+    return {node: wanted[node] for node in sorted(by_number.values())}
+
+
+def published(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:
+    """The numbers that nodes have published, whether or not they are members, and whether or not they keep them."""
+    return {node: number for node, own in annexes.items() if LABEL in own and (number := _read(own[LABEL].body))}
 
 
 def body(number: int) -> bytes:
@@ -117,15 +138,20 @@ def body(number: int) -> bytes:
 
 def choose(node: NodeKey, held: int, taken: Collection[int]) -> int:
     """The number of a member: the one that it has `held` before, or the first free one of a sequence that follows from
-    its key. `taken` are the numbers of other members."""
+    its key. `taken` are the numbers of other members. 0 if all are taken."""
     if held and held not in taken:
         return held
-    for attempt in count():
-        drawn = blake2b(node, digest_size=2, salt=attempt.to_bytes(4, "big"), person=b"smeg-ipv4").digest()
-        number = int.from_bytes(drawn, "big") % _NUMBERS
-        if number and number not in taken:
-            return number
-    raise AssertionError("the sequence has no end")
+    if (first := _draw(node, 0)) and first not in taken:
+        return first
+    drawn = (_draw(node, attempt) for attempt in range(1, _DRAWS))
+    in_order = ((first + step) % _NUMBERS for step in range(_NUMBERS))
+    unavailable = {0, *taken}
+    return next((number for number in chain(drawn, in_order) if number not in unavailable), 0)
+
+
+def _draw(node: NodeKey, attempt: int) -> int:
+    drawn = blake2b(node, digest_size=2, salt=attempt.to_bytes(4, "big"), person=b"smeg-ipv4").digest()
+    return int.from_bytes(drawn, "big") % _NUMBERS
 
 
 def mapped(network: IPv4Network) -> IPv6Network:

@@ -3,20 +3,22 @@
 Only admins give tags. They sign them as settings of the mesh, for a member or for everybody who joins with an
 invitation. So a change counts at once, whether the member is up or not. A member that was evicted and is invited again
 has only the tags of its new invitation.
+
+If admins change a member's tags without knowing of each other, `tag_merging` decides about each tag.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-
-import orjson
+from collections.abc import Iterable, Iterator, Mapping
 
 from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label, label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, base32
 from smeg.documents.records import Member
-from smeg.documents.signed_settings import Setting
+from smeg.documents.removes import AdminDocument
 from smeg.errors import LocalError
+from smeg.model.standing import Standing, standings
+from smeg.model.tag_merging import Merged, merge, read_tags, write_tags
 
 _PREFIX = "tags:"
 MAX_TAGS = 32
@@ -34,9 +36,9 @@ def of_invitation(invite: bytes) -> str:
     return _PREFIX + "invitation:" + base32(invite)
 
 
-def value(tags: Iterable[str], entrance: bytes | None = None) -> bytes:
-    """The value of a setting. `entrance` is the hash of the invitation with which the member came in, if any."""
-    return orjson.dumps({"tags": sorted(tags), "entrance": base32(entrance or b"")})
+def value(tags: Iterable[str]) -> bytes:
+    """The value of the setting for an invitation."""
+    return write_tags(tags, None)
 
 
 def checked(tags: Iterable[object]) -> frozenset[str]:
@@ -68,34 +70,47 @@ def _limited(tags: frozenset[str]) -> frozenset[str]:
     return tags
 
 
-def tags_of(member: Member, settings: Mapping[str, Setting]) -> frozenset[str]:
+def merged_tags(member: Member, settings: Mapping[str, Standing]) -> Merged:
     """A member's own tags count instead of those of its invitation."""
     entrance = member.certified.joined_with
     own = settings.get(of_member(member.key))
-    if own is not None and (found := _read(own.value, entrance)) is not None:
+    if own is not None and (found := merge(own.rivals, entrance)) is not None:
         return found
     invited = settings.get(of_invitation(entrance)) if entrance is not None else None
-    if invited is None:
-        return NONE
-    return _read(invited.value, None) or NONE
+    setting = invited.setting if invited is not None else None
+    return Merged.of_invitation((read_tags(setting.value, None) if setting is not None else None) or NONE)
 
 
 def tags_of_members(
-    members: Mapping[NodeKey, Member], settings: Mapping[str, Setting]
+    members: Mapping[NodeKey, Member], admin_documents: Iterable[AdminDocument]
 ) -> dict[NodeKey, frozenset[str]]:
     """The members that have tags."""
+    settings = standings(admin_documents)
     if not any(name.startswith(_PREFIX) for name in settings):
         return {}
-    found = ((key, tags_of(member, settings)) for key, member in members.items())
+    found = ((key, merged_tags(member, settings).tags) for key, member in members.items())
     return {key: tags for key, tags in found if tags}
 
 
-def _read(content: bytes, entrance: bytes | None) -> frozenset[str] | None:
-    """The tags in a setting. None if they are for an earlier membership."""
-    try:
-        match orjson.loads(content):
-            case {"tags": list(tags), "entrance": str(of)} if of == base32(entrance or b""):
-                return frozenset(tag for tag in tags if isinstance(tag, str))
-    except ValueError:
-        pass
-    return None
+def of_members(
+    members: Mapping[NodeKey, Member], settings: Mapping[str, Standing]
+) -> Iterator[tuple[Member, Standing]]:
+    """The members that have a setting of their own among these, each with that setting."""
+    if any(name.startswith(_PREFIX) for name in settings):
+        found = ((member, settings.get(of_member(key))) for key, member in members.items())
+        yield from ((member, standing) for member, standing in found if standing is not None)
+
+
+def overruled(member: Member, standing: Standing) -> frozenset[str]:
+    """The tags that one admin has given to a member while another took them away."""
+    found = merge(standing.rivals, member.certified.joined_with)
+    return found.overruled if found is not None else NONE
+
+
+def value_for_release_3(member: Member, standing: Standing) -> bytes | None:
+    """The value that an admin has to sign so that release 3 finds the right tags. None if it does already."""
+    entrance = member.certified.joined_with
+    found = merge(standing.rivals, entrance)
+    if read_tags(standing.settings[0].value, entrance) == (found.tags if found is not None else None):
+        return None
+    return write_tags(found.tags, entrance) if found is not None else b""

@@ -12,7 +12,6 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.documents.removes import AdminDocument
-from smeg.documents.signed_settings import newest
 from smeg.model import ipv4
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
@@ -20,6 +19,7 @@ from smeg.model.shares import first_sites, held_range, holders, shares
 from smeg.model.static_clients import static_clients
 from smeg.model.tags import tags_of_members
 from smeg.routing.advertisement_labels import advertised, networks_behind
+from smeg.rules.network_index import NetworkIndex
 
 Network = IPv4Network | IPv6Network
 ID_LENGTH = 13
@@ -56,6 +56,8 @@ class Entity:
     """Whether a member shares this IPv4 network with `--both-ways`."""
     is_hidden: bool = False
     """Whether the plain addresses of this IPv4 network stand for another site, where they come through the mesh."""
+    is_part: bool = False
+    """Whether this is a part of a shared network, and only an entity because rules name it."""
 
     @property
     def can_initiate(self) -> bool:
@@ -83,7 +85,7 @@ def known_entities(
     wall: int,
 ) -> tuple[Entity, ...]:
     """All entities of a mesh, and the internet. Equal documents give equal entities on all nodes."""
-    tags = tags_of_members(members, newest(admin_documents))
+    tags = tags_of_members(members, admin_documents)
     ipv4_network = ipv4.network_of(mesh, admin_documents).network
     numbers = ipv4.numbers(members, annexes)
     found = [
@@ -152,16 +154,18 @@ def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]
     taken = {network for entity in known if entity.kind is not Kind.NETWORK for network in entity.networks}
     whole = {(entity.site, entity.networks) for entity in shared}
     parts: dict[tuple[str, tuple[Network, ...]], Entity] = {}
+    by_address = NetworkIndex((each, at) for at, entity in enumerate(shared) for each in entity.networks)
+    by_name = NetworkIndex((entity.networks[0], entity) for entity in shared)
     for network, name in named.items():
         if network in taken:
             continue
-        around = [entity for entity in shared if any(contains(each, network) for each in entity.networks)]
+        around = [shared[at] for at in sorted(set(by_address.around(network)))]
         for entity in around:
             part = _part(entity, network)
             if (entity.site, part) not in whole:
                 text = str(part[0])
-                parts.setdefault((entity.site, part), replace(entity, id=text, name=text, networks=part))
-        if not around and not any(contains(network, entity.networks[0]) for entity in shared):
+                parts.setdefault((entity.site, part), replace(entity, id=text, name=text, networks=part, is_part=True))
+        if not around and not by_name.inside(network):
             known.append(Entity(Kind.OUTSIDE, str(network), name, (network,)))
     return (*known, *parts.values())
 

@@ -164,7 +164,7 @@ class Rules {
   async #refresh() {
     const found = await this.client.get(this.path);
     const before = this.present;
-    if (found.version < before.version) return; // a newer answer came first
+    if (found.highest < before.highest) return; // a newer answer came first
     this.present = found;
     if (isSame(this.editor.value, textOf(found)) && !found.trial_until) this.draft = null;
     if (this.draft === null) this.editor.value = textOf(found);

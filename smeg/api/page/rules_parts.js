@@ -67,7 +67,7 @@ const STATES = [
   ["cannot", "pruned", "cannot"],
 ];
 
-export function enforcing({ text, version, members, unproven = [], gone, lost_by: lost = [] }) {
+export function enforcing({ text, members, unproven = [], gone, lost_by: lost = [] }) {
   if (text === null) return [];
   const found = STATES.map(([state, colour, words]) => [members.filter((row) => row.state === state), colour, words]);
   const parts = found.filter(([rows]) => rows.length);
@@ -77,7 +77,7 @@ export function enforcing({ text, version, members, unproven = [], gone, lost_by
     return part;
   });
   const notes = [
-    lost.length ? `${lost.join(", ")} signed version ${version} at the same time. Those rules are not in force.` : "",
+    lost.length ? `${lost.join(", ")} signed other rules meanwhile. Those are not in force.` : "",
     ...unproven.map((sentence) => `${sentence[0].toUpperCase()}${sentence.slice(1)}.`),
     gone.length ? `The rules name members that have left: ${gone.join(", ")}.` : "",
   ];

@@ -1,0 +1,134 @@
+"""The field `lineage` of a setting's documents: the changes that the signer knew, and the change that a copy repeats.
+
+Release 3 neither writes nor reads this field. `smeg.model.standing` decides by it which version counts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
+from smeg.documents.records import PREFIX_BYTES
+from smeg.documents.signing import Fields, Kind, encode
+from smeg.errors import RemoteError
+
+MAX_LISTED = 64
+"""entries in each list of a lineage."""
+ChangeId = tuple[bytes, int]
+"""The hash of an admin's certificate, and the number of a version that was signed under it."""
+Seen = Mapping[bytes, int]
+"""By the hash of an admin's certificate: the highest number that was seen. It stands for the lower ones, too."""
+
+
+@dataclass(frozen=True, slots=True)
+class Original:
+    """A change that a person has made to a setting."""
+
+    by: bytes
+    number: int
+    at: int
+    """When it was signed, in seconds since 1970; 0 if that is not known."""
+    seen: Seen
+    hash: bytes
+    """The first 8 bytes of the hash of its first document."""
+    is_old: bool = False
+    """Whether release 3 has signed it. Then `seen` is an estimate."""
+    admin: bytes = b""
+    """The key of its admin. Only copies name it."""
+
+    @property
+    def id(self) -> ChangeId:
+        return self.by, self.number
+
+
+@dataclass(frozen=True, slots=True)
+class Lineage:
+    seen: Seen = field(default_factory=dict)
+    is_copy: bool = False
+    """Whether it only repeats what counts anyway, for release 3."""
+    original: Original | None = None
+    """None in a copy that stands for no setting, or for the merged tags of several changes."""
+    disputed: int = 0
+    """The highest number that one admin has signed without knowing of another's change."""
+    in_future: Mapping[ChangeId, bool] = field(default_factory=dict)
+    """For changes whose times an admin has checked: whether they were dated in the future."""
+
+
+def has_seen(seen: Seen, change: ChangeId) -> bool:
+    return seen.get(change[0], 0) >= change[1]
+
+
+def lineage_as_json(lineage: Lineage) -> dict[str, Any]:
+    checked = sorted(lineage.in_future.items(), key=lambda item: item[0][1], reverse=True)[:MAX_LISTED]
+    content: dict[str, Any] = {
+        "seen": _seen_as_json(lineage.seen),
+        "copy": lineage.is_copy,
+        "disputed": lineage.disputed,
+        "checked": [{"by": encode(by), "version": number, "future": future} for (by, number), future in checked],
+    }
+    if (original := lineage.original) is not None:
+        content["original"] = {
+            "by": encode(original.by),
+            "version": original.number,
+            "at": original.at,
+            "seen": _seen_as_json(original.seen),
+            "hash": encode(original.hash),
+            "old": original.is_old,
+        } | ({"admin": encode(original.admin)} if original.admin else {})
+    return content
+
+
+def _seen_as_json(seen: Seen) -> list[dict[str, Any]]:
+    newest = sorted(seen.items(), key=lambda item: (item[1], item[0]), reverse=True)[:MAX_LISTED]
+    return [{"by": encode(by), "version": number} for by, number in newest]
+
+
+def read_lineage(content: object, version: int) -> Lineage | None:
+    """The lineage of the version with this number. None if there is none that can be read: release 3 accepts the
+    document anyway, and members must agree. A lineage names only lower numbers, so no two versions have seen each
+    other."""
+    if content is None:
+        return None
+    try:
+        fields = _fields(content)
+        is_copy = fields.flag("copy")
+        return Lineage(
+            _read_seen(fields, version),
+            is_copy,
+            _read_original(_fields(fields.unchecked("original")), version) if "original" in fields else None,
+            fields.integer("disputed", 0, version - 1, default=0),
+            {_read_id(each, MAX_SERIAL): each.flag("future") for each in _listed(fields, "checked")},
+        )
+    except RemoteError:
+        return None
+
+
+def _read_original(fields: Fields, below: int) -> Original:
+    by, number = _read_id(fields, below)
+    at, seen = fields.integer("at", 0, MAX_TIME), _read_seen(fields, number)
+    return Original(
+        by, number, at, seen, fields.octets("hash", PREFIX_BYTES), fields.flag("old"), fields.optional_digest("admin")
+    )
+
+
+def _read_seen(fields: Fields, below: int) -> Seen:
+    return dict(_read_id(each, below) for each in _listed(fields, "seen"))
+
+
+def _read_id(fields: Fields, below: int) -> ChangeId:
+    return fields.digest("by"), fields.integer("version", 0, below - 1)
+
+
+def _listed(fields: Fields, name: str) -> list[Fields]:
+    items = fields.unchecked(name) if name in fields else []
+    if not isinstance(items, list) or len(items) > MAX_LISTED:
+        raise RemoteError("malformed", f"{name!r} in a lineage is no short list")
+    return [_fields(item) for item in items]
+
+
+def _fields(content: object) -> Fields:
+    if not isinstance(content, dict):
+        raise RemoteError("malformed", "a part of a lineage is no object")
+    return Fields(Kind.REMOVE, content)

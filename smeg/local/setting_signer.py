@@ -1,0 +1,114 @@
+"""Signs the next version of a setting: a person's change, or a copy of what counts.
+
+A replica has room for two versions of each admin, one with an odd and one with an even number. A number is skipped if
+it would replace a version that is still needed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+
+from smeg.documents.keys import node_key
+from smeg.documents.lineage import Lineage, Original
+from smeg.documents.removes import lasting_key, setting_key
+from smeg.documents.signed_settings import PART, seal_setting
+from smeg.local.authority import Authority
+from smeg.local.directory import MemberDirectory
+from smeg.model.rules_value import summary
+from smeg.model.setting_versions import Version, highest, seen_in
+from smeg.model.standing import Standing
+
+
+@dataclass(frozen=True, slots=True)
+class Signed:
+    number: int
+    documents: tuple[bytes, ...]
+
+
+class SettingSigner:
+    """The methods that sign raise `LocalError` if this node is no admin. `wall` gives seconds since 1970."""
+
+    def __init__(self, mesh: str, authority: Authority, directory: MemberDirectory, wall: Callable[[], int]) -> None:
+        self._mesh = mesh
+        self._authority = authority
+        self._directory = directory
+        self._wall = wall
+        self._last: dict[str, int] = {}
+        """The last number that was signed here, for the settings whose documents may still be on their way."""
+
+    def time(self) -> int:
+        """seconds since 1970, by the clock that most members have."""
+        return max(0, self._wall() - self._directory.settings_clock.ahead)
+
+    def change(
+        self,
+        standing: Standing,
+        value: Callable[[int], bytes],
+        confirms: Original | None = None,
+        at: int | None = None,
+    ) -> Signed:
+        """Sign a person's change. `value` gets its number. It replaces all versions that are known here, but one that
+        `confirms` a trial replaces only what the trial did."""
+        number = self._next_number(standing, None)
+        if confirms is not None:
+            seen = highest([*confirms.seen.items(), confirms.id])
+        else:
+            own = self._authority.admin()[0].document.hash, self._last.get(standing.name, 0)
+            seen = highest([*seen_in(standing.versions).items(), *([own] if own[1] else [])])
+        lineage = Lineage(seen, disputed=standing.disputed, in_future=standing.in_future)
+        return self._sign(standing.name, number, value(number), lineage, at)
+
+    def copy(self, standing: Standing) -> Signed:
+        """Sign the winner again. This ends all trials that do not win."""
+        winner = standing.winner
+        original = self._with_admin(winner.change) if winner is not None else None
+        lineage = Lineage(seen_in(standing.versions), True, original, standing.disputed, standing.in_future)
+        value = winner.setting.value if winner is not None else b""
+        return self._sign(standing.name, self._next_number(standing, lineage), value, lineage)
+
+    def merged(self, standing: Standing, value: bytes) -> Signed:
+        """Sign the result of merging the rivals. Only release 3 uses it."""
+        lineage = Lineage(seen_in(standing.versions), is_copy=True)
+        return self._sign(standing.name, self._next_number(standing, lineage), value, lineage)
+
+    def _with_admin(self, original: Original) -> Original:
+        issuer = self._directory.issuers.get(original.by)
+        return replace(original, admin=issuer.key) if issuer is not None else original
+
+    def _sign(self, name: str, number: int, value: bytes, lineage: Lineage, at: int | None = None) -> Signed:
+        admin, seed = self._authority.admin()
+        at = self.time() if at is None else at
+        signed = seal_setting(self._mesh, name, number, value, admin.document, seed, at, lineage)
+        self._last[name] = number
+        return Signed(number, (admin.document.raw, *(document.raw for document in signed)))
+
+    def forget_arrived(self, standings: Mapping[str, Standing]) -> None:
+        """Forget the numbers of the versions that the replica has now."""
+        tops = {name: standings[name].top for name in self._last if name in standings}
+        self._last = {name: number for name, number in self._last.items() if tops.get(name, 0) < number}
+
+    def _next_number(self, standing: Standing, copy: Lineage | None) -> int:
+        signer = node_key(self._authority.admin()[1])
+        first = max(standing.top, self._last.get(standing.name, 0)) + 1
+
+        def loss(number: int) -> tuple[int, int]:
+            key = lasting_key(setting_key(standing.name, number, 0), b"", signer)
+            replaced = next((each for each in standing.versions if each.setting.key == key), None)
+            return _loss(standing, replaced, copy) if replaced is not None else (0, 0)
+
+        return min(first, first + 1, key=loss)
+
+
+def _loss(standing: Standing, replaced: Version, copy: Lineage | None) -> tuple[int, int]:
+    """A measure of the harm if a new version takes the place of `replaced`. `copy` is None for a person's change."""
+    id_ = replaced.change_id
+    if id_ is None or any(each is not replaced and each.change_id == id_ for each in standing.versions):
+        return 0, 0
+    if copy is not None and copy.original is not None and copy.original.id == id_:
+        # While the parts of a long copy arrive, neither version is complete.
+        return (2, 0) if len(replaced.setting.value) > PART else (0, 0)
+    if any(each.change.id == id_ for each in (*standing.rivals, *standing.without_trials().rivals)):
+        return 3, 0
+    # An earlier change counts again if the later ones are undone.
+    return (1, replaced.number) if copy is not None and not summary(replaced.setting).until else (0, 0)

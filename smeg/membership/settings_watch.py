@@ -1,0 +1,71 @@
+"""Times the changes of settings on this host: when a trial is over, and whether a change is dated in the future.
+
+Both go by the clock that most members have. A trial also ends when it has been known here for as long as it was meant
+to last, so no wrong clock can prolong it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from smeg.clock import TOLERATED_SKEW
+from smeg.documents.keys import NodeKey
+from smeg.documents.removes import AdminDocument
+from smeg.membership.clocks import Clocks
+from smeg.model import enforced_rules, ipv4
+from smeg.model.rules_value import summary
+from smeg.model.standing import NamedChange, SettingsClock, standing_of
+from smeg.schedule import Schedule
+
+TIMED = (enforced_rules.SETTING, ipv4.SETTING)
+"""The settings for which times matter. Tags are merged instead."""
+
+
+@dataclass(slots=True)
+class _Timed:
+    at: int
+    until: int
+    """The end of a trial; 0 for other changes. Both are in seconds since 1970."""
+    arrived: float
+    """monotonic seconds."""
+    is_lapsed: bool = False
+
+
+class SettingsWatch:
+    """`wall` gives seconds since 1970."""
+
+    def __init__(self, clocks: Clocks, wall: Callable[[], int]) -> None:
+        self._clocks = clocks
+        self._wall = wall
+        self._documents: Mapping[NodeKey, AdminDocument] | None = None
+        self._changes: dict[NamedChange, _Timed] = {}
+
+    def read(self, documents: Mapping[NodeKey, AdminDocument], members: int, schedule: Schedule) -> SettingsClock:
+        """The first call is for the documents from the disk. `members` is the size of the mesh."""
+        wall = self._wall()
+        error = self._clocks.error(wall, schedule.now, members - 1)
+        if documents is not self._documents:
+            self._note(documents, wall, schedule.now)
+        for each in self._changes.values():
+            if each.until and not each.is_lapsed:
+                # In doubt the slower clock counts, so that a trial is not skipped.
+                by_clock = schedule.now + each.until - (wall - error.most)
+                each.is_lapsed = schedule.is_due(min(by_clock, each.arrived + each.until - each.at))
+        latest = wall - error.likely + TOLERATED_SKEW
+        return SettingsClock(
+            frozenset(key for key, each in self._changes.items() if each.is_lapsed),
+            frozenset(key for key, each in self._changes.items() if each.at > latest - (schedule.now - each.arrived)),
+            error.is_checked and len(self._changes) > 1,
+            error.likely,
+        )
+
+    def _note(self, documents: Mapping[NodeKey, AdminDocument], wall: int, now: float) -> None:
+        is_from_disk, known = self._documents is None, self._changes
+        self._documents, self._changes = documents, {}
+        for name in TIMED:
+            for id_, rival in standing_of(name, documents.values()).changes.items():
+                at, until = rival.change.at, summary(rival.setting).until
+                # By a clock that is behind, such a trial would begin again with each restart.
+                is_lapsed = is_from_disk and bool(until) and at > wall
+                self._changes[name, id_] = known.get((name, id_)) or _Timed(at, until, now, is_lapsed)

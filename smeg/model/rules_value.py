@@ -1,0 +1,46 @@
+"""The facts about a signed version of the rules that decide whether it counts. `smeg.rules.signed_rules` writes the
+value, and reads the rules in it."""
+
+from __future__ import annotations
+
+import re
+import zlib
+from dataclasses import dataclass
+from functools import lru_cache
+from hashlib import blake2b
+
+import orjson
+
+from smeg.documents.signed_settings import Setting
+from smeg.model.enforced_rules import SETTING
+
+MAX_UNPACKED = 2 * 1024 * 1024
+"""bytes: eight times the longest text."""
+_LAST_LINE = re.compile(r"\n# version: [0-9]+\n\Z")
+
+
+@dataclass(frozen=True, slots=True)
+class Summary:
+    content: bytes
+    """Equal for versions that differ only in their numbers and in the end of a trial."""
+    until: int = 0
+    """The end of the trial, in seconds since 1970; 0 if it is no trial."""
+
+
+def summary(setting: Setting) -> Summary:
+    """Settings other than the rules have no trials."""
+    return _summary_of_rules(setting.value) if setting.name == SETTING else Summary(setting.value)
+
+
+@lru_cache(maxsize=256)
+def _summary_of_rules(value: bytes) -> Summary:
+    try:
+        content = orjson.loads(zlib.decompressobj().decompress(value, MAX_UNPACKED))
+        match content:
+            case {"text": str(text), "names": dict(names), "until": int(until)}:
+                rules = orjson.dumps([_LAST_LINE.sub("", text), names], option=orjson.OPT_SORT_KEYS)
+                return Summary(blake2b(rules).digest(), until)
+    except (zlib.error, ValueError, TypeError):
+        # These are no rules, or damaged ones, which allow nothing.
+        return Summary(value)
+    return Summary(value)

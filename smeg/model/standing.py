@@ -1,0 +1,183 @@
+"""Which version of a setting counts when several admins have signed some. Every member computes this itself.
+
+1. Only changes count, which people have made. A copy stands for its original, and is void when that is.
+2. A trial that has ended without a confirmation counts as never signed.
+3. A change replaces all that it has seen. The remaining ones are the *rivals*; usually there is one.
+4. Of several rivals the one that was signed last wins, but a time in the future loses.
+
+The result depends only on the documents and on a `SettingsClock`. Admins sign what their clocks say about rivals and
+trials (`smeg.local.setting_copies`), and from then on the clocks of the members do not matter.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from smeg.documents.lineage import ChangeId, Original, has_seen
+from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
+from smeg.documents.signed_settings import Setting, versions
+from smeg.model.rules_value import summary
+from smeg.model.setting_versions import Version, highest, read_versions
+
+NamedChange = tuple[str, ChangeId]
+"""The name of a setting, and one of its changes."""
+
+
+@dataclass(frozen=True, slots=True)
+class SettingsClock:
+    """The facts about settings that depend on this host's clock: see `smeg.membership.settings_watch`."""
+
+    lapsed: frozenset[NamedChange] = frozenset()
+    """Trials whose time is over."""
+    in_future: frozenset[NamedChange] = frozenset()
+    """Changes that were dated in the future when they arrived."""
+    is_checked: bool = False
+    """Whether enough other members have told their time that `in_future` can be signed."""
+    ahead: int = 0
+    """seconds by which this host's clock is ahead of most other members' clocks."""
+
+
+NO_CLOCK = SettingsClock()
+
+
+@dataclass(frozen=True, slots=True)
+class Rival:
+    """A change that no other one has replaced."""
+
+    change: Original
+    setting: Setting
+    """The highest version that stands for it."""
+
+
+class Standing:
+    """The state of one setting. `settings` are its versions, the highest number first."""
+
+    def __init__(
+        self, name: str, settings: Sequence[Setting], removals: Collection[AdminChange], clock: SettingsClock
+    ) -> None:
+        self.name = name
+        self.settings = settings
+        self._removals = removals
+        self._clock = clock
+
+    def with_checked_times(self, in_future: dict[ChangeId, bool]) -> Standing:
+        """The standing if admins had signed this about the times of changes, and this host's clock had no say."""
+        other = Standing(self.name, self.settings, self._removals, replace(self._clock, in_future=frozenset()))
+        other.in_future = in_future
+        return other
+
+    def without_trials(self) -> Standing:
+        """The standing once the present trials have lapsed."""
+        trials = {(self.name, id_) for id_, each in self.changes.items() if summary(each.setting).until}
+        return Standing(self.name, self.settings, self._removals, replace(self._clock, lapsed=frozenset(trials)))
+
+    @cached_property
+    def versions(self) -> list[Version]:
+        return read_versions(self.settings, self._removals)
+
+    @property
+    def top(self) -> int:
+        """The highest number that was signed; 0 if there is none."""
+        return self.settings[0].version if self.settings else 0
+
+    @cached_property
+    def changes(self) -> dict[ChangeId, Rival]:
+        """All changes of which a version is left."""
+        found: dict[ChangeId, Rival] = {}
+        for version in self.versions:
+            if (change := version.change) is None:
+                continue
+            known = found.get(change.id)
+            if known is None or known.change.at < change.at:
+                found[change.id] = Rival(change, version.setting)
+            elif change.is_old:
+                # A copy keeps the estimate that its signer made.
+                seen = highest([*known.change.seen.items(), *change.seen.items()])
+                found[change.id] = replace(known, change=replace(known.change, seen=seen))
+        return found
+
+    @cached_property
+    def in_future(self) -> dict[ChangeId, bool]:
+        """The changes whose times admins have checked. A time is in the future if one of them says so."""
+        lineages = (each.setting.lineage for each in self.versions if each.setting.lineage is not None)
+        return dict(sorted(item for each in lineages for item in each.in_future.items() if item[0] in self.changes))
+
+    @cached_property
+    def rivals(self) -> list[Rival]:
+        """The winner comes first."""
+        counted = [each for each in self.changes.values() if not self._is_ended_trial(each)]
+        seen = highest(item for each in counted for item in each.change.seen.items())
+        rivals = [each for each in counted if not has_seen(seen, each.change.id)]
+        if all(each.change.is_old for each in rivals):
+            return sorted(rivals, key=lambda each: (each.change.number, each.change.hash), reverse=True)
+        return sorted(rivals, key=self._rank, reverse=True)
+
+    def _is_ended_trial(self, rival: Rival) -> bool:
+        if not summary(rival.setting).until:
+            return False
+        id_ = rival.change.id
+        others = (each for each in self.versions if each.change_id != id_ and not each.is_void)
+        return (self.name, id_) in self._clock.lapsed or any(has_seen(each.knew, id_) for each in others)
+
+    def _rank(self, rival: Rival) -> tuple[bool, int, int, bytes]:
+        change = rival.change
+        is_in_future = self.in_future.get(change.id, (self.name, change.id) in self._clock.in_future)
+        return not is_in_future, change.at, change.number, change.hash
+
+    @property
+    def winner(self) -> Rival | None:
+        return self.rivals[0] if self.rivals else None
+
+    @property
+    def setting(self) -> Setting | None:
+        """The version that counts. Its value is empty if admins have signed that the mesh has no such setting."""
+        if self.winner is not None:
+            return self.winner.setting
+        return next((each for each in self.settings if not each.value), None)
+
+    @property
+    def lost(self) -> list[Rival]:
+        """The changes that do not count, although nobody has replaced them knowingly."""
+        summaries = [summary(each.setting) for each in self.rivals]
+        pairs = zip(self.rivals, summaries, strict=True)
+        return [rival for rival, its in pairs if not its.until and its.content != summaries[0].content]
+
+    @cached_property
+    def disputed(self) -> int:
+        """The highest number that was signed without knowing of the winner, or of an earlier one. Up to there, a number
+        may mean different things to different admins."""
+        numbers = [each.lineage.disputed for each in self.settings if each.lineage is not None]
+        numbers += [each.number for each in self.versions if each.is_void or self._is_beside_winner(each)]
+        return max(numbers, default=0)
+
+    def _is_beside_winner(self, version: Version) -> bool:
+        if self.winner is None:
+            return False
+        won = self.winner.change
+        if version.change_id == won.id or has_seen(version.knew, won.id):
+            return False
+        is_replaced = version.change is None or has_seen(won.seen, version.change.id)
+        return version.number >= won.number or not is_replaced
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether the highest number is that of the winner alone. Release 3 then comes to the same result."""
+        tops = [each for each in self.versions if each.number == self.top]
+        if self.winner is None:
+            return not any(each.setting.value for each in tops)
+        return self.top > self.disputed and all(each.change_id == self.winner.change.id for each in tops)
+
+
+def standings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, Standing]:
+    """The standing of each setting, by its name."""
+    listed = list(documents)
+    removals = [each for each in listed if isinstance(each, AdminChange) and not each.appoints]
+    return {name: Standing(name, settings, removals, clock) for name, settings in versions(listed).items()}
+
+
+def standing_of(name: str, documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> Standing:
+    """The standing of one setting, also if it was never signed."""
+    relevant = (each for each in documents if not isinstance(each, SettingPart) or each.setting == name)
+    return standings(relevant, clock).get(name) or Standing(name, (), (), clock)

@@ -1,0 +1,124 @@
+"""Merges the tags that several admins have signed for one member, tag by tag. Taking away wins.
+
+A version lists the member's tags, and those that were taken away. For each of them it names the changes that last gave
+or took it, unless that is the version itself. Such a decision stands until an admin who has seen it decides again.
+Release 3 reads only the list of tags, and its versions count as giving each of them anew.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import orjson
+
+from smeg.documents.keys import base32
+from smeg.documents.lineage import ChangeId, Original, has_seen
+from smeg.model.standing import Rival
+
+MAX_TAKEN = 64
+"""tags that a version remembers as taken away."""
+_INVITATION: ChangeId = (b"", 0)
+"""Stands for the invitation, which everybody has seen."""
+Decisions = Mapping[str, frozenset[ChangeId]]
+"""By tag: the changes that have decided about it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Merged:
+    given: Decisions
+    taken: Decisions
+    overruled: frozenset[str] = frozenset()
+    """Tags that one admin has given while another took them away."""
+
+    @classmethod
+    def of_invitation(cls, tags: Iterable[str]) -> Merged:
+        return cls(dict.fromkeys(tags, frozenset([_INVITATION])), {})
+
+    @property
+    def tags(self) -> frozenset[str]:
+        return frozenset(self.given)
+
+    def next_value(self, tags: frozenset[str], entrance: bytes | None) -> bytes:
+        """The value of a version that changes the member's tags to these."""
+        still_taken = sorted(self.taken.keys() - tags, key=lambda tag: (max(n for _, n in self.taken[tag]), tag))
+        taken = [*still_taken, *sorted(self.tags - tags)][-MAX_TAKEN:]
+        earlier = {tag: self.given[tag] for tag in tags & self.tags}
+        earlier |= {tag: self.taken[tag] for tag in taken if tag in self.taken}
+        listed = {tag: [[by.hex(), number] for by, number in sorted(ids)] for tag, ids in sorted(earlier.items())}
+        return write_tags(tags, entrance, taken=taken, earlier=listed)
+
+
+def write_tags(tags: Iterable[str], entrance: bytes | None, **more: object) -> bytes:
+    """The value of a setting. `entrance` is the hash of the invitation with which the member came in, if any."""
+    return orjson.dumps({"tags": sorted(tags), "entrance": base32(entrance or b""), **more})
+
+
+def read_tags(value: bytes, entrance: bytes | None) -> frozenset[str] | None:
+    """The tags in a setting. None if they are for an earlier membership, or cannot be read."""
+    content = _content(value, entrance)
+    return _texts(content["tags"]) if content is not None else None
+
+
+def merge(rivals: Sequence[Rival], entrance: bytes | None) -> Merged | None:
+    """The tags by all changes that no other one has replaced. None if none of them is about this membership."""
+    if all(each.change.is_old for each in rivals):
+        # No admin may be there to tell release 3 the result of a merge.
+        rivals = rivals[:1]
+    contents = ((each.change, _content(each.setting.value, entrance)) for each in rivals)
+    versions = [(change, _read(change, content)) for change, content in contents if content is not None]
+    if len(versions) < 2:
+        return versions[0][1] if versions else None
+    given = _standing_decisions([(change, each.given) for change, each in versions])
+    taken = _standing_decisions([(change, each.taken) for change, each in versions])
+    old = {change.id for change, _ in versions if change.is_old}
+    overruled = frozenset(tag for tag in taken if given.get(tag, frozenset()) - old)
+    return Merged({tag: ids for tag, ids in given.items() if tag not in taken}, taken, overruled)
+
+
+def _standing_decisions(versions: Sequence[tuple[Original, Decisions]]) -> Decisions:
+    """The decisions that each version either repeats or has not seen."""
+
+    def stands(tag: str, decision: ChangeId) -> bool:
+        return all(decision in its.get(tag, ()) or not has_seen(change.seen, decision) for change, its in versions)
+
+    found: dict[str, frozenset[ChangeId]] = {}
+    for _, decisions in versions:
+        for tag, ids in decisions.items():
+            if standing := frozenset(each for each in ids if stands(tag, each)):
+                found[tag] = found.get(tag, frozenset()) | standing
+    return found
+
+
+def _content(value: bytes, entrance: bytes | None) -> dict[str, Any] | None:
+    try:
+        content = orjson.loads(value)
+    except ValueError:
+        return None
+    match content:
+        case {"tags": list(), "entrance": str(of)} if of == base32(entrance or b""):
+            return dict(content)
+    return None
+
+
+def _read(change: Original, content: Mapping[str, Any]) -> Merged:
+    earlier = content["earlier"] if isinstance(content.get("earlier"), dict) else {}
+    tags = _texts(content["tags"])
+
+    def decisions(named: Iterable[str]) -> Decisions:
+        return {tag: _ids(earlier.get(tag)) or frozenset([change.id]) for tag in named}
+
+    return Merged(decisions(tags), decisions(_texts(content.get("taken")) - tags))
+
+
+def _texts(items: object) -> frozenset[str]:
+    return frozenset(each for each in items if isinstance(each, str)) if isinstance(items, list) else frozenset()
+
+
+def _ids(items: Any) -> frozenset[ChangeId]:
+    """Empty if they cannot be read."""
+    try:
+        return frozenset((bytes.fromhex(by), int(number)) for by, number in items or ())
+    except (TypeError, ValueError):
+        return frozenset()

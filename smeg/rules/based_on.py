@@ -1,0 +1,47 @@
+"""Whether new rules may replace the present ones, by the version that their text says it is based on."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from smeg.errors import LocalError
+from smeg.model.rules_value import summary
+from smeg.model.standing import Standing
+
+HINT = "see the present rules with `smeg-cli rules show`, or replace them with `smeg-cli rules apply --replace`"
+
+
+def objection_to_base(standing: Standing, version: int | None) -> str | None:
+    """Why no admin can apply rules that are based on this version. None if some admin can."""
+    if version is None:
+        return None
+    present = standing.setting.version if standing.setting is not None else 0
+    has = f"version {present}" if present else "no rules"
+    if version > standing.top:
+        return f"the text names `# version: {version}`, but the mesh has no such version: it has {has}"
+    if 0 < version <= standing.disputed:
+        return f"another admin has changed the rules at the time of version {version} or since: the mesh has {has}"
+    return None
+
+
+def check_base(standing: Standing, version: int | None, own: Collection[bytes]) -> None:
+    """Raise `LocalError` if the rules would overwrite a change that their writer may not know. `own` are the hashes of
+    this admin's certificates. A text without a version may replace only this admin's own rules."""
+    if (objection := objection_to_base(standing, version)) is not None:
+        raise LocalError("rules-changed", objection, HINT)
+    winner = standing.winner
+    if winner is None:
+        return
+    if version is None:
+        is_outdated = winner.change.by not in own
+    else:
+        of_others = [each for each in standing.changes.values() if each.change.by not in own]
+        # A trial that has lapsed counts as never signed: it has changed nothing, and nothing is based on it.
+        is_outdated = any(
+            each.change.number == version if summary(each.setting).until else each.change.number > version
+            for each in of_others
+            if each.change.number >= winner.change.number or not summary(each.setting).until
+        )
+    if is_outdated:
+        message = f"another admin has changed the rules since: the mesh has version {winner.setting.version}"
+        raise LocalError("rules-changed", message, HINT)
