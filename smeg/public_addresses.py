@@ -25,3 +25,10 @@ def is_public(address: IPv4Address | IPv6Address | str) -> bool:
             return any(found in net for net in _PUBLIC_6) and not any(found in net for net in _NOT_PUBLIC_6)
         found = found.ipv4_mapped
     return not any(found in net for net in _NOT_PUBLIC_4)
+
+
+def has_public(network: IPv4Network | IPv6Network) -> bool:
+    """Whether any address of a network can be reached from the whole internet."""
+    if isinstance(network, IPv4Network):
+        return not any(map(network.subnet_of, _NOT_PUBLIC_4))
+    return any(map(network.overlaps, _PUBLIC_6)) and not any(map(network.subnet_of, _NOT_PUBLIC_6))

@@ -6,7 +6,7 @@ A new one needs an entry in `QUERIES`. Users with read-only access to the contro
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,6 +16,7 @@ from smeg.answers.exits import exits
 from smeg.answers.shares import shares_answer
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
+from smeg.rules.reading import INTERNET
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,15 +47,32 @@ def _why(board: Dashboard, query: Query) -> dict[str, Any]:
 
 
 def _is_allowed(board: Dashboard, query: Query) -> dict[str, Any]:
-    """Whether the rules let one member reach another. The first mesh that knows both names answers."""
+    """Whether the rules let one member reach another. The first mesh that knows both names answers. Each address of a
+    bridge is judged by its own mesh, also if the source is in another one."""
     source = query.text("source") or node_id(board.node)
-    failure = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
-    for view in sorted(board.meshes.values(), key=lambda view: view.name):
-        try:
-            return board.rules(view.id, query.wall).why(source, query.text("destination"), query.text("port"))
-        except LocalError as error:
-            failure = error
-    raise failure
+    reports = [board.rules(view.id, query.wall) for view in sorted(board.meshes.values(), key=lambda view: view.name)]
+    failures = [LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")]
+
+    def answers(source: str) -> Iterator[dict[str, Any]]:
+        for report in reports:
+            try:
+                yield report.why(source, query.text("destination"), query.text("port"))
+            except LocalError as error:
+                failures.append(error)
+
+    found = list(answers(source))
+    failure = failures[-1]
+    if len(reports) > 1 and (address := next(filter(None, (each.address_of(source) for each in reports)), "")):
+        answered = {each["mesh"] for each in found}
+        found += (each for each in answers(address) if each["mesh"] not in answered)
+    if not found:
+        raise failure
+    first, *others = found
+    for other in others:
+        if other["allowed"] != first["allowed"] and other["to"] != INTERNET:
+            verdict = "allowed" if other["allowed"] else "refused"
+            first["notes"].append(f"this is about {first['mesh']}; at its address in {other['mesh']}, it is {verdict}")
+    return first
 
 
 def _routes(board: Dashboard, query: Query) -> dict[str, Any]:

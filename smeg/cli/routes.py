@@ -169,11 +169,15 @@ def show_allowed(result: Mapping[str, Any]) -> None:
     """Print whether the rules allow a connection, and why."""
     pair = f"{result['from']} to {result['to']}"
     reached = f"{result['from']} reaches {result['services']} there"
-    if not result["version"]:
-        print_labelled("allowed", f"{pair}, because {result['mesh']} has no rules", "green")
+    label, colour = ("allowed", "green") if result["allowed"] else ("refused", "red")
+    if result.get("reason"):
+        why = f"because {result['reason']}"
+    elif not result["version"]:
+        why = f"because {result['mesh']} has no rules"
     elif result["allowed"]:
-        print_labelled("allowed", f"{pair}, by line {result['line']} of the rules: {clean(result['rule'])}", "green")
-        print_labelled("note", reached, "cyan")
+        why = f"by line {result['line']} of the rules: {clean(result['rule'])}"
     else:
-        print_labelled("refused", f"{pair}, because no rule allows it", "red")
-        print_labelled("note", reached, "cyan")
+        why = "because no rule allows it"
+    print_labelled(label, f"{pair}, {why}", colour)
+    for note in (*result.get("notes", ()), *([reached] if result["version"] else [])):
+        print_labelled("note", note, "cyan")

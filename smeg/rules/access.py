@@ -13,14 +13,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property
 from ipaddress import IPv4Network
-from itertools import product, starmap
 
 from smeg.documents.keys import NodeKey
 from smeg.model.ipv4 import MESH_LENGTH
 from smeg.model.shares import without_ranges
 from smeg.rules.entities import Entity, Kind, Network, as_network, contains
+from smeg.rules.network_index import NetworkIndex
 from smeg.rules.reading import ALL, INTERNET, Rule, Rules
-from smeg.rules.services import EVERYTHING, Service, Services, overlap, read_service, united
+from smeg.rules.services import EVERYTHING, Service, overlap, read_service
 
 Names = Mapping[str, Sequence[str]]
 """The ids that each name of a member, phone or mesh stood for when the rules were signed. A node
@@ -30,6 +30,8 @@ IN_MESH = (Kind.MEMBER, Kind.PHONE, Kind.NETWORK)
 DNS = read_service("dns")
 """Phones may always query the member that serves them."""
 Sources = frozenset[Network]
+_FEW = 16
+"""A rule with more destinations than this is looked at for every destination."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,32 +66,61 @@ class Access:
         """The entities that can begin connections."""
         return self.where(lambda entity: entity.can_initiate)
 
+    def with_more(self, entities: Iterable[Entity]) -> Access:
+        """The same rules for further entities. The present ones keep their indexes."""
+        return Access(self.rules, self._names, (*self.entities, *entities))
+
+    def leaves(self, names: Iterable[str]) -> Iterator[str]:
+        """These names, each once, with every group replaced by the names in it."""
+        groups = self.rules.groups if self.rules is not None else {}
+        waiting = list(dict.fromkeys(names))
+        seen = set(waiting)
+        for name in waiting:
+            if name not in groups:
+                yield name
+            inner = [each for each in groups.get(name, ()) if each not in seen]
+            seen.update(inner)
+            waiting += inner
+
+    def networks_of(self, name: str) -> list[Network]:
+        """The networks that a name stands for, such as the prefix of another mesh."""
+        return [network for each in self._names.get(name, (name,)) if (network := as_network(each)) is not None]
+
     def bitmap(self, *names: str) -> int:
         """The entities that these names in the rules stand for."""
         found = 0
         for name in names:
             if name not in self._bitmaps:
-                groups = self.rules.groups if self.rules is not None else {}
-                self._bitmaps[name] = 0  # A group that contains itself adds nothing.
-                self._bitmaps[name] = self.bitmap(*groups[name]) if name in groups else self._matching(name)
+                self._resolve(name)
             found |= self._bitmaps[name]
         return found
 
+    def _resolve(self, name: str) -> None:
+        """Without recursion, because release 3 has signed groups that are hundreds deep."""
+        groups = self.rules.groups if self.rules is not None else {}
+        waiting = [(name, False)]
+        while waiting:
+            name, is_ready = waiting.pop()
+            if is_ready:
+                self._bitmaps[name] = self.bitmap(*groups[name])
+            elif name not in self._bitmaps:
+                # A group that contains itself adds nothing.
+                self._bitmaps[name] = 0 if name in groups else self._matching(name)
+                if name in groups:
+                    waiting += [(name, True), *((each, False) for each in groups[name])]
+
     def _matching(self, name: str) -> int:
-        kind, _, value = name.partition(":")
         if name == ALL:
             return self.where(lambda entity: entity.kind in IN_MESH)
         if name == INTERNET:
             return self.where(lambda entity: entity.kind is Kind.INTERNET)
-        if kind == "tag":
-            return self.where(lambda entity: value in entity.tags)
-        if kind == "site":
-            return self.where(lambda entity: entity.site == value)
-        ids = self._names.get(name, (name,))
-        found = sum(1 << at for each in dict.fromkeys(ids) for at in self._by_id.get(each, ()))
-        if networks := [network for each in ids if (network := as_network(each)) is not None]:
-            found |= self.where(lambda entity: any(_is_named(entity, network) for network in networks))
-        return found
+        if name.startswith(("tag:", "site:")):
+            return self._by_label.get(name, 0)
+        found = {at for each in self._names.get(name, (name,)) for at in self._by_id.get(each, ())}
+        for network in self.networks_of(name):
+            # A wide network stands for the networks in it, but not for members that have an address there.
+            found.update(self._by_address.at(network), self._networks.inside(network))
+        return sum(1 << at for at in found)
 
     @cached_property
     def _by_id(self) -> Mapping[str, Sequence[int]]:
@@ -99,25 +130,49 @@ class Access:
             found.setdefault(entity.id, []).append(at)
         return found
 
+    @cached_property
+    def _by_label(self) -> Mapping[str, int]:
+        """The bitmap of each `tag:NAME` and `site:NAME`."""
+        found: defaultdict[str, int] = defaultdict(int)
+        for at, entity in enumerate(self.entities):
+            for tag in entity.tags:
+                found[f"tag:{tag}"] |= 1 << at
+            if entity.site:
+                found[f"site:{entity.site}"] |= 1 << at
+        return found
+
+    @cached_property
+    def _by_address(self) -> NetworkIndex[int]:
+        return NetworkIndex((each, at) for at, entity in enumerate(self.entities) for each in entity.networks)
+
+    @cached_property
+    def _networks(self) -> NetworkIndex[int]:
+        """The entities that are networks, by their plain addresses."""
+        found = ((at, each) for at, each in enumerate(self.entities) if each.kind in (Kind.NETWORK, Kind.OUTSIDE))
+        return NetworkIndex((plain, at) for at, entity in found for plain in entity.networks[:1])
+
     def where(self, holds: Callable[[Entity], bool]) -> int:
         """The entities for which `holds` is true."""
         return sum(1 << at for at, entity in enumerate(self.entities) if holds(entity))
 
     def rules_to(self, destination: int) -> Iterator[ResolvedRule]:
-        """The rules that let anybody reach the entity with this index."""
-        return (each for each in self.resolved if each.destinations >> destination & 1)
+        """The rules that let anybody reach the entity with this index, in the order of the file."""
+        narrow, wide = self._by_destination
+        rules = (self.resolved[number] for number in sorted((*narrow.get(destination, ()), *wide)))
+        return (each for each in rules if each.destinations >> destination & 1)
 
-    def services(self, source: int, destination: int) -> Services:
-        """The services at one entity that another one reaches. Both are indexes of entities."""
-        allowed = (each for each in self.rules_to(destination) if each.sources >> source & 1)
-        return united(service for each in allowed for service in each.rule.services)
-
-    def allowing(self, source: int, destination: int, services: Services) -> Rule | None:
-        """The first rule that lets an entity reach any of these services at another."""
-        for each in self.rules_to(destination):
-            if each.sources >> source & 1 and any(starmap(overlap, product(each.rule.services, services))):
-                return each.rule
-        return None
+    @cached_property
+    def _by_destination(self) -> tuple[Mapping[int, Sequence[int]], Sequence[int]]:
+        """The numbers of the rules with few destinations, by destination, and the numbers of the other rules."""
+        narrow: defaultdict[int, list[int]] = defaultdict(list)
+        wide = []
+        for number, each in enumerate(self.resolved):
+            if each.destinations.bit_count() > _FEW:
+                wide.append(number)
+            else:
+                for at in indexes(each.destinations):
+                    narrow[at].append(number)
+        return narrow, wide
 
 
 def indexes(bitmap: int) -> Iterator[int]:
@@ -126,13 +181,6 @@ def indexes(bitmap: int) -> Iterator[int]:
         lowest = bitmap & -bitmap
         yield lowest.bit_length() - 1
         bitmap ^= lowest
-
-
-def _is_named(entity: Entity, network: Network) -> bool:
-    """Whether a network in the rules stands for an entity. A wide one stands for the networks in it, but not for
-    members that have an address there."""
-    is_around = entity.kind in (Kind.NETWORK, Kind.OUTSIDE) and contains(network, entity.networks[0])
-    return is_around or network in entity.networks
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,10 +210,20 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     phones = access.where(lambda entity: entity.kind is Kind.PHONE and own in entity.via)
     of_all_hosts = frozenset(part for network in mesh_networks for part in _of_hosts(network))
 
+    others_phones = access.where(lambda entity: entity.kind is Kind.PHONE) & ~phones
+    members = (entity for entity in access.entities if entity.kind is Kind.MEMBER) if others_phones else ()
+    ipv4_of = {
+        node: [each for each in member.networks if each.version == 4] for member in members for node in member.via
+    }
+
     @cache
-    def addresses(bitmap: int) -> Sources:
-        """If all members and phones are among the entities, the networks of the mesh replace their addresses."""
-        networks: Sources = frozenset()
+    def addresses(bitmap: int, with_peers: bool) -> Sources:
+        """If all members and phones are among the entities, the networks of the mesh replace their addresses.
+        `with_peers`: a phone also has the IPv4 address of its peer, as `senders.py` explains."""
+        peers = (
+            node for at in indexes(bitmap & others_phones if with_peers else 0) for node in access.entities[at].via
+        )
+        networks: Sources = frozenset(address for node in peers for address in ipv4_of.get(node, ()))
         if bitmap & hosts == hosts:
             networks = of_all_hosts
             bitmap &= ~hosts
@@ -189,7 +247,7 @@ def _longest_prefix(entity: Entity) -> int:
     return max((128 - network.max_prefixlen + network.prefixlen for network in entity.networks), default=-1)
 
 
-def _target(access: Access, index: int, phones: int, addresses: Callable[[int], Sources]) -> Target:
+def _target(access: Access, index: int, phones: int, addresses: Callable[[int, bool], Sources]) -> Target:
     """`phones` is the bitmap of the phones that this node serves."""
     entity = access.entities[index]
     is_self = entity.kind is Kind.MEMBER
@@ -203,5 +261,9 @@ def _target(access: Access, index: int, phones: int, addresses: Callable[[int], 
         else:
             for service in each.rule.services:
                 sources[service] |= each.sources
-    services = {service: addresses(bitmap) for service, bitmap in sorted(sources.items()) if bitmap & ~everything}
-    return Target(entity.networks, is_self, addresses(everything), services)
+    # Phones have no route to the internet.
+    with_peers = entity.kind is not Kind.INTERNET
+    services = {
+        service: addresses(bitmap, with_peers) for service, bitmap in sorted(sources.items()) if bitmap & ~everything
+    }
+    return Target(entity.networks, is_self, addresses(everything, with_peers), services)

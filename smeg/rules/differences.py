@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 
 from smeg.rules.access import Access, ResolvedRule, indexes
 from smeg.rules.entities import Entity, in_words, with_named_networks
@@ -39,8 +40,9 @@ def differences(before: SignedRules | None, after: SignedRules | None, entities:
 
 
 def _changes(before: Access, after: Access) -> Iterator[Change]:
-    if len(before.resolved) * len(after.resolved) > MAX_RULE_PAIRS:
-        yield from _changed_rules(before, after)
+    describe = _describer(after)
+    if max(1, len(before.resolved)) * max(1, len(after.resolved)) > MAX_RULE_PAIRS:
+        yield from _changed_rules(before, after, describe)
         return
     for (old, new), sources_by_destinations in _changed_access(before, after).items():
         # Destinations with the same sources are named together.
@@ -48,7 +50,7 @@ def _changes(before: Access, after: Access) -> Iterator[Change]:
         for destinations, sources in sources_by_destinations.items():
             merged[sources] |= destinations
         for sources, destinations in merged.items():
-            names = _describe(after, sources), _describe(after, destinations)
+            names = describe(sources), describe(destinations)
             if old == EVERYTHING:
                 yield Change(False, *names, f"everything but {listed(new)}" if new else "everything")
                 continue
@@ -74,14 +76,14 @@ def _changed_access(before: Access, after: Access) -> Mapping[tuple[Services, Se
     return found
 
 
-def _changed_rules(before: Access, after: Access) -> Iterator[Change]:
+def _changed_rules(before: Access, after: Access, describe: Callable[[int], str]) -> Iterator[Change]:
     """The added and the removed rules. Other rules may allow the same."""
     old = {(each.sources, each.destinations, each.rule.services) for each in before.resolved}
     new = {(each.sources, each.destinations, each.rule.services) for each in after.resolved}
     for gains, rules in ((True, new - old), (False, old - new)):
         for sources, destinations, services in rules:
             if sources and destinations:
-                yield Change(gains, _describe(after, sources), _describe(after, destinations), listed(services))
+                yield Change(gains, describe(sources), describe(destinations), listed(services))
 
 
 def _partition(entities: int, bitmaps: Iterable[int]) -> list[int]:
@@ -97,10 +99,16 @@ def _services(rules: Iterable[ResolvedRule], sources: int) -> Services:
     return united(service for each in rules if each.sources & sources for service in each.rule.services)
 
 
-def _describe(access: Access, bitmap: int) -> str:
-    """These entities in words: as `all`, as a group, or by their names."""
+def _describer(access: Access) -> Callable[[int], str]:
+    """Makes a function that puts entities into words: as `all`, as a group, or by their names."""
     groups = access.rules.groups if access.rules is not None else {}
+    names: dict[int, str] = {}
     for name in (ALL, *groups):
-        if bitmap in (access.bitmap(name), access.bitmap(name) & access.initiators):
-            return name
-    return in_words((access.entities[index] for index in indexes(bitmap)), "and")
+        names.setdefault(access.bitmap(name), name)
+        names.setdefault(access.bitmap(name) & access.initiators, name)
+
+    @cache
+    def describe(bitmap: int) -> str:
+        return names.get(bitmap) or in_words((access.entities[index] for index in indexes(bitmap)), "and")
+
+    return describe

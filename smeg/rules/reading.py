@@ -8,6 +8,9 @@
       - {from: ada, to: web-1, port: 22, reach: no}
 
 Whether the members that it names exist is checked in `signed_rules`.
+
+Members read the signed text with this code, too. So a text that any release has signed must go on meaning the same,
+and whatever is refused since then is an objection, which only keeps a text from being signed.
 """
 
 from __future__ import annotations
@@ -19,13 +22,14 @@ from difflib import get_close_matches
 from functools import lru_cache
 from ipaddress import ip_network
 
-from yaml.nodes import MappingNode, Node, SequenceNode
+from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from smeg.config.yaml_causes import BREAK
 from smeg.config.yaml_nodes import is_empty, line_of, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_as_meant
 from smeg.dns_labels import label
 from smeg.notation import read_boolean, short_repr
+from smeg.rules.hints import NO_EXCEPTIONS, advice_for_name
 from smeg.rules.services import EVERYTHING, Service, Services, read_service, united
 
 MAX_TEXT = 256 * 1024
@@ -43,13 +47,6 @@ VERSION = re.compile(r"# version: ([0-9]{1,15})[ \t]*")
 _SYNTAX = 'YAML; text that contains [ ] { } * & # or ends in : needs "quotes"'
 _NAMES = "a member, a group, tag:NAME, a network such as 192.168.1.0/24, all or internet"
 _PORTS = "ports such as 443, 8000-8100, 53/udp, ssh or icmp"
-_FOREIGN_FORMS = (
-    (r"\*", "did you mean all?"),
-    (r"group:(.+)", r"did you mean \1?"),
-    (r"([^:]+):([0-9]+)", r"did you mean \1, with `ports: \2`?"),
-    (r"([^.]+)(\.|\..+\..*)", r"did you mean \1?"),
-)
-"""Names as other programs write them, and the advice for each."""
 _RULE_KEYS = ("from", "to", "ports")
 _TEST_KEYS = ("from", "to", "port", "reach")
 
@@ -85,6 +82,8 @@ class Rules:
     """The version that this file changes, from a comment."""
     lines: Mapping[str, int] = field(default_factory=dict)
     """The first line of each name that the file uses."""
+    group_lines: Mapping[str, int] = field(default_factory=dict)
+    """The line on which each group is set."""
 
 
 class Reading(YamlReader):
@@ -93,7 +92,10 @@ class Reading(YamlReader):
     def __init__(self, text: str) -> None:
         super().__init__(text)
         self.rules = Rules()
+        self.objections: list[tuple[int, str]] = []
+        self.warnings: list[tuple[int, str]] = []
         self._lines: dict[str, int] = {}
+        self._group_lines: dict[str, int] = {}
         root = self._root(MAX_TEXT, _SYNTAX)
         if root is not None:
             self.rules = self._file(root)
@@ -107,10 +109,10 @@ class Reading(YamlReader):
         groups = dict(self._groups(entries))
         allow = tuple(rule for node in self._list(entries, "allow") for rule in self._rule(node))
         tests = tuple(test for node in self._list(entries, "tests") for test in self._test(node))
-        self._check_cycles(groups)
+        self._check_nesting(groups)
         found = (VERSION.fullmatch(line) for line in BREAK.split(self._text))
         version = next((int(each[1]) for each in found if each is not None), None)
-        return Rules(allow, groups, tests, version, self._lines)
+        return Rules(allow, groups, tests, version, self._lines, self._group_lines)
 
     def _groups(self, entries: Entries) -> Iterator[tuple[str, tuple[str, ...]]]:
         if "groups" not in entries or is_empty(entries["groups"][1]):
@@ -124,6 +126,10 @@ class Reading(YamlReader):
                 continue
             if group in (ALL, INTERNET):
                 self.add_mistake(line, f"groups.{group}", "has a meaning of its own", "another name")
+            if group in self._group_lines:
+                twice = f"is set twice; the first is on line {self._group_lines[group]}"
+                self.objections.append((line, f"groups.{group}: {twice}; expected names that differ in more than case"))
+            self._group_lines[group] = line
             yield group, self._names(node, f"groups.{group}")
         if len(found) > MAX_GROUPS:
             self.add_mistake(entries["groups"][0], "groups", f"has {len(found)} groups", f"at most {MAX_GROUPS}")
@@ -140,18 +146,16 @@ class Reading(YamlReader):
         sources = self._names(entries["from"][1], "from") if "from" in entries else (ALL,)
         destinations = self._names(entries["to"][1], "to") if "to" in entries else (ALL, INTERNET)
         if any(name.startswith("mesh:") for name in destinations):
-            self.add_mistake(line, "to", "is another mesh", "a rule with `from: mesh:NAME` in the rules of that mesh")
+            expected = "a rule with `from: mesh:NAME` in the rules of that mesh"
+            self.add_mistake(entries["to"][0], "to", "is another mesh", expected)
         if INTERNET in sources:
-            self.add_mistake(
-                line, "from", "is internet, and nobody there reaches a mesh", "members, groups or networks"
-            )
+            mistake = "is internet, and nobody there reaches a mesh"
+            self.add_mistake(entries["from"][0], "from", mistake, "members, groups or networks")
         services = EVERYTHING
         if "ports" in entries:
             services = united(self._services(entries["ports"][1]))
         if len(self.mistakes) == before:
-            # A mapping without braces ends at the beginning of the line after it.
-            last = max(line, node.end_mark.line + (node.end_mark.column > 0))
-            yield Rule(line, last, sources, destinations, services)
+            yield Rule(line, max(line, _last_line(node)), sources, destinations, services)
 
     def _test(self, node: Node) -> Iterator[Test]:
         entries = self._mapping(node, "tests", _TEST_KEYS)
@@ -164,7 +168,8 @@ class Reading(YamlReader):
         ends = [
             name
             for key in ("from", "to")
-            for name in self._optional_value(entries, key, _NAMES, self._name_reader(line))
+            if key in entries
+            for name in self._value(entries[key][1], key, _NAMES, self._name_reader(entries[key][0]))
         ]
         ports = list(self._optional_value(entries, "port", _PORTS, read_service))
         reach = list(self._optional_value(entries, "reach", "yes or no", read_boolean))
@@ -173,24 +178,34 @@ class Reading(YamlReader):
             assert isinstance(services, tuple)
             yield Test(line, str(ends[0]), str(ends[1]), services, reach[0] is True)
 
-    def _check_cycles(self, groups: dict[str, tuple[str, ...]]) -> None:
-        """Report groups that contain themselves, or too many others inside each other, and leave these out."""
-        done: set[str] = set()
-
-        def visit(name: str, above: tuple[str, ...]) -> None:
-            if name in above or len(above) > MAX_DEPTH:
-                what = "contains itself" if name in above else f"is inside {len(above)} other groups"
-                self.add_mistake(self._lines[name], f"groups.{name}", what, "groups that end in members")
+    def _check_nesting(self, groups: dict[str, tuple[str, ...]]) -> None:
+        """Report groups that contain themselves, and leave these out. Object to those that are nested too deeply."""
+        depths: dict[str, int] = {}
+        """0 while a group is being visited."""
+        waiting = [(name, False) for name in reversed(groups)]
+        while waiting:
+            name, is_ready = waiting.pop()
+            line = self._group_lines[name]
+            if is_ready:
+                depths[name] = 1 + max((depths.get(each, 0) for each in groups[name]), default=0)
+                if depths[name] == MAX_DEPTH + 1:
+                    too_deep = f"has groups inside each other, more than {MAX_DEPTH} deep"
+                    self.objections.append((line, f"groups.{name}: {too_deep}; expected fewer levels"))
+            elif name not in depths:
+                depths[name] = 0
+                waiting += [(name, True), *((each, False) for each in groups[name] if each in groups)]
+            elif not depths[name] and groups[name]:
+                self.add_mistake(line, f"groups.{name}", "contains itself", "groups that end in members")
                 groups[name] = ()
-            elif name in groups and name not in done:
-                for inner in groups[name]:
-                    visit(inner, (*above, name))
-                done.add(name)
-
-        for name in list(groups):
-            visit(name, ())
 
     # Values.
+
+    def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], object]) -> Iterator[object]:
+        """YAML reads `!db` as a type. People mean "not db", and quotes would not help."""
+        if node.tag.startswith("!"):
+            self.add_mistake(line_of(node), path, f"is {short_repr(node.tag)} ({NO_EXCEPTIONS})", expected)
+            return iter(())
+        return super()._value(node, path, expected, check)
 
     def _mapping(self, node: Node, where: str, keys: tuple[str, ...]) -> Entries:
         """The entries of a mapping that may have only these keys."""
@@ -198,8 +213,8 @@ class Reading(YamlReader):
         for name in entries.keys() - set(keys):
             near = get_close_matches(name.lower()[:40], keys, 1)
             expected = f"{DID_YOU_MEAN} {near[0]}?" if near else f"one of {', '.join(keys)}"
-            if name == "deny":
-                expected = "only `allow`, because everything else is refused"
+            if name.lower() in ("deny", "block", "drop", "reject", "except", "exclude", "not"):
+                expected = "only what is allowed, because everything else is refused"
             self.add_mistake(entries.pop(name)[0], where, f"has the unknown key {shown_key(name)}", expected)
         return entries
 
@@ -219,7 +234,11 @@ class Reading(YamlReader):
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if not nodes:
             self.add_mistake(line_of(node), "ports", "is an empty list", _PORTS)
-        for one in nodes:
+        words = [one.value.strip().lower() if isinstance(one, ScalarNode) else "" for one in nodes]
+        for one, word in zip(nodes, words, strict=True):
+            if word in ("tcp", "udp") and any(each[:1].isdigit() for each in words):
+                warning = f"ports: {word} stands for all ports of {word.upper()}; a single one is written 53/{word}"
+                self.warnings.append((line_of(one), warning))
             for found in self._value(one, "ports", _PORTS, lambda text: read_service(text or "")):
                 assert isinstance(found, tuple)
                 yield from found
@@ -243,10 +262,17 @@ class Reading(YamlReader):
 
         def check(text: str | None) -> str:
             name = canonical_name(text or "")
-            self._lines.setdefault(name, line)
+            self._lines[name] = min(line, self._lines.get(name, line))
             return name
 
         return check
+
+
+def _last_line(node: Node) -> int:
+    """A list or mapping without brackets ends only where the next entry begins, so its last value counts."""
+    while isinstance(node, MappingNode | SequenceNode) and not node.flow_style:
+        node = node.value[-1][1] if isinstance(node, MappingNode) else node.value[-1]
+    return node.end_mark.line + (node.end_mark.column > 0)
 
 
 @lru_cache(maxsize=4096)
@@ -255,10 +281,20 @@ def canonical_name(text: str) -> str:
     name = text.strip()
     if not name:
         raise ValueError("is empty")
-    if "," in name:
-        raise ValueError(f"is a list without brackets (did you mean [{name}]?)")
     if "\N{REPLACEMENT CHARACTER}" in name:
         raise ValueError("has bytes that are not UTF-8 (save the file as UTF-8)")
+    try:
+        return _valid_name(name)
+    except ValueError:
+        advice = advice_for_name(name)
+        if "," in name and advice != NO_EXCEPTIONS:
+            raise ValueError(f"is a list without brackets (did you mean [{name}]?)") from None
+        if not advice:
+            raise
+        raise ValueError(f"is {short_repr(name)} ({advice})") from None
+
+
+def _valid_name(name: str) -> str:
     if re.match(r"[0-9a-fA-F.:]+(/|$)", name) and ("/" in name or ":" in name or name.count(".") == 3):
         try:
             return str(ip_network(name))
@@ -267,9 +303,6 @@ def canonical_name(text: str) -> str:
     for prefix in PREFIXES:
         if name.lower().startswith(prefix):
             return prefix + label(name[len(prefix) :])
-    for pattern, advice in _FOREIGN_FORMS:
-        if found := re.fullmatch(pattern, name):
-            raise ValueError(f"is {short_repr(name)} ({found.expand(advice)})")
     # The name of a phone may be followed by the name of its peer.
     return ".".join(map(label, name.split(".", 1)))
 

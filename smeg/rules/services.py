@@ -9,11 +9,14 @@ from difflib import get_close_matches
 from typing import Literal
 
 from smeg.notation import short_repr
+from smeg.rules.hints import NEGATION, NO_EXCEPTIONS
 
 LAST_PORT = 65535
 Protocol = Literal["icmp", "tcp", "udp"]
 _NUMBERS = re.compile(r"([0-9]{1,5})(?: ?- ?([0-9]{1,5}))?(?:/(tcp|udp))?")
-_PROTOCOL_FIRST = re.compile(r"(tcp|udp)[ :/]([0-9]{1,5}(?:-[0-9]{1,5})?)")
+_RANGE_SIGN = re.compile(r"(?<=[0-9])\s*(?:[-\u2010-\u2015\u2212\u2026]|\.\.\.?|to)\s*(?=[0-9])")
+_SEPARATOR = re.compile(r"(?:[\s,;:/|&+]|\band\b|\bor\b|\bports?\b)+")
+_PROTOCOLS = ("tcp", "udp")
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -68,16 +71,39 @@ def read_service(text: str) -> Services:
 
 
 def _suggestion(word: str) -> str:
-    if found := _PROTOCOL_FIRST.fullmatch(word):
-        return f" (did you mean {found[2]}/{found[1]}?)"
-    if found := re.fullmatch(r"([0-9]{1,5}) ?[^\w ,] ?([0-9]{1,5})", word):
-        return f" (did you mean {found[1]}-{found[2]}?)"
-    if len(words := re.split("[, ]+", word[:80])) > 1:
-        return f" (did you mean [{', '.join(words)}]?)"
+    """A hint never names more ports or protocols than the text does."""
+    word = word[:80]
+    if NEGATION.search(word):
+        return f" ({NO_EXCEPTIONS})"
     if word in ("*", "all", "any"):
         return " (to allow all ports, leave this field out)"
-    near = get_close_matches(word[:40], (*_PORTS, "icmp"), 1)
+    # iptables writes a range with a colon, but `80:8080` is two ports to Docker.
+    if (found := re.fullmatch(r"([0-9]{4,5}):([0-9]{4,5})", word)) and 0 < int(found[2]) - int(found[1]) <= 1000:
+        return f" (did you mean {found[1]}-{found[2]}?)"
+    if meant := _meant_services([each for each in _SEPARATOR.split(_RANGE_SIGN.sub("-", word)) if each]):
+        return f" (did you mean {meant[0] if len(meant) == 1 else '[' + ', '.join(meant) + ']'}?)"
+    near = get_close_matches(word[:40], (*_PORTS, "icmp"), 1, cutoff=0.75) if word.isalpha() else []
     return f" (did you mean {near[0]}?)" if near else ""
+
+
+def _meant_services(words: list[str]) -> list[str]:
+    """The services for words such as `tcp 22 80`. A protocol beside ports is about these. Empty if it is not clear."""
+    protocols = [each for each in words if each in _PROTOCOLS]
+    ports = [each for each in words if each not in _PROTOCOLS]
+    if not ports:
+        return list(dict.fromkeys(protocols))
+    if not all(_NUMBERS.fullmatch(each) or each in (*_PORTS, "icmp", "ping") for each in ports):
+        return []
+    if not protocols:
+        return list(dict.fromkeys(ports))
+    if not all(map(_NUMBERS.fullmatch, ports)):
+        return []
+    if len(set(protocols)) == 1:
+        return list(dict.fromkeys(f"{each}/{protocols[0]}" for each in ports))
+    if len(ports) == 1:
+        return ports
+    alternates = protocols in (words[::2], words[1::2]) and len(ports) == len(protocols)
+    return [f"{port}/{protocol}" for port, protocol in zip(ports, protocols, strict=True)] if alternates else []
 
 
 def overlap(one: Service, other: Service) -> bool:
@@ -94,6 +120,16 @@ def united(services: Iterable[Service]) -> Services:
         else:
             found.append(service)
     return tuple(found)
+
+
+def shared(services: Services, others: Services) -> Services:
+    """The services that are also among the others."""
+    return tuple(
+        Service(one.protocol, max(one.first, other.first), min(one.last, other.last))
+        for one in services
+        for other in others
+        if overlap(one, other)
+    )
 
 
 def without(services: Services, others: Services) -> Services:

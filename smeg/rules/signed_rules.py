@@ -19,17 +19,25 @@ from functools import cached_property, lru_cache
 import orjson
 
 from smeg.config.yaml_causes import BREAK
+from smeg.dns_labels import label_or_text, readable
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.signed_settings import LONGEST, Setting
 from smeg.errors import LocalError
 from smeg.model.enforced_rules import SETTING
+from smeg.public_addresses import has_public
 from smeg.rules.access import Access, Names, indexes
-from smeg.rules.entities import Entity, Kind, Network, as_network, contains, with_named_networks
-from smeg.rules.reading import ALL, INTERNET, MAX_TEXT, PREFIXES, VERSION, Rules, Test, read
-from smeg.rules.services import EVERYTHING, listed
+from smeg.rules.entities import Entity, Kind, Network, as_network, with_named_networks
+from smeg.rules.expectations import run_tests
+from smeg.rules.hints import foreign_format, misleading_characters
+from smeg.rules.network_index import NetworkIndex
+from smeg.rules.reading import ALL, INTERNET, MAX_TEXT, PREFIXES, VERSION, Rules, read
 
 _MAX_UNPACKED = 8 * MAX_TEXT
 """bytes."""
+_RESERVE = 256
+"""characters of a text, and bytes of a value, that stay free for the version and the end of a trial."""
+_MAX_GUESSES = 20
+"""names for which a similar one is searched. Each search compares a name with those of all members."""
 Remarks = list[tuple[int, str]]
 """Messages, each with its line."""
 
@@ -71,14 +79,14 @@ class SignedRules:
 NO_RULES = SignedRules(None)
 
 
-def pack(signed: SignedRules) -> bytes:
+def pack(signed: SignedRules, longest: int = LONGEST) -> bytes:
     """The value of the setting. Raises `LocalError` (`rules-too-long`)."""
     if signed.text is None:
         return b""
     content = {"text": signed.text, "names": signed.names, "until": signed.until}
     value = zlib.compress(orjson.dumps(content), 9)
-    if len(value) > LONGEST:
-        message = f"the rules take {len(value)} bytes, and {LONGEST} fit"
+    if len(value) > longest:
+        message = f"the rules take {len(value)} bytes, and {longest} fit"
         raise LocalError("rules-too-long", message, "name members by tags instead of one by one")
     return value
 
@@ -122,24 +130,46 @@ class Checked:
 
 
 def check_proposal(text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules) -> Checked:
-    """`check` a text that a user has sent, in the form in which it would be signed. Raises `LocalError`."""
-    if len(text) > MAX_TEXT:
-        raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {MAX_TEXT} are read")
-    return check(str(SignedRules(text).numbered(0).text), entities, meshes, present)
+    """`check` a text that a user has sent, and whether it can be signed. Raises `LocalError`."""
+    if len(text) > (longest := MAX_TEXT - _RESERVE):
+        raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {longest} are read")
+    checked = check(text, entities, meshes, present)
+    if not checked.mistakes:
+        pack(checked.signed, LONGEST - _RESERVE)
+    return checked
 
 
 def check(text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules = NO_RULES) -> Checked:
     """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names."""
+    if misleading := list(misleading_characters(text)):
+        return Checked(SignedRules(text), misleading)
     reading = read(text)
+    if reading.mistakes and (foreign := foreign_format(text)) is not None:
+        return Checked(SignedRules(text), [foreign])
     names = _NameLookup(reading.rules, entities, meshes, present)
     signed = SignedRules(text, names.ids)
-    if reading.mistakes or names.mistakes:
-        return Checked(signed, sorted([*reading.mistakes, *names.mistakes]))
+    if mistakes := sorted({*reading.mistakes, *reading.objections, *names.mistakes}):
+        return Checked(signed, mistakes)
+    signed = _with_parts_of_ranges(signed, reading.rules, entities)
     access = signed.access(entities)
     # Only a text without other mistakes can be tested.
-    failed = [(test.line, why) for test in reading.rules.tests if (why := _test_failure(access, test))]
+    findings = list(run_tests(access, reading.rules))
+    failed = [(each.line, each.message) for each in findings if each.fails]
     failed += _networks_with_members(access, reading.rules)
-    return Checked(signed, sorted(failed), _warnings(access, reading.rules), tuple(names.moved))
+    warnings = [*reading.warnings, *_warnings(access, reading.rules)]
+    warnings += [(each.line, each.message) for each in findings if not each.fails]
+    return Checked(signed, sorted(failed), sorted(warnings), tuple(names.moved))
+
+
+def _with_parts_of_ranges(signed: SignedRules, rules: Rules, entities: Sequence[Entity]) -> SignedRules:
+    """A network that is named by the range of its site also stands for its parts that other lines name. Members only
+    see that for plain addresses, so these parts are signed like the ids of a name."""
+    named = {name: network for name in rules.lines if (network := as_network(name)) is not None}
+    with_parts = with_named_networks(entities, {network: name for name, network in named.items()})
+    ranges = NetworkIndex((each, each) for one in with_parts if one.kind is Kind.NETWORK for each in one.networks[1:])
+    found = {name: tuple(map(str, ranges.inside(network))) for name, network in named.items() if ranges.at(network)}
+    wider = {name: parts for name, parts in found.items() if len(parts) > 1}
+    return replace(signed, names={**signed.names, **wider}) if wider else signed
 
 
 class _NameLookup:
@@ -159,7 +189,7 @@ class _NameLookup:
                 self._by_name[name].append(entity)
         for group in rules.groups:
             if group in self._by_name:
-                line = rules.lines.get(group, 1)
+                line = rules.group_lines[group]
                 self.mistakes.append((line, f"groups.{group}: is also the name of a member; expected another name"))
         for name, line in rules.lines.items():
             if name in rules.groups or name in (ALL, INTERNET) or as_network(name) is not None:
@@ -191,10 +221,14 @@ class _NameLookup:
             self.moved.append(name)
 
     def _unknown_name(self, name: str) -> str:
-        near = [f"tag:{name}" for host in self._hosts if name in host.tags]
-        if name in ("any", "everyone", "everybody"):
-            near.append(ALL)
-        near += get_close_matches(name, [*self._by_name, *self._rules.groups, ALL, INTERNET], 1)
+        """`all` and `internet` are no guesses for a name that only looks like them: they would allow much more."""
+        near: list[str] = []
+        if len(self.mistakes) < _MAX_GUESSES:
+            near += [f"tag:{name}" for host in self._hosts if name in host.tags]
+            near += [ALL] if name in ("any", "everyone", "everybody") else []
+            near += get_close_matches(name, self._by_name, 1)
+            near += [f"the group {each}" for each in get_close_matches(name, self._rules.groups, 1)]
+            near += get_close_matches(name, [INTERNET], 1, cutoff=0.9)
         meant = f"did you mean {near[0]}?" if near else "expected a member that has joined, or a tag for later ones"
         return f"{name}: is no member, phone or group; {meant}"
 
@@ -202,20 +236,23 @@ class _NameLookup:
 def _networks_with_members(access: Access, rules: Rules) -> Remarks:
     """Sources that are networks with the addresses of members. The kernel would let these members in, although the rule
     does not name them."""
-    addresses = [entity.networks[0] for entity in access.entities if entity.kind is Kind.MEMBER]
-    outside = access.where(lambda entity: entity.kind is Kind.OUTSIDE and entity.can_initiate)
+    members = NetworkIndex((entity.networks[0], entity) for entity in access.entities if entity.kind is Kind.MEMBER)
+    around_members = access.where(
+        lambda entity: entity.kind is Kind.OUTSIDE and entity.can_initiate and bool(members.inside(entity.networks[0]))
+    )
     return [
-        (rule.line, f"from: {access.entities[index].name} contains members; expected `all`, or a network without them")
+        (rule.line, f"from: {access.entities[index].name} contains members; expected names, or a network without them")
         for rule in rules.allow
-        for index in indexes(access.bitmap(*rule.sources) & outside)
-        if any(contains(access.entities[index].networks[0], address) for address in addresses)
+        for index in indexes(access.bitmap(*rule.sources) & around_members)
     ]
 
 
 def _warnings(access: Access, rules: Rules) -> Remarks:
     """The names that stand for nobody now, which may be spelt wrong."""
-    tags = {f"tag:{tag}" for entity in access.entities for tag in entity.tags}
-    sites = {f"site:{entity.site}" for entity in access.entities if entity.site}
+    known = {f"tag:{tag}" for entity in access.entities for tag in entity.tags}
+    known |= {f"site:{entity.site}" for entity in access.entities if entity.site}
+    in_mesh = access.where(lambda entity: entity.kind is not Kind.OUTSIDE)
+    in_rules = set(access.leaves(name for rule in rules.allow for name in (*rule.sources, *rule.destinations)))
     found: Remarks = []
     for rule in rules.allow:
         for name in rule.sources:
@@ -223,28 +260,27 @@ def _warnings(access: Access, rules: Rules) -> Remarks:
                 message = f"{name}: machines there cannot begin connections to members, unless it is shared --both-ways"
                 found.append((rule.line, message))
     for name, line in rules.lines.items():
-        if name.startswith(("tag:", "site:")) and name not in tags | sites:
-            near = get_close_matches(name, sorted(tags | sites), 1)
+        if name.startswith(("tag:", "site:")) and name not in known:
+            near = get_close_matches(name, sorted(known), 1) if len(found) < _MAX_GUESSES else []
             found.append((line, f"{name}: nobody has it now{f'; did you mean {near[0]}?' if near else ''}"))
-        elif as_network(name) is not None and not any(
-            access.entities[at].kind is not Kind.OUTSIDE for at in indexes(access.bitmap(name))
-        ):
-            found.append((line, f"{name}: no member shares this network now"))
+        elif (network := as_network(name)) is not None and not access.bitmap(name) & in_mesh:
+            if not has_public(network):
+                found.append((line, f"{name}: no member shares this network now"))
+            elif name in in_rules:
+                found.append(
+                    (line, f"{name}: no member shares this network now; a rule cannot open a part of the internet")
+                )
+    return found + _tags_in_other_spellings(access, rules)
+
+
+def _tags_in_other_spellings(access: Access, rules: Rules) -> Remarks:
+    """Release 3 signed tags beyond ASCII as they were typed. Such a tag counts once an admin gives it again."""
+    found: Remarks = []
+    for entity in access.entities:
+        for tag in {label_or_text(each) for each in entity.tags} - entity.tags:
+            if (name := f"tag:{tag}") in rules.lines:
+                mend = f"run `smeg-cli grant {entity.name} --tag {readable(tag)}`"
+                found.append(
+                    (rules.lines[name], f"{name}: {entity.name} has it in a spelling that no rule matches; {mend}")
+                )
     return found
-
-
-def _test_failure(access: Access, test: Test) -> str:
-    """Why a test does not hold; empty if it does."""
-    what = "anything" if test.services == EVERYTHING else listed(test.services)
-    sources, destinations = access.bitmap(test.source) & access.initiators, access.bitmap(test.destination)
-    wanted = f"expected `reach: {'yes' if test.reach else 'no'}`, but"
-    if test.reach and not (sources and destinations):
-        return f"tests: {wanted} {test.destination if sources else test.source} is nobody"
-    for source in indexes(sources):
-        for destination in indexes(destinations & ~(1 << source)):
-            rule = access.allowing(source, destination, test.services)
-            if (rule is not None) != test.reach:
-                pair = f"{access.entities[source].name} to {access.entities[destination].name}, {what}"
-                why = "no rule allows it" if rule is None else f"the rule on line {rule.line} allows it"
-                return f"tests: {pair}: {wanted} {why}"
-    return ""

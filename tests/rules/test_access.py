@@ -76,9 +76,6 @@ def test_a_node_lets_in_what_a_simple_model_allows(rules):
             wanted = allows(rules, source, to, protocol, port)
             asks_its_peer_for_names = source is PHONE and to is WEB and port == 53
             assert lets_in(own[to.networks[:1]], source, protocol, port) == (wanted or asks_its_peer_for_names)
-            service = Service(protocol, port, port) if protocol != "icmp" else Service("icmp")
-            ends = ENTITIES.index(source), ENTITIES.index(to)
-            assert (access.allowing(*ends, (service,)) is not None) == wanted
 
 
 @QUICK

@@ -1,0 +1,118 @@
+"""The answer of `why SOURCE DESTINATION`: finds the two ends that a person means, and has the rules judge them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from smeg.config.yaml_causes import BREAK
+from smeg.dns_labels import label_or_text
+from smeg.documents.addresses import overlay_prefix
+from smeg.errors import LocalError
+from smeg.rules.entities import Entity, Kind, as_network
+from smeg.rules.reading import ALL, INTERNET, PREFIXES, canonical_name
+from smeg.rules.services import EVERYTHING, listed, read_service
+from smeg.rules.signed_rules import SignedRules
+from smeg.rules.verdicts import End, Judge
+
+
+class Question:
+    """`mesh` is the id of the mesh with these rules. `meshes` maps the ids of this node's meshes to their names."""
+
+    def __init__(self, signed: SignedRules, entities: Sequence[Entity], mesh: str, meshes: Mapping[str, str]) -> None:
+        self._signed = signed
+        self._access = signed.access(entities)
+        self._mesh = meshes[mesh]
+        self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
+
+    def answer(self, source: str, destination: str, port: str) -> dict[str, Any]:
+        """Raises `LocalError`."""
+        try:
+            services = read_service(port) if port else EVERYTHING
+        except ValueError as error:
+            raise LocalError("bad-argument", f"the port {error}", "give one such as 443, 53/udp or ssh") from error
+        names = self._canonical(source), self._canonical(destination)
+        judge = Judge(self._access, names)
+        one, other = self._find(judge, names[0], is_source=True), self._find(judge, names[1], is_source=False)
+        verdict = judge.verdict(one, other, services)
+        rule = verdict.rule
+        lines = BREAK.split(self._signed.text or "")[rule.line - 1 : rule.last] if rule is not None else []
+        return {
+            "from": self._shown(one),
+            "to": self._shown(other),
+            "allowed": verdict.allowed,
+            "line": rule.line if rule is not None and rule.line else None,
+            "rule": " ".join(map(str.strip, lines)),
+            "services": listed(verdict.reached),
+            "reason": verdict.reason,
+            "notes": [verdict.note] if verdict.note else [],
+        }
+
+    def _canonical(self, text: str) -> str:
+        """A name as rules write it. It may also be one from DNS, such as web.home.smeg."""
+        labels = text.strip().rstrip(".").split(".")
+        if as_network(text.strip()) is None and self._mesh in (zone := [label_or_text(each) for each in labels[1:-1]]):
+            text = ".".join(labels[: 1 + zone.index(self._mesh)])
+        return _canonical(text)
+
+    def _find(self, judge: Judge, name: str, is_source: bool) -> End:
+        """The one end that a name stands for. Raises `LocalError`."""
+        found = self._ends(judge, name, is_source)
+        if len(found) > 1:
+            message = f"{name!r} could be any of {len(found)} members or networks"
+            raise LocalError("ambiguous-node", message, "`smeg-cli members` and `smeg-cli shares` list them")
+        if found:
+            return found[0]
+        if name.startswith("mesh:") and is_source:
+            raise LocalError("unknown-node", f"this node is not in {name}", "give an address in that mesh")
+        if name.startswith("mesh:") or as_network(name) is not None:
+            message = f"{name} is neither in {self._mesh} nor shared there"
+            raise LocalError(
+                "unknown-node", message, "for another mesh, ask on one of its members: its own rules decide"
+            )
+        hint = "`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"
+        raise LocalError("unknown-node", f"no member of {self._mesh} is called {name!r}", hint)
+
+    def _ends(self, judge: Judge, name: str, is_source: bool) -> list[End]:
+        if (network := as_network(name)) is not None:
+            found = [each for each in judge.at(network, is_source) if not judge.is_stand_in(each)]
+            return found[:1] if found and (found[0].index is None or found[0].address == network) else _whole(found)
+        if name == INTERNET:
+            return judge.ends(name, is_source)
+        if hosts := hosts_called(self._access.entities, name):
+            return [judge.end(self._access.entities.index(each)) for each in hosts]
+        meshes = [each for each, its_name in self._other_meshes.items() if name in (f"mesh:{each}", f"mesh:{its_name}")]
+        if meshes and is_source:
+            return [judge.at(overlay_prefix(each), is_source)[0] for each in meshes]
+        groups = self._signed.rules.groups if self._signed.rules is not None else {}
+        # Other names in the rules stand for whoever had them when the rules were signed.
+        return _whole(judge.ends(name, is_source)) if name in (ALL, *groups) or name.startswith(PREFIXES) else []
+
+    def _shown(self, end: End) -> str:
+        entity = end.entity
+        if entity.kind is Kind.NETWORK and end.address is not None:
+            return str(end.address)
+        for mesh, name in self._other_meshes.items() if entity.kind is Kind.OUTSIDE else ():
+            if entity.networks == (overlay_prefix(mesh),):
+                return f"mesh:{name}"
+        return entity.name
+
+
+def hosts_called(entities: Iterable[Entity], text: str) -> list[Entity]:
+    """The members and phones with this name or alias. If there are none, the members whose ids begin with it."""
+    name = _canonical(text)
+    found = [each for each in entities if each.kind in (Kind.MEMBER, Kind.PHONE) and each.is_called(name)]
+    return [each for each in found if name in (each.name, each.alias)] or found
+
+
+def _canonical(text: str) -> str:
+    """A text that is no name stays as it is, so that the error can show it."""
+    try:
+        return canonical_name(text)
+    except ValueError:
+        return text
+
+
+def _whole(ends: Iterable[End]) -> list[End]:
+    """The ends without the parts of networks."""
+    return [each for each in ends if not each.entity.is_part]

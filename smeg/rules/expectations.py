@@ -1,0 +1,61 @@
+"""Runs the tests in a rules file."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from smeg.rules.access import Access
+from smeg.rules.entities import Kind
+from smeg.rules.reading import ALL, PREFIXES, Rules, Test
+from smeg.rules.services import EVERYTHING, listed
+from smeg.rules.verdicts import Judge, is_same_place
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    line: int
+    message: str
+    fails: bool = True
+    """Otherwise it is a warning."""
+
+
+def run_tests(access: Access, rules: Rules) -> Iterator[Finding]:
+    """At most one failure and one warning for each test."""
+    judge = Judge(access, (name for test in rules.tests for name in (test.source, test.destination)))
+    for test in rules.tests:
+        if any(name.startswith("mesh:") for name in access.leaves([test.destination])):
+            message = f"tests: {test.destination} is another mesh; expected this test in the rules of that mesh"
+            yield Finding(test.line, message)
+        else:
+            yield from _findings(judge, rules, test)
+
+
+def _findings(judge: Judge, rules: Rules, test: Test) -> Iterator[Finding]:
+    what = "anything" if test.services == EVERYTHING else listed(test.services)
+    wanted = f"expected `reach: {'yes' if test.reach else 'no'}`, but"
+    sources = [each for each in judge.ends(test.source, is_source=True) if each.entity.can_initiate]
+    destinations = judge.ends(test.destination, is_source=False)
+    if test.reach and not (sources and destinations):
+        yield Finding(test.line, f"tests: {wanted} {test.destination if sources else test.source} is nobody")
+        return
+    is_one_pair = len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
+    names_a_set = any(
+        name in (ALL, *rules.groups) or name.startswith(PREFIXES) for name in (test.source, test.destination)
+    )
+    warned = False
+    for source, destination, verdict in judge.pairs(sources, destinations, test.services, allowed=not test.reach):
+        one, other = source.entity, destination.entity
+        if names_a_set and is_same_place(one, other):
+            continue
+        shown = destination.address if other.kind is Kind.INTERNET and destination.address else other.name
+        pair = f"tests: {one.name} to {shown}, {what}"
+        if verdict.allowed and verdict.rule is None and not is_one_pair:
+            # No rule could mend this, and the test still says something about the other pairs.
+            if not warned:
+                yield Finding(test.line, f"{pair}: this pair is left out, because {verdict.reason}", fails=False)
+            warned = True
+            continue
+        by_rules = "no rule allows it" if verdict.rule is None else f"the rule on line {verdict.rule.line} allows it"
+        yield Finding(test.line, f"{pair}: {wanted} {verdict.reason or by_rules}")
+        return

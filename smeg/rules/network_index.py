@@ -1,0 +1,43 @@
+"""Finds values by their networks, without looking at all of them. Rules may name thousands of addresses."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterable
+from ipaddress import IPv4Network, IPv6Network
+from typing import Generic, TypeVar
+
+_Value = TypeVar("_Value")
+_Key = tuple[int, int, int]
+"""The version of IP, the first address and the length of the prefix."""
+
+
+class NetworkIndex(Generic[_Value]):
+    def __init__(self, values: Iterable[tuple[IPv4Network | IPv6Network, _Value]]) -> None:
+        self._values: dict[_Key, list[_Value]] = {}
+        for network, value in values:
+            self._values.setdefault(_key(network), []).append(value)
+        self._keys = sorted(self._values)
+        self._lengths = sorted({length for _, _, length in self._keys}, reverse=True)
+
+    def at(self, network: IPv4Network | IPv6Network) -> list[_Value]:
+        """The values of exactly this network."""
+        return self._values.get(_key(network), [])
+
+    def around(self, network: IPv4Network | IPv6Network) -> list[_Value]:
+        """The values of this network and of those that contain it, the narrowest first."""
+        version, first, own = _key(network)
+        bits = network.max_prefixlen
+        keys = ((version, first >> (bits - each) << (bits - each), each) for each in self._lengths if each <= own)
+        return [value for key in keys for value in self._values.get(key, ())]
+
+    def inside(self, network: IPv4Network | IPv6Network) -> list[_Value]:
+        """The values of this network and of those in it."""
+        version, first, _ = key = _key(network)
+        end = version, first + (1 << (network.max_prefixlen - network.prefixlen)), 0
+        keys = self._keys[bisect_left(self._keys, key) : bisect_left(self._keys, end)]
+        return [value for each in keys for value in self._values[each]]
+
+
+def _key(network: IPv4Network | IPv6Network) -> _Key:
+    return network.version, int(network.network_address), network.prefixlen

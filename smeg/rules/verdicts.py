@@ -1,0 +1,229 @@
+"""Says whether one connection gets through. `why` and the tests in a rules file both ask here.
+
+The kernel knows addresses, and no names. `Judge` adds to `Access` what follows from that:
+
+- An address belongs to the narrowest entity that contains it. Other public addresses are the internet.
+- A source has the rights of every entity that contains its address.
+- A host always reaches itself, its phones and the networks that it shares. A phone always reaches its peer's DNS.
+
+A tag, a site or a private network that nobody has yet gets a stand-in: an entity that has nothing else.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from functools import cached_property
+from ipaddress import IPv6Network
+
+from smeg.documents.keys import NodeKey
+from smeg.public_addresses import has_public
+from smeg.rules.access import DNS, Access, indexes
+from smeg.rules.entities import Entity, Kind, Network, as_network, contains
+from smeg.rules.network_index import NetworkIndex
+from smeg.rules.reading import ALL, INTERNET, Rule
+from smeg.rules.services import EVERYTHING, Services, shared, united
+
+
+@dataclass(frozen=True, slots=True)
+class End:
+    """The source or the destination of a connection."""
+
+    entity: Entity
+    index: int | None
+    """Among the entities. None for a source outside the mesh."""
+    address: Network | None = None
+    """The address that was asked about. None stands for any address of the entity."""
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    allowed: bool
+    reached: Services
+    """All services that the source reaches there."""
+    rule: Rule | None = None
+    """The first rule that allows the connection."""
+    reason: str = ""
+    """Empty if the rules for the source decide."""
+    note: str = ""
+
+
+class Judge:
+    """`asked` are the names that questions will use, in their canonical form."""
+
+    def __init__(self, access: Access, asked: Iterable[str]) -> None:
+        self._known = access
+        stand_ins = [each for name in dict.fromkeys(access.leaves(asked)) for each in self._stand_in(name)]
+        self._access = access.with_more(stand_ins) if stand_ins else access
+        self._entities = self._access.entities
+        self._real = (1 << len(access.entities)) - 1
+
+    def _stand_in(self, name: str) -> Iterator[Entity]:
+        kind, _, value = name.partition(":")
+        if kind == "tag" and not self._known.bitmap(name):
+            yield Entity(Kind.MEMBER, name, f"a member with {name}", tags=frozenset([value]), both_ways=True)
+        elif kind == "site" and not self._known.bitmap(name):
+            yield Entity(Kind.NETWORK, name, f"a network at {name}", site=value, both_ways=True)
+        elif (network := as_network(name)) is not None and not has_public(network) and not self._in(network):
+            yield Entity(Kind.NETWORK, name, name, (network,), both_ways=True)
+
+    # From names to ends.
+
+    def ends(self, name: str, is_source: bool) -> list[End]:
+        """The sources or the destinations that a name stands for."""
+        found: list[End] = []
+        for leaf in self._access.leaves([name]):
+            if (network := as_network(leaf)) is not None:
+                found += self.at(network, is_source)
+            elif leaf.startswith("mesh:"):
+                meshes = (each for each in self._access.networks_of(leaf) if is_source)
+                found += (End(Entity(Kind.OUTSIDE, str(each), leaf, (each,)), None) for each in meshes)
+            else:
+                found += map(self.end, indexes(self._access.bitmap(leaf) & (self._real if leaf == ALL else -1)))
+        return list(dict.fromkeys(found))
+
+    def end(self, index: int) -> End:
+        return End(self._entities[index], index)
+
+    def is_stand_in(self, end: End) -> bool:
+        return end.index is not None and not self._real >> end.index & 1
+
+    def at(self, network: Network, is_source: bool) -> list[End]:
+        """The ends with addresses in a network. If one of them contains all of it, that is the first."""
+        found = self._in(network)
+        if found and found[0].address == network:
+            return found
+        if is_source and isinstance(network, IPv6Network):
+            return [End(Entity(Kind.OUTSIDE, str(network), str(network), (network,)), None), *found]
+        if has_public(network):
+            internet = replace(self.end(self._access.bitmap(INTERNET).bit_length() - 1), address=network)
+            return found if is_source else [internet, *found]
+        stand_ins = (self.end(at) for at in indexes(self._access.bitmap(str(network)) & ~self._real))
+        return found or [each for each in stand_ins if each.entity.networks == (network,)]
+
+    def _in(self, network: Network) -> list[End]:
+        """The known entity that contains a network, and the shared networks in it."""
+        entities = self._known.entities
+        around = [End(entities[at], at, network) for at in self._owner(network)]
+        inner = ((at, each) for at, each in self._routed.inside(network) if each != network)
+        return around + [End(entities[at], at, each) for at, each in inner if entities[at].kind is Kind.NETWORK]
+
+    def _owner(self, network: Network) -> list[int]:
+        """The entity by which packets to a network are judged, if there is one. Routes lead to the member with the
+        narrowest share, and that takes the narrowest of its own entities."""
+        entities = self._known.entities
+        routed = [at for at, _ in self._routed.around(network) if not entities[at].is_part]
+        if not routed:
+            return []
+        via = entities[routed[0]].via
+        own = [(at, each) for at, each in self._addresses.around(network) if entities[at].via & via]
+        first = min(own, key=lambda pair: (-pair[1].prefixlen, entities[pair[0]].id), default=(routed[0], network))
+        return [first[0]]
+
+    @cached_property
+    def _addresses(self) -> NetworkIndex[tuple[int, Network]]:
+        entities = enumerate(self._known.entities)
+        return NetworkIndex((each, (at, each)) for at, entity in entities for each in entity.networks)
+
+    @cached_property
+    def _routed(self) -> NetworkIndex[tuple[int, Network]]:
+        """The addresses by which members reach entities."""
+        return NetworkIndex(
+            (each, (at, each))
+            for at, entity in enumerate(self._known.entities)
+            if entity.kind is not Kind.OUTSIDE
+            for each in entity.networks[entity.is_hidden :]
+        )
+
+    # From ends to verdicts.
+
+    def verdict(self, source: End, destination: End, services: Services) -> Verdict:
+        """Whether the source reaches any of these services."""
+        one, other = source.entity, destination.entity
+        if reason := _reason_to_pass(one, other):
+            return Verdict(True, EVERYTHING, reason=reason)
+        if not one.can_initiate:
+            return Verdict(False, (), reason="machines there cannot begin connections to members")
+        found = self._by_rules(source, destination, services)
+        if one.kind is Kind.PHONE and other.kind is Kind.INTERNET and found.allowed:
+            return replace(found, note="the file of a phone has no route to the internet")
+        if one.kind is Kind.PHONE and other.kind is Kind.MEMBER and one.via & other.via:
+            found = replace(found, reached=united((*found.reached, *DNS)))
+            if not found.allowed and services != EVERYTHING and shared(services, DNS):
+                return replace(found, allowed=True, reason="a phone may always ask its peer for names")
+        return found
+
+    def _by_rules(self, source: End, destination: End, services: Services) -> Verdict:
+        assert destination.index is not None
+        sources = self._taken_for(source, destination.entity)
+        rules = [each.rule for each in self._access.rules_to(destination.index) if each.sources & sources]
+        if self._access.rules is None:
+            return Verdict(True, EVERYTHING, self._access.resolved[0].rule)
+        first = next((rule for rule in rules if shared(rule.services, services)), None)
+        return Verdict(first is not None, united(service for rule in rules for service in rule.services), first)
+
+    def _taken_for(self, source: End, destination: Entity) -> int:
+        """The entities for which the member in front of the destination takes a source, by its addresses."""
+        found = 0 if source.index is None else 1 << source.index
+        for address in _addresses_at(source.entity, destination) if source.address is None else (source.address,):
+            for at, each in self._addresses.around(address):
+                if each in _addresses_at(self._entities[at], destination):
+                    found |= 1 << at
+        return found
+
+    @cached_property
+    def _members(self) -> dict[NodeKey, int]:
+        """The bitmap of each member."""
+        members = ((at, entity) for at, entity in enumerate(self._entities) if entity.kind is Kind.MEMBER)
+        return {key: 1 << at for at, entity in members for key in entity.via}
+
+    def pairs(
+        self, sources: Iterable[End], destinations: Iterable[End], services: Services, allowed: bool
+    ) -> Iterator[tuple[End, End, Verdict]]:
+        """The pairs that are allowed, or those that are refused. Most members are judged together, as a bitmap."""
+        plain, others = 0, []
+        for source in sources:
+            if source.index is not None and self._is_plain(source.entity):
+                plain |= 1 << source.index
+            else:
+                others.append(source)
+        for destination in destinations:
+            assert destination.index is not None
+            let_in = 0
+            for each in self._access.rules_to(destination.index):
+                let_in |= each.sources if shared(each.rule.services, services) else 0
+            for key in destination.entity.via:
+                let_in |= self._members.get(key, 0) if allowed else 0
+            for source in (*map(self.end, indexes(plain & (let_in if allowed else ~let_in))), *others):
+                verdict = self.verdict(source, destination, services)
+                if verdict.allowed == allowed:
+                    yield source, destination, verdict
+
+    def _is_plain(self, entity: Entity) -> bool:
+        """Whether this is a member whose addresses belong to nothing else."""
+        return entity.kind is Kind.MEMBER and all(len(self._addresses.around(each)) == 1 for each in entity.networks)
+
+
+def is_same_place(one: Entity, other: Entity) -> bool:
+    """Whether packets between two entities never get to a tunnel, because one is the other or a part of it."""
+    if not one.via or (one.kind, one.via, one.site) != (other.kind, other.via, other.site):
+        return False
+    pairs = zip(one.networks[:1], other.networks[:1], strict=False)
+    return any(contains(first, second) or contains(second, first) for first, second in pairs)
+
+
+def _reason_to_pass(source: Entity, destination: Entity) -> str:
+    """Empty unless the packets pass whatever the rules say."""
+    if is_same_place(source, destination):
+        return "it is the same network" if source.kind is Kind.NETWORK else "a machine always reaches itself"
+    if source.kind is Kind.MEMBER and source.via & destination.via:
+        if destination.kind is Kind.PHONE:
+            return "a host always reaches its own phones"
+        if destination.kind is Kind.NETWORK:
+            return "a host always reaches the networks that it shares"
+    return ""
+
+
+def _addresses_at(entity: Entity, destination: Entity) -> tuple[Network, ...]:
+    """The addresses of an entity as the member in front of a destination knows them."""
+    return entity.networks if entity.via & destination.via else entity.networks[entity.is_hidden :]
