@@ -104,6 +104,7 @@ class HostActor(Actor):
             case m.FilterWanted(mesh):
                 self._filters[mesh] = message
                 self._new_filters.add(mesh)
+                self._sent.pop((m.FilterLoaded, mesh), None)
             case m.MeshStopped(mesh):
                 self._filters.pop(mesh, None)
                 self._sent = {key: each for key, each in self._sent.items() if key[1] != mesh}
@@ -191,7 +192,7 @@ class HostActor(Actor):
     def _load_filters(self, meshes: Iterable[str]) -> Iterator[Message]:
         """Load the tables with the rules of these meshes, where they differ from those in the kernel."""
         for wanted in [self._filters[mesh] for mesh in meshes if mesh in self._filters]:
-            error = self._keeper.tables.ensure_rules(wanted.interface, wanted.filter)
+            error = self._keeper.tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
             if wanted.filter is not None:
                 instead = instead_of_rules(wanted.interface) if error else Instead.OPEN
                 yield from self._if_new(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, instead))

@@ -23,6 +23,8 @@ MAX_REPLY = 16 * 1024 * 1024
 """bytes."""
 TOKEN_HOURS = 24
 """How long a token from `invite` is valid by default."""
+OFFER_TIMEOUT = 45.0
+"""seconds for which a program waits for the answer to an offer. The first one may have to reload firewalld."""
 VIEWING = frozenset(
     {
         *("converge", "events", "exits", "list-meshes", "members", "metrics", "plan"),
@@ -122,3 +124,8 @@ def _fields(data: bytes, code: str, what: str) -> dict[str, Any]:
             "use the same release of smeg-cli and smeg-node",
         )
     return fields
+
+
+def least_timeout(command: str, arguments: Mapping[str, Any]) -> float:
+    """The seconds that the daemon may need for a request. 0 if it needs no longer than for most."""
+    return OFFER_TIMEOUT if command in ("share", "unshare") or (command == "exit" and "offer" in arguments) else 0.0

@@ -14,6 +14,7 @@ from fastapi import Depends, Request
 
 from smeg.edges.serving.control import call
 from smeg.errors import Problem
+from smeg.requests import least_timeout
 
 _STATUS: Mapping[str, int] = {
     "bad-argument": 400,
@@ -57,7 +58,8 @@ class Daemon:
     def ask(self, command: str, arguments: Mapping[str, Any] | None = None, timeout: float = 0.0) -> dict[str, Any]:
         """Send a command, and return its result. Waits for `timeout` seconds, or for the usual time if that is longer.
         Blocks. Raises `SmegError`."""
-        return call(self.socket, command, arguments or {}, max(timeout, self.timeout))
+        asked = arguments or {}
+        return call(self.socket, command, asked, max(timeout, self.timeout, least_timeout(command, asked)))
 
 
 def _daemon_of(request: Request) -> Daemon:

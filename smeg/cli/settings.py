@@ -13,6 +13,7 @@ import orjson
 
 from smeg.edges.serving.control import call
 from smeg.folders import control_socket, default_folders
+from smeg.requests import least_timeout
 
 TABLE = "table"
 MACHINES = ("json", "yaml")
@@ -50,7 +51,7 @@ class CliSettings:
         """Send a command to the daemon, and return its result. Waits for --timeout, or else `timeout` seconds. Raises
         `SmegError`."""
         path = self.socket or default_socket()
-        return call(path, command, arguments, self.timeout_or(timeout))
+        return call(path, command, arguments, self.timeout_or(max(timeout, least_timeout(command, arguments))))
 
     def show(self, result: Mapping[str, Any], view: Callable[[Mapping[str, Any]], None]) -> None:
         """Print a result: unchanged with --json or --format, and otherwise with `view`."""

@@ -25,6 +25,9 @@ PREFERRED_FOR = 0.25
 """Seconds for which packets from this host still leave by the former interface. Then the members know the new key."""
 KEEP_TUNNELS_FOR = 10.0
 """Seconds for which the former interface keeps its own peers, because the restarted actors agree on paths again."""
+HANDSHAKES = 32
+HANDSHAKES_EVERY = 0.25
+"""So many handshakes are started in so many seconds."""
 
 
 class FormerInterface:
@@ -51,6 +54,9 @@ class FormerInterface:
         self._keep_tunnels_until = 0.0
         self._is_preferred = True
         self._apply_at = inf
+        self._to_greet: list[bytes] = []
+        """The new peers. After a reboot they still have a session, and would use it in vain for 15 s."""
+        self._greet_at = 0.0
 
     def mirror(self, present: DeviceState, view: View, now: float) -> None:
         """The present interface has this state from now on."""
@@ -72,6 +78,10 @@ class FormerInterface:
             self._apply_at = self._keep_tunnels_until if schedule.now < self._keep_tunnels_until else inf
             self._is_preferred = False
             self._apply(schedule.now)
+        if self._to_greet and self._interface is not None and schedule.is_due(self._greet_at):
+            keys, self._to_greet = self._to_greet[:HANDSHAKES], self._to_greet[HANDSHAKES:]
+            self._interface.send_keepalives({key: None for key in keys if self._interface.can_dial(key)})
+            self._greet_at = schedule.now + HANDSHAKES_EVERY
 
     def check(self, now: float) -> None:
         """Check whether the former key has expired, and whether another program has changed the interface."""
@@ -105,7 +115,8 @@ class FormerInterface:
             # Only the present interface has routes to single members, which limit the size of packets.
             backend.limit_packet_sizes({})
             wanted = second_interface(present, self._mesh, interface.public_key, interface.ports[0], self._is_preferred)
-            interface.apply(replace(wanted, peers=self._peers(interface, present, now)))
+            _, added = interface.apply(replace(wanted, peers=self._peers(interface, present, now)))
+            self._to_greet += added
         except LocalError:
             self._apply_at = min(self._apply_at, now + RETRY_AFTER)
 

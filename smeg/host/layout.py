@@ -164,7 +164,6 @@ class Layout:
         return {
             "own": list(map(ip_network, own)),
             "meshes": [*self.own_meshes, *(network for mesh in self.meshes for network in mesh.bridged)],
-            "phones": self.phones,
             "shared": self.shared,
             "local": [*_networks(self.facts.links), *self.hidden_servers],
             "public_links": self.public_links,

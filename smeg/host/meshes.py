@@ -133,6 +133,7 @@ def _with_routes(mesh: MeshOnHost, chosen: m.RoutesChanged) -> MeshOnHost:
         shared=(*chosen.beyond, *collapsed(networks, 6)),
         bridged=tuple(sorted(bridged)),
         shares=chosen.shares,
+        forbidden=tuple(map(ipv4.plain, sorted(chosen.forbidden))),
     )
 
 

@@ -5,14 +5,19 @@ Every packet of a connection is tested, in both directions, by the addresses and
 began (`ct original`). So open connections end as soon as they are no longer allowed. The table only ever refuses: what
 it accepts, other tables can still refuse.
 
-The destination selects a chain `toN`. From there a search tree of chains `portsN` leads to a chain `fromN`, which looks
-the source up in a set. So a packet passes few rules however many there are, and each group of sources is stored once.
+The rules belong to the addresses of the mesh, by whatever interface a packet comes: that of the mesh, that of a former
+key, that of another mesh, or one to a network that is shared both ways.
+
+The destination selects a chain `toN`. From there a search tree of chains `fromportsN` leads to a chain `fromN`, which
+looks the source up in a set. So a packet passes few rules however many there are, and each group of sources is stored
+once. `phoneN` and `peer` do the same for destinations (`smeg/rules/senders.py`).
+
 A verdict map cannot replace the tree: while the kernel replaces a table, it misses, and allowed connections are reset.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from math import ceil
 
@@ -22,10 +27,26 @@ from smeg.model.host_plan import Filter
 from smeg.model.own_pings import IDENTIFIER, SELF_TEST
 from smeg.rules.access import Sources, Target
 from smeg.rules.entities import Network
+from smeg.rules.senders import Senders
 from smeg.rules.services import ICMP, Service
 
 _BRANCHES = 6
 """rules in one chain of a search tree, at most."""
+_NO_SENDERS = Senders()
+_REQUEST, _ANSWER = "ct direction original", "ct direction reply"
+_UNTRACKED = "meta l4proto tcp ct state untracked accept"
+"""The packet path lets such a packet out, so that the other end speaks first: see `_ask_other_end` there."""
+_PROBES = (
+    f'icmpv6 id {IDENTIFIER} accept comment "smegmesh measures its paths"',
+    f'icmpv6 type {{ echo-request, echo-reply }} @th,64,32 0x{SELF_TEST.hex()} accept comment "up and doctor"',
+    'icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept comment "not on interfaces of WireGuard"',
+)
+_REFUSED = (
+    # The other end acknowledges this packet, and gets a reset. Otherwise a client that only reads would never end.
+    "ct direction reply meta l4proto tcp add @ending { ct id limit rate 1/minute burst 1 packets } accept",
+    "meta l4proto tcp reject with tcp reset",
+    "reject with icmpx type admin-prohibited",
+)
 
 
 def open_filter(interface: str) -> Filter:
@@ -33,103 +54,128 @@ def open_filter(interface: str) -> Filter:
     return Filter(_filter_chain("arriving", "input", [f'iifname "{interface}" ct direction original accept']))
 
 
-def closed_filter(interface: str) -> Filter:
+def closed_filter(interfaces: Iterable[str]) -> Filter:
     """Lets no connection begin, until the rules are known."""
-    rule = f'iifname "{interface}" ct direction original drop'
+    rule = f"iifname {_names(interfaces)} ct direction original drop"
     return Filter(_filter_chain("arriving", "input", [rule]) + _filter_chain("passing", "forward", [rule]))
 
 
-def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) -> Filter:
+def rules_filter(
+    interface: str,
+    targets: Sequence[Target],
+    gossip_port: int,
+    former_interface: str = "",
+    mesh_networks: Collection[Network] = (),
+    senders: Senders = _NO_SENDERS,
+) -> Filter:
     """Enforces the rules for these targets, of which the last is the internet."""
-    shared = _Chains()
-    chains = []
-    towards = []
-    own = ""
-    own_addresses: list[Network] = []
-    behind: list[Network] = []
-    for number, target in enumerate(targets):
-        name = f"to{number}"
-        if target.is_self:
-            own = name
-        (own_addresses if target.is_self else behind).extend(target.networks)
-        chains.append(chain(name, [*shared.allowing(target), "goto refused"]))
-        towards += [f"ct original {FAMILIES[each.version]} daddr {each} goto {name}" for each in target.networks]
-    internet = f"to{len(chains) - 1}"
-    errors = "ct state vmap { invalid : drop, related : accept }"
-    probes = [
-        f'icmpv6 id {IDENTIFIER} accept comment "smegmesh measures its paths"',
-        f'icmpv6 type {{ echo-request, echo-reply }} @th,64,32 0x{SELF_TEST.hex()} accept comment "up and doctor"',
-        'icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept comment "not on interfaces of WireGuard"',
+    mesh = _names([interface, former_interface])
+    by_source = _Chains("from", "ct original {family} saddr", "ct original proto-dst")
+    chains = [chain(f"to{at}", [*by_source.allowing(each), "goto refused"]) for at, each in enumerate(targets)]
+    towards = [
+        f"ct original {FAMILIES[network.version]} daddr {network} goto to{at}"
+        for at, target in enumerate(targets)
+        for network in target.networks
     ]
-    refused = [
-        # The other end acknowledges this packet, and gets a reset. Without it, a client that only reads would wait for
-        # ever.
-        "ct direction reply meta l4proto tcp add @ending { ct id limit rate 1/minute burst 1 packets } accept",
-        "meta l4proto tcp reject with tcp reset",
-        "reject with icmpx type admin-prohibited",
+    own = next(f"to{at}" for at, target in enumerate(targets) if target.is_self)
+    internet = f"to{len(targets) - 1}"
+    own_addresses = [network for target in targets if target.is_self for network in target.networks]
+    behind = [network for target in targets if not target.is_self for network in target.networks]
+
+    by_destination = _Chains("reach", "{family} daddr", "th dport")
+    named = {f"phone{at}": each for at, each in enumerate(senders.phones)} | (
+        {"peer": senders.own} if senders.own else {}
+    )
+    chains += [chain(name, [*by_destination.allowing(each), "goto refused"]) for name, each in named.items()]
+    of_phones = [
+        f"ip saddr {each} goto phone{at}" for at, phone in enumerate(senders.phones) for each in phone.networks
     ]
-    gossip = [f"meta l4proto tcp ct original proto-dst {gossip_port} accept"] if gossip_port else []
+    of_peer = [f"ip daddr {networks} goto peer" for _, networks in _sets(senders.judged)]
+
     # A packet to another address has been diverted here: a query to a DNS server on the internet, for example.
     to_this_host = [
-        *gossip,
+        f"meta l4proto tcp ct original proto-dst {gossip_port} accept" if gossip_port else "",
         "meta l4proto icmpv6 jump probes",
         "jump towards",
         f"ct status dnat goto {internet}",
         f"goto {own}",
     ]
+    to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
+    from_outside = f'iifname != {MESHES} iifname != "lo" {_REQUEST}'
     arriving = [
-        *_from_behind(behind, own_addresses, own),
-        f'iifname != "{interface}" accept',
-        "ct direction reply accept",
-        *to_this_host,
-    ]
-    # With an exit in use, an answer to the outside still has the interface of its first route here.
-    answering = [
-        f'oifname != "{interface}" accept',
-        f"meta mark {DIRECT_MARK:#x} accept",
-        "ct direction original accept",
-        *to_this_host,
-    ]
-    passing = [
-        f'iifname != "{interface}" oifname != "{interface}" accept',
-        "jump towards",
-        f'iifname "{interface}" ct direction original oifname != {MESHES} goto {internet}',
-        # This host passes the traffic on to another exit.
-        f'iifname "{interface}" ct direction original meta mark {EXIT_MARK:#x} goto {internet}',
-        f'oifname "{interface}" ct direction reply iifname != {MESHES} goto {internet}',
-    ]
-    return Filter(
-        "".join(
-            [
-                "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
-                chain("refused", refused),
-                chain("probes", probes),
-                *shared.chains,
-                *chains,
-                chain("towards", [errors, *towards]),
-                _filter_chain("arriving", "input", arriving),
-                _filter_chain("answering", "output", answering),
-                _filter_chain("passing", "forward", passing),
-            ]
+        f"iifname {mesh} {_ANSWER} accept",
+        f"iifname {mesh} goto this_host",
+        *(f"iifname {MESHES} {_REQUEST} {each} goto this_host" for each in to_this_mesh),
+        *(
+            f"{family} daddr {addresses} {family} saddr {sources} {from_outside} goto {own}"
+            for family, addresses in _sets(own_addresses)
+            for same, sources in _sets(behind)
+            if same == family
         ),
-        shared.sets,
-        is_held=True,
-    )
+    ]
+    answering = [
+        f"oifname != {MESHES} accept",
+        # With an exit in use, an answer to the outside still has the interface of its first route here.
+        f"meta mark {DIRECT_MARK:#x} accept",
+        _UNTRACKED,
+        *(f"oifname != {mesh} {_ANSWER} {each} goto this_host" for each in to_this_mesh),
+        f"oifname != {mesh} accept",
+        *(f"{_REQUEST} ct state != related {each}" for each in of_peer),
+        f"{_REQUEST} accept",
+        "goto this_host",
+    ]
+    not_as_site = "".join(f"ip saddr != {each} " for family, each in _sets(behind) if family == "ip")
+    passing = [
+        *(f"iifname {MESHES} oifname != {MESHES} {_REQUEST} {each} jump towards" for each in to_this_mesh),
+        f"iifname != {mesh} oifname != {mesh} accept",
+        f"iifname != {MESHES} {_UNTRACKED}",
+        # A query from behind this host takes its exit, even if it was meant for a server in a network that it shares.
+        f"iifname != {MESHES} {_REQUEST} meta mark {EXIT_MARK:#x} accept",
+        f"oifname != {MESHES} {_ANSWER} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept",
+        "jump towards",
+        f"iifname {mesh} {_REQUEST} oifname != {MESHES} goto {internet}",
+        *(f"iifname {mesh} {_REQUEST} {each}" for each in of_phones),
+        # This host passes the traffic on to another exit.
+        f"iifname {mesh} {_REQUEST} meta mark {EXIT_MARK:#x} goto {internet}",
+        f"oifname {mesh} {_ANSWER} iifname != {MESHES} goto {internet}",
+        *(f"iifname != {MESHES} {_REQUEST} {not_as_site}{each}" for each in of_peer),
+    ]
+    text = [
+        "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
+        chain("refused", _REFUSED),
+        chain("probes", _PROBES),
+        *by_source.chains,
+        *by_destination.chains,
+        *chains,
+        chain("towards", ["ct state vmap { invalid : drop, related : accept }", *towards]),
+        chain("this_host", to_this_host),
+        _filter_chain("arriving", "input", arriving),
+        _filter_chain("answering", "output", answering),
+        _filter_chain("passing", "forward", passing),
+    ]
+    return Filter("".join(text), by_source.sets | by_destination.sets, is_held=True)
 
 
-def _from_behind(networks: list[Network], own_addresses: list[Network], chain: str) -> Iterator[str]:
-    """Machines in a network that is shared both ways reach this host's mesh addresses without passing the interface."""
-    outside = f'iifname != {MESHES} iifname != "lo" ct direction original'
+def _names(interfaces: Iterable[str]) -> str:
+    names = ", ".join(f'"{each}"' for each in interfaces if each)
+    return f"{{ {names} }}"
+
+
+def _sets(networks: Collection[Network]) -> Iterator[tuple[str, str]]:
+    """The name of each family that has networks, and these as a set."""
     for version, family in FAMILIES.items():
-        sources, own = (", ".join(map(str, collapsed(each, version))) for each in (networks, own_addresses))
-        if sources and own:
-            yield f"{family} daddr {{ {own} }} {family} saddr {{ {sources} }} {outside} goto {chain}"
+        if found := collapsed(networks, version):
+            yield family, f"{{ {', '.join(map(str, found))} }}"
 
 
 class _Chains:
-    """The chains for ports and for groups of sources."""
+    """The chains for ports and for groups of addresses. Their names begin with `prefix`. `address` and `port` are the
+    fields of a packet that they test."""
 
-    def __init__(self) -> None:
+    def __init__(self, prefix: str, address: str, port: str) -> None:
+        self._prefix = prefix
+        self._address = address
+        self._port = port
         self.chains: list[str] = []
         self.sets: dict[str, frozenset[str]] = {}
         self._names: dict[Sources, str] = {}
@@ -149,19 +195,19 @@ class _Chains:
         """The rule at the root of a search tree for sorted services of one protocol. They may overlap."""
         lowest, sources = services[0]
         span = replace(lowest, last=max(service.last for service, _ in services))
-        match = f"meta l4proto {span.protocol} ct original proto-dst {span.ports}"
+        match = f"meta l4proto {span.protocol} {self._port} {span.ports}"
         if len(services) == 1:
             return f"{match} {self._jump(sources)}"
         step = ceil(len(services) / _BRANCHES)
         rules = [self._search(services[start : start + step]) for start in range(0, len(services), step)]
-        name = f"ports{len(self.chains)}"
+        name = f"{self._prefix}ports{len(self.chains)}"
         self.chains.append(chain(name, rules))
         return f"{match} jump {name}"
 
     def _jump(self, sources: Sources) -> str:
         """The verdict that jumps to the chain for these sources."""
         if sources not in self._names:
-            name = self._names[sources] = f"from{len(self._names)}"
+            name = self._names[sources] = f"{self._prefix}{len(self._names)}"
             self.chains.append(chain(name, self._accepting(name, sources)))
         return f"jump {self._names[sources]}"
 
@@ -173,7 +219,7 @@ class _Chains:
             if hosts := frozenset(_address(each) for each in own if each.prefixlen == each.max_prefixlen):
                 self.sets[f"{name}v{version}"] = hosts
                 matches.append(f"@{name}v{version}")
-            yield from (f"ct original {family} saddr {match} accept" for match in matches)
+            yield from (f"{self._address.format(family=family)} {match} accept" for match in matches)
 
 
 def _address(host: Network) -> str:

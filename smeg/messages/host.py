@@ -45,6 +45,8 @@ class FilterWanted:
     """It differs for each of these messages."""
     version: int = 0
     """The version of the rules; 0 if the mesh has none."""
+    former_interface: str = ""
+    """The interface with this node's former key, if there is one. The filter is for both."""
 
 
 @dataclass(frozen=True, slots=True)

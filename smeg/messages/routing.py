@@ -32,6 +32,8 @@ class RoutesChanged:
     """The IPv4 networks that this node is to share, with their ranges. Those that are not set up yet are included."""
     beyond: tuple[IPv4Network, ...] = ()
     """The networks that are reached through other members, without their ranges."""
+    forbidden: frozenset[IPv6Network] = frozenset()
+    """The offers of this node that its certificate or `exportRoutes` do not allow here. IPv4 networks are mapped."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +66,8 @@ class AdvertisementsChanged:
     """The exits that it uses while it is one itself."""
     withheld: Withheld = field(default_factory=dict)
     """The offers that it does not advertise, because they do not work."""
+    held_for: Mapping[str, int] = field(default_factory=dict)
+    """For how many seconds it has had the number and the ranges that others have published, too."""
 
 
 @dataclass(frozen=True, slots=True)

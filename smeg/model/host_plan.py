@@ -48,6 +48,8 @@ class MeshOnHost:
     """The other meshes that are reached through this one."""
     shares: tuple[Share, ...] = ()
     """The IPv4 networks that this host shares here, with their ranges."""
+    forbidden: tuple[Network, ...] = ()
+    """The offers of this host that it may not make here. `::/0` stands for the exit."""
     phones: IPv4Network | None = None
     """The network of the static clients that connect to this host."""
     forwards_between_members: bool = False

@@ -37,6 +37,8 @@ class Tables:
         self.held = HeldTables()
         self._tables: dict[str, NftablesTable] = {}
         self._loaded: dict[str, Filter] = {}
+        self._successors: dict[str, str] = {}
+        """The table that has replaced each one of a former interface."""
         self._replaced: set[str] | None = None
         """The interfaces whose tables of earlier releases are gone. None before the first success."""
 
@@ -52,12 +54,24 @@ class Tables:
             self._replaced = new | (self._replaced or set())
         return error
 
-    def ensure_rules(self, interface: str, wanted: Filter | None) -> str:
-        """Without a filter, no connection can begin, unless an earlier daemon has left a table."""
-        name = table_name(interface)
-        if wanted is None and name not in self._loaded and self._table(name).exists():
-            return ""
-        return self._ensure(name, wanted or self._loaded.get(name) or closed_filter(interface))
+    def ensure_rules(self, interface: str, wanted: Filter | None, former_interface: str = "") -> str:
+        """Without a filter, no connection can begin, unless an earlier daemon has left a table. A filter replaces the
+        table that the interface of a former key still has."""
+        name, former = table_name(interface), table_name(former_interface)
+        if wanted is None:
+            if name not in self._loaded and self._table(name).exists():
+                return ""
+            has_table = bool(former) and self._table(former).exists()
+            closed = closed_filter([interface, "" if has_table else former_interface])
+            return self._ensure(name, self._loaded.get(name, closed))
+        error = self._ensure(name, wanted)
+        self._successors.pop(name, None)
+        if error or not former or self._successors.get(former) == name:
+            return error
+        error = self.remove_rules(former_interface)
+        if not error:
+            self._successors[former] = name
+        return error
 
     def remove_rules(self, interface: str) -> str:
         name = table_name(interface)
