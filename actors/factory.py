@@ -86,7 +86,7 @@ class ActorFactory:
         """All actors of a mesh but its Device actor."""
         runtime, mesh = self._runtime, stored.id
         yield self._paths(mesh)
-        yield CoreActor(runtime, mesh, self._membership(stored), ActorKind.MEMBERSHIP)
+        yield CoreActor(runtime, mesh, self._membership(stored, origin), ActorKind.MEMBERSHIP)
         yield CoreActor(runtime, mesh, self._heartbeat(mesh), ActorKind.HEARTBEAT)
         yield CoreActor(runtime, mesh, self._mesh(stored, origin, token), ActorKind.MESH)
 
@@ -122,14 +122,14 @@ class ActorFactory:
             tuple(sorted(config.routes.behind)),
         )
 
-    def _membership(self, stored: StoredMesh) -> Membership:
+    def _membership(self, stored: StoredMesh, origin: Origin) -> Membership:
         runtime, keys = self._runtime, self._keys
         ledger = self.environment.ledger(stored.id)
         random = runtime.random(f"membership@{stored.id}")
         interval = self.config.repair_interval
-        return Membership(
-            stored.id, self._own, keys.identity, keys.curve, ledger, random, runtime.wall, interval, stored.documents
-        )
+        has_others = origin is Origin.JOINED or bool(stored.contacts)
+        own = self._own, keys.identity, keys.curve
+        return Membership(stored.id, *own, ledger, random, runtime.wall, interval, stored.documents, has_others)
 
     def _heartbeat(self, mesh: str) -> Heartbeat:
         config = self.config

@@ -11,7 +11,7 @@ from enum import Enum, unique
 
 from smeg.errors import RemoteError
 
-VERSION = 6
+VERSION = 7
 """The version of the gossip protocol that this program supports. Each node has it in its record. A record without
 it is of version 1.
 
@@ -24,6 +24,12 @@ CALM_SINCE = 5
 END_TO_END_SINCE = 6
 """Nodes with a lower version have no tunnel with members that they reach through a relay. The relay decrypts their
 packets."""
+IPV4_SINCE = 6
+"""Nodes with a lower version have no IPv4 addresses in a mesh."""
+OUTLINE_SINCE = 7
+"""Nodes with a lower version do not know `STATE_OUTLINE`."""
+SENIORITY_SINCE = 7
+"""Nodes with a lower version give an IPv4 address that two members have published to the lower key."""
 MAX_VERSION = 65_535
 MAX_PAYLOAD = 60_000
 """bytes. Together with its headers, this fits into a frame of 64 KiB."""
@@ -38,7 +44,10 @@ class PayloadKind(bytes, Enum):
     DOCUMENTS = b"D"
     """Signed documents, each after the certificates of its issuers."""
     FULL_STATE = b"S"
-    """All documents of the sender, in the same order, for a node with an empty replica. They are not passed on."""
+    """All documents of the sender, for a node with an empty replica. They are not passed on."""
+    STATE_OUTLINE = b"s"
+    """Comes before `FULL_STATE`. Two numbers of 4 bytes count the payloads that will follow. Then the IPv4 numbers that
+    are taken may follow, 2 bytes each: see `membership.first_state`."""
     ROOT_DIGEST = b"R"
     """The digest of the sender's whole replica, 8 bytes. It begins a repair."""
     RANGE_DIGESTS = b"P"

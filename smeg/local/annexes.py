@@ -19,7 +19,7 @@ from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import MAX_COUNTER
 from smeg.errors import LocalError, Problem
 from smeg.local.record import OwnRecordWriter
-from smeg.model import exit_chains, ipv4, shares, withheld_offers
+from smeg.model import exit_chains, ipv4, seniority, shares, withheld_offers
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies as bodies_of_advertisements
@@ -42,6 +42,7 @@ def bodies_beside_routes(advertised: m.AdvertisementsChanged) -> dict[str, bytes
     bodies = {
         ipv4.LABEL: ipv4.body(advertised.number) if advertised.number else b"",
         shares.LABEL: shares.body(advertised.shares) if advertised.shares or advertised.ipv4_for_all else b"",
+        seniority.LABEL: seniority.body(advertised.held_for),
         exit_chains.LABEL: exit_chains.body(advertised.chain),
         withheld_offers.LABEL: withheld_offers.body(advertised.withheld),
     }

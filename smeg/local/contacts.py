@@ -88,7 +88,8 @@ class Introduction:
     """Asks one contact, after two seconds two others, then four, and so on around the list.
 
     One live contact is usually enough. But if many nodes lost their disks at once, the first to answer may know no more
-    than this node. So it goes on until it knows at least half of its contacts, or has asked all of them.
+    than this node. So it goes on until it knows at least half of its contacts, or has asked all of them. It
+    begins again if the documents stop coming before their end.
 
     `own` is this node's key. It decides which contact is asked first, so that not all nodes begin with the same one.
     """
@@ -98,6 +99,8 @@ class Introduction:
         self._rounds = 0
         self._just_joined = False
         self._next_round_at: float | None = None
+        self._more_contacts: tuple[Contact, ...] = ()
+        """Peers that an interrupted transfer has made known."""
 
     def begin(self, now: float, just_joined: bool) -> None:
         """Start asking. `just_joined` says that the first contact has just let this node in."""
@@ -113,12 +116,20 @@ class Introduction:
         if self._just_joined or 2 * len(among_members) >= len(contacts) or has_asked_all:
             self._next_round_at = None
 
+    def interrupted(self, peers: tuple[Contact, ...], now: float) -> None:
+        """The documents have stopped coming. Ask the next contacts, and these peers."""
+        self._more_contacts = peers
+        if self._next_round_at is None:
+            self._next_round_at = now
+
     def poll(self, stored: StoredMesh, own: Record, schedule: Schedule) -> list[Message]:
         """Introduce this node to the next contacts, if it is time."""
         if not schedule.is_due(self._next_round_at):
             return []
         self._next_round_at = schedule.now + INTRODUCTION_INTERVAL
-        return introduce(stored, own, self._next_contacts(stored.contacts))
+        stored_curves = {contact.curve for contact in stored.contacts}
+        more = (contact for contact in self._more_contacts if contact.curve not in stored_curves)
+        return introduce(stored, own, self._next_contacts((*stored.contacts, *more)))
 
     def _next_contacts(self, contacts: tuple[Contact, ...]) -> list[Contact]:
         count = min(2**self._rounds, len(contacts))

@@ -15,7 +15,7 @@ from smeg.clock import plausible_time
 from smeg.core import Message
 from smeg.documents.keys import Entropy, node_key
 from smeg.documents.records import CertifiedNode
-from smeg.documents.tokens import Token
+from smeg.documents.tokens import MAX_CONTACTS, Token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
 from smeg.local.behaviours import Behaviours
@@ -30,6 +30,7 @@ from smeg.local.requests import Requests
 from smeg.local.restored import Restored
 from smeg.local.saving import Change
 from smeg.local.settings import Keys, Origin
+from smeg.model.arrival import Arrival
 from smeg.model.record_settings import MeshSettings
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule, Scheduled
@@ -124,7 +125,10 @@ class Mesh(Scheduled):
         if self._behaviours.alarms.removed and self._progress.is_member:
             return self._end(self._behaviours.alarms.why_removed())
         if not self._context.directory.is_alone():
-            self._introduction.members_changed(message.members, self._saving.stored.contacts)
+            if message.arrival is Arrival.INTERRUPTED:
+                self._introduction.interrupted(self._context.directory.contacts(MAX_CONTACTS), now)
+            else:
+                self._introduction.members_changed(message.members, self._saving.stored.contacts)
             if self._progress.state is State.SETTLING:
                 self._activate_at = now
         return self._behaviours.alarms.report_verdict()

@@ -109,7 +109,8 @@ class Publishing:
 
     def act(self, schedule: Schedule) -> list[Message]:
         writer, now = self.writer, schedule.now
-        earlier_holders = self._name_check.poll(writer.wanted.name, self._directory.members, schedule)
+        members, is_catching_up = self._directory.members, self._directory.is_catching_up
+        earlier_holders = self._name_check.poll(writer.wanted.name, members, schedule, is_catching_up)
         if earlier_holders is not None:
             writer.set_earlier_holders(earlier_holders)
         # The annexes come first, because the record's floor voids the annexes that they replace.

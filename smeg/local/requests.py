@@ -47,6 +47,12 @@ CHANGES: Mapping[str, Callable[[Behaviours, Arguments], Change]] = {
 }
 COMMANDS = frozenset({*CHANGES, "test-ports"})
 """The commands that the Node actor passes on to a mesh. It passes `join-mesh` on only if this node is in that mesh."""
+NEED_ALL_DOCUMENTS = frozenset(
+    {"evict", "cancel-token", "grant", "admin-add", "admin-remove", "set-ipv4", "rules-apply", "rules-confirm"}
+    | {"rules-undo", "rules-remove"}
+)
+"""The commands that list members, or replace what admins have signed. With a part of the documents, they would lock out
+the members that are missing, or be based on a setting that is outdated."""
 MAX_WAITING = 256
 """requests that wait while the mesh's files are being written."""
 
@@ -82,6 +88,9 @@ class Requests:
         progress, saving = self._context.progress, self._context.saving
         if not progress.active:
             raise LocalError("mesh-not-ready", f"{saving.stored.name} is {progress.state.value}", "try again soon")
+        if request.command in NEED_ALL_DOCUMENTS and self._context.directory.is_catching_up:
+            message = f"this node is still receiving the documents of {saving.stored.name}"
+            raise LocalError("mesh-not-ready", message, "try again in some seconds")
         node = self._behaviours
         # These two commands talk to other members, and send their own replies.
         if request.command == "test-ports":

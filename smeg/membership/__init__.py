@@ -20,6 +20,7 @@ as users see them.
 | `range_digest.py` | the hash tree for that comparison |
 | `admission.py` | a peer admits a node that has a token |
 | `introductions.py` | a node presents itself to a member that may not know it |
+| `first_state.py` | all documents for a node that knows nobody, and how far it can rely on a part of them |
 | `switchboard.py` | which connection belongs to which member |
 | `name_conflicts.py` | which of several members keeps a name |
 | `device_names.py` | the names of devices without a daemon |

@@ -32,8 +32,8 @@ from smeg.membership.certificate_store import CertificateStore, parents
 
 USES_SLACK = 64
 """At most twice as many credentials of an invitation are stored as it has uses, plus this many. In a partitioned mesh
-an invitation may be used too often, but nobody may flood the mesh with it. The credentials with the lowest serial
-numbers stay. So all replicas store the same ones, in whatever order they arrived."""
+an invitation may be used too often, but nobody may flood the mesh with it. The first credentials by `_drop_order`
+stay. So all replicas store the same ones, in whatever order they arrived."""
 
 
 class MissingDocuments(RemoteError):
@@ -42,6 +42,12 @@ class MissingDocuments(RemoteError):
     def __init__(self, hashes: frozenset[bytes]) -> None:
         super().__init__("missing-documents", f"{len(hashes)} certificates are missing")
         self.hashes = hashes
+
+
+class InviteFlooded(RemoteError):
+    def __init__(self, invite: bytes) -> None:
+        super().__init__("invite-flooded", "the invitation was used far more often than it allows")
+        self.invite = invite
 
 
 class Chain(CertificateStore):
@@ -192,19 +198,29 @@ class Chain(CertificateStore):
     def _make_room(self, new: CertifiedNode, invite: InviteCertificate) -> int:
         """If an invitation has too many credentials, drop the last one by `_drop_order`. Returns how many are left.
 
-        Raises `RemoteError` if the new credential would be the last one.
+        Raises `InviteFlooded` if the new credential would be the last one.
         """
         stored = [each for each in self.credentials.values() if each.invite == new.invite]
         unconfirmed = [each for each in stored if not self.is_confirmed(each.node)]
         if len(unconfirmed) < _max_credentials(invite):
             return len(stored)
         last = max(unconfirmed, key=_drop_order)
-        new_needs_last = any(ancestor.credential == last.credential for ancestor in new.with_ancestors())
-        if _drop_order(last) < _drop_order(new) or new_needs_last:
-            raise RemoteError("invite-flooded", "the invitation was used far more often than it allows")
+        if _drop_order(last) < _drop_order(new):
+            raise InviteFlooded(invite.document.hash)
         dropped = self._drop_with_descendants(last.credential)
         self._displaced += dropped
         return len(stored) - len([each for each in dropped if each.invite == new.invite])
+
+    def drop_excess(self) -> None:
+        """Drop the credentials for which there is no room, because their nodes are no longer confirmed."""
+        for digest, count in self._credentials_per_invite.items():
+            invite = self.issuers.get(digest)
+            if not isinstance(invite, InviteCertificate) or count <= _max_credentials(invite):
+                continue
+            stored = (each for each in self.credentials.values() if each.invite == digest)
+            unconfirmed = sorted((each for each in stored if not self.is_confirmed(each.node)), key=_drop_order)
+            for excess in unconfirmed[_max_credentials(invite) :]:
+                self._displaced += self._drop_with_descendants(excess.credential)
 
     def _check_signature(self, certificate: Certificate, key: bytes) -> None:
         if not self._verifier.signed(certificate, key):
@@ -215,8 +231,11 @@ def _max_credentials(invite: InviteCertificate) -> int:
     return 2 * invite.uses + USES_SLACK
 
 
-def _drop_order(certified: CertifiedNode) -> tuple[int, bytes]:
-    return certified.serial, certified.credential
+def _drop_order(certified: CertifiedNode) -> list[tuple[int, bytes]]:
+    """By serial number, but each credential comes after its ancestors. Otherwise it could take the room of one without
+    which it cannot be stored."""
+    invited = (each for each in certified.with_ancestors() if each.invite is not None)
+    return sorted(((each.serial, each.credential) for each in invited), reverse=True)
 
 
 def _certified_by_admin(certificate: NodeCertificate) -> CertifiedNode:

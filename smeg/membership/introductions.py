@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
-from smeg.documents.records import Record
+from smeg.documents.records import Member, Record
 from smeg.errors import RemoteError
 from smeg.membership.ledger import Ledger
-from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
+from smeg.membership.range_digest import DIGEST_BYTES
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack
 
 MAX_INTRODUCTION_ITEMS = 256
@@ -55,11 +55,7 @@ def proof_of_removal(ledger: Ledger, records: Iterable[Record], curve: bytes, wa
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
 
 
-def state_for_member(ledger: Ledger, records: Iterable[Record], curve: bytes, digest: bytes) -> list[bytes]:
-    """The payloads with all documents of the mesh. Empty if the sender is not a member, or has the same `digest`."""
+def introduced_member(ledger: Ledger, records: Iterable[Record], curve: bytes) -> Member | None:
+    """The member that has introduced itself with one of these records. `curve` is the sender's CURVE key."""
     members = (ledger.roster.members.get(record.node) for record in records)
-    if not any(member is not None and member.certified.curve == curve for member in members):
-        return []
-    if digest == ledger.replica.digest.of():
-        return []
-    return ledger.repair.everything() if digest == EMPTY else ledger.repair.documents(ledger.replica)
+    return next((member for member in members if member is not None and member.certified.curve == curve), None)

@@ -34,11 +34,11 @@ from smeg.documents.certificates import (
 )
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Record
-from smeg.documents.removes import AdminChange, AdminDocument, Leave, Remove, recognise_history_list
+from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, Leave, Remove, recognise_history_list
 from smeg.documents.signing import MAX_DOCUMENT
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import Problem, RemoteError
-from smeg.membership.chain import Chain, MissingDocuments
+from smeg.membership.chain import Chain, InviteFlooded, MissingDocuments
 from smeg.membership.repair import Repair
 from smeg.membership.replica import Outcome, Replica
 from smeg.membership.roster import Roster
@@ -81,6 +81,8 @@ class LedgerChanges:
     """Nodes whose certificates are missing. The sender can be asked for them."""
     waiting: list[bytes] = field(default_factory=list)
     """Raw documents that were refused with a `RETRYABLE` code."""
+    flooded: set[bytes] = field(default_factory=set)
+    """The invitations that had no room for a credential."""
     alarms: list[Problem] = field(default_factory=list)
 
 
@@ -152,11 +154,15 @@ class Ledger:
             self._try_statement(self._accept_annex, annex, batch)
         changes = batch.changes
         self._drop_displaced_nodes(changes)
+        if changes.changed:
+            self.roster.update(changes.changed, wall)
+        if any(isinstance(remove, Confirmation | AdminChange) for remove in batch.removes):
+            self.chain.drop_excess()
+            if dropped := self._drop_displaced_nodes(changes):
+                self.roster.update(dropped, wall)
         changes.certificates = self.chain.pop_new()
         changes.obsolete += self.replica.pop_obsolete()
         changes.annexes = [annex for annex in reversed(changes.annexes) if self.replica.has_annex(annex)]
-        if changes.changed:
-            self.roster.update(changes.changed, wall)
         return changes
 
     def _parse(self, documents: Iterable[bytes], received_at: float | None) -> _Batch:
@@ -185,6 +191,8 @@ class Ledger:
         except RemoteError as error:
             if error.problem.code in RETRYABLE:
                 batch.changes.waiting.append(statement.raw)
+            if isinstance(error, InviteFlooded):
+                batch.changes.flooded.add(error.invite)
             if isinstance(error, MissingDocuments):
                 batch.changes.incomplete.add(statement.node)
             else:
@@ -218,15 +226,22 @@ class Ledger:
             else:
                 self.refused[error.problem.code] += 1
 
-    def _drop_displaced_nodes(self, changes: LedgerChanges) -> None:
-        """Drop the nodes whose credentials the chain has dropped, because their invitation was used far too often."""
+    def _drop_displaced_nodes(self, changes: LedgerChanges) -> list[NodeKey]:
+        """Drop the nodes whose credentials the chain has dropped, because their invitation was used far too often.
+        Returns these nodes."""
+        dropped = []
         for certified in self.chain.pop_displaced():
+            if certified.credential in self.chain:
+                # Room was made for it again by a later document of the same message.
+                continue
             changes.obsolete += [certified.credential, certified.certificate]
             record = self.replica.records.get(certified.node)
             if record is not None and record.credential == certified.credential:
                 self.replica.drop_node(certified.node)
                 changes.changed[certified.node] = []
                 changes.newly_certified.discard(certified.node)
+                dropped.append(certified.node)
+        return dropped
 
     # Records and annexes.
 

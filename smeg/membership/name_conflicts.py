@@ -14,8 +14,8 @@ from smeg.model.members import Members
 from smeg.schedule import Schedule
 
 CHECK_DELAYS = (1.0, 5.0)
-"""seconds after which a node checks who else has its new name. A joining node knows some members after the first delay,
-and all after the second."""
+"""seconds after which a node checks who else has its new name. The last check waits until a joining node knows all
+members."""
 
 
 def name_keepers(members: Mapping[NodeKey, Member], namesakes: Collection[NodeKey]) -> list[NodeKey]:
@@ -49,11 +49,15 @@ class NameConflictCheck:
         """Continue after a restart. The record already lists the earlier holders of this name."""
         self._name = name
 
-    def poll(self, name: str, members: Members, schedule: Schedule) -> tuple[NodeKey, ...] | None:
+    def poll(
+        self, name: str, members: Members, schedule: Schedule, is_catching_up: bool = False
+    ) -> tuple[NodeKey, ...] | None:
         """The members to list in the record. None if it is not time to check."""
         if self._name != name:
             self._name = name
             self._check_times = [schedule.now + delay for delay in CHECK_DELAYS]
+        if is_catching_up and len(self._check_times) == 1:
+            return None
         if not self._check_times or not schedule.is_due(self._check_times[0]):
             return None
         del self._check_times[0]

@@ -14,12 +14,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from smeg.documents.annexes import MAX_ANNEXES
 from smeg.documents.keys import KEY_BYTES, NodeKey
-from smeg.documents.records import Record
-from smeg.documents.removes import AdminDocument, Remove, SettingPart
+from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, SettingPart
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY, FAN_OUT, LEAF, MAX_DEPTH
@@ -80,38 +79,71 @@ class Repair:
         return pack(PayloadKind.GET_WITH_CERTIFICATES, list(nodes)[:MAX_NODES])
 
     def documents(self, nodes: Iterable[NodeKey]) -> list[bytes]:
-        """All documents of some nodes: certificates, each followed by the records that rest on it, then removes, then
-        annexes."""
-        return _payloads(PayloadKind.DOCUMENTS, self._bundles(nodes))
+        """All documents of some nodes: those of admins, then records, then annexes. So no record arrives before the
+        document that has ended its membership."""
+        keys, sent = list(nodes), set[bytes]()
+        admin_documents = (self._replica.admin_documents[key] for key in keys if key in self._replica.admin_documents)
+        bundles = [*self._admin_bundles(admin_documents, sent), *self._record_bundles(keys, sent)]
+        return _payloads(PayloadKind.DOCUMENTS, [*bundles, *self._annex_bundles(keys)])
 
-    def everything(self) -> list[bytes]:
-        """All documents of the mesh, for a node that knows nothing."""
-        return _payloads(PayloadKind.FULL_STATE, self._bundles(self._replica))
+    def full_state(self, first: Iterable[NodeKey], members: Collection[NodeKey]) -> tuple[list[bytes], list[bytes]]:
+        """All documents of the mesh, for a node that knows nothing: the payloads with no records but those of
+        `members`, and the others. The members in `first` come first."""
+        sent = set[bytes]()
+        ahead = [key for key in dict.fromkeys(first) if key in members]
+        behind = [key for key in self._replica if key in members and key not in ahead]
+        former = [key for key in self._replica if key not in members and key in self._replica.records]
+        documents = [document for _, document in sorted(self._replica.admin_documents.items())]
+        # A joining node must know the admins and their rules before it has tunnels to others.
+        settings = [each for each in documents if isinstance(each, AdminChange | SettingPart)]
+        confirmations = [each for each in documents if isinstance(each, Confirmation)]
+        rest = [each for each in documents if not isinstance(each, AdminChange | SettingPart | Confirmation)]
+        of_members = [
+            *self._admin_bundles(settings, sent),
+            *self._record_bundles(ahead, sent),
+            *self._admin_bundles(confirmations, sent),
+            *self._record_bundles(behind, sent),
+            # Nobody becomes a member by an annex, and one author may have many.
+            *self._annex_bundles((*ahead, *behind)),
+            *self._admin_bundles(rest, sent),
+        ]
+        others = [*self._record_bundles(former, sent), *self._annex_bundles(former)]
+        return _payloads(PayloadKind.FULL_STATE, of_members), _payloads(PayloadKind.FULL_STATE, others)
 
-    def _bundles(self, nodes: Iterable[NodeKey]) -> Iterator[list[bytes]]:
-        """The documents of some nodes in the order of sending, in groups that have to be in one payload."""
-        statements = [statement for node in nodes for statement in self._replica.statements(node)]
-        # The settings of the mesh come first: a joining node must know the rules before it has tunnels to others.
-        settings = [each for each in statements if isinstance(each, SettingPart)]
-        for _, bundle in self._chain.bundles(setting.by for setting in settings):
-            yield bundle
-        yield from ([setting.raw] for setting in settings)
-        # By credential or admin certificate: the records that name it.
-        records_by_signer: dict[bytes, list[bytes]] = {}
-        for statement in statements:
-            if isinstance(statement, Record):
-                records_by_signer.setdefault(statement.credential, []).append(statement.raw)
-            elif isinstance(statement, AdminDocument):
-                records_by_signer.setdefault(statement.by, [])
-        for signer, bundle in self._chain.bundles(records_by_signer):
-            # Each record directly follows its certificates. If all certificates came first, a joining node would know
-            # no members until it had verified thousands.
-            yield bundle + records_by_signer.get(signer, [])
-        yield from ([each.raw] for each in statements if isinstance(each, Remove) and not isinstance(each, SettingPart))
-        # Annexes come last. Nobody becomes a member by them, and one author may have many.
-        for statement in statements:
-            if isinstance(statement, Record):
-                yield from self._annexes(statement.node)
+    def credentials_of(self, invite: bytes) -> list[bytes]:
+        """All credentials of an invitation, including those that no record names."""
+        credentials = sorted(key for key, certified in self._chain.credentials.items() if certified.invite == invite)
+        return _payloads(PayloadKind.DOCUMENTS, (bundle for _, bundle in self._chain.bundles(credentials)))
+
+    # Bundles are groups of documents that have to be in one payload. `sent` has the certificates in earlier bundles.
+
+    def _admin_bundles(self, documents: Iterable[AdminDocument], sent: set[bytes]) -> Iterator[list[bytes]]:
+        """Admin changes come first, because they decide which of the other documents count."""
+        ordered = sorted(documents, key=lambda document: not isinstance(document, AdminChange))
+        yield from (bundle for _, bundle in self._certificates([document.by for document in ordered], sent))
+        yield from ([document.raw] for document in ordered)
+
+    def _record_bundles(self, nodes: Iterable[NodeKey], sent: set[bytes]) -> Iterator[list[bytes]]:
+        """Each record directly follows its certificates. If all certificates came first, a joining node would know no
+        members until it had verified thousands. A leave counts only for a known node, so it comes with the record."""
+        records, leaves = self._replica.records, self._replica.leaves
+        by_credential = {
+            records[node].credential: [records[node].raw, *([leaves[node].raw] if node in leaves else [])]
+            for node in nodes
+            if node in records
+        }
+        for credential, bundle in self._certificates(list(by_credential), sent):
+            yield bundle + by_credential.pop(credential, [])
+        yield from by_credential.values()
+
+    def _certificates(self, hashes: list[bytes], sent: set[bytes]) -> Iterator[tuple[bytes, list[bytes]]]:
+        for digest, bundle in self._chain.bundles(hashes):
+            if digest not in sent:
+                sent.add(digest)
+                yield digest, bundle
+
+    def _annex_bundles(self, nodes: Iterable[NodeKey]) -> Iterator[list[bytes]]:
+        return (bundle for node in nodes for bundle in self._annexes(node))
 
     def _documents_without_certificates(self, nodes: Iterable[NodeKey]) -> list[bytes]:
         """All documents of some nodes without certificates. The other side has these, or else asks for them."""

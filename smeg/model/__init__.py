@@ -5,10 +5,10 @@ version shares everything that is the same with the one before.
 
 | Subject | Files |
 |---|---|
-| members | `members` (start here), `rings`, `former_members`, `role_reasons`, `tags` |
+| members | `members` (start here), `rings`, `arrival`, `former_members`, `role_reasons`, `tags` |
 | interfaces and tunnels | `device`, `slack`, `round_trip`, `forwarding`, `hooks`, `new_keys` |
 | routes | `route_policy`, `advertised_routes`, `load_sharing`, `exit_chains`, `withheld_offers` |
-| IPv4, exits and shared networks | `ipv4`, `exits`, `shares`, `shared_here` |
+| IPv4, exits and shared networks | `ipv4`, `seniority`, `exits`, `shares`, `shared_here` |
 | the host | `host_plan`, `kernel_routing`, `openings`, `own_pings`, `nftables_hint` |
 | static clients | `static_clients`, `device_evictions` |
 | one mesh on this node | `stored`, `restored`, `mesh_settings`, `record_settings`, `enforced_rules` |

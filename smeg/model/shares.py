@@ -12,7 +12,7 @@ and replace each other. Otherwise each member is a site of its own.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from hashlib import blake2b
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
@@ -24,7 +24,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
-from smeg.model import ipv4
+from smeg.model import ipv4, seniority
 from smeg.model.members import Members
 
 LABEL = "shares"
@@ -54,6 +54,8 @@ class Share:
     """Whether the member translates the addresses of others. Then the network needs no route back to the mesh."""
     both_ways: bool = False
     """Whether the machines in the network may begin connections into the mesh."""
+    held_for: int = field(default=0, compare=False)
+    """seconds for which the member has had the range, if that decides a conflict (`seniority`)."""
 
     @property
     def location(self) -> Location:
@@ -166,6 +168,9 @@ def shares(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> 
     for node in sorted(node for node, by_label in annexes.items() if LABEL in by_label and node in members):
         grant = members.table[node].certified.grant
         allowed = tuple(each for each in read_body(annexes[node][LABEL].body) if may_share(grant, each))
+        if allowed and seniority.LABEL in annexes[node] and seniority.counts(members):
+            seconds = (seniority.held_for(annexes[node], seniority.range_claim(each.range)) for each in allowed)
+            allowed = tuple(replace(each, held_for=held) for each, held in zip(allowed, seconds, strict=True))
         if allowed:
             found[node] = allowed
     return found
@@ -177,12 +182,11 @@ def reached(wanted: Iterable[Share], lost: Collection[IPv6Network]) -> tuple[Sha
 
 
 def holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Location]:
-    """The site and network that has each range. If two members publish the same range, the lower key wins."""
+    """The site and network that has each range. If two members publish the same range, `seniority` decides."""
     found: dict[Range, Location] = {}
-    for node in sorted(shared):
-        for share in shared[node]:
-            if share.range:
-                found.setdefault(share.range, share.location)
+    by_key = (share for node in sorted(shared) for share in shared[node] if share.range)
+    for share in sorted(by_key, key=lambda share: -share.held_for):
+        found.setdefault(share.range, share.location)
     return found
 
 

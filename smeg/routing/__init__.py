@@ -9,6 +9,7 @@ routed_mesh                the routes and this node's advertisements in one mesh
 own_offers                 which of this node's own networks are held back, because they do not work
 across_meshes              the questions that concern several meshes at once
 mesh_ipv4                  IPv4 addresses and shared networks in one mesh
+claims                     whether this node keeps an address or a range that another member has, too
 advertisement_budget       which advertisements a bridge publishes if not all fit
 advertisement_labels       the annexes in which advertisements travel
 probing                    when the uplink of an exit, or a network behind this node, counts as lost

@@ -86,7 +86,9 @@ class RoutingTable(Scheduled):
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
             case m.MembersChanged():
-                self._mark_changed(message.mesh).received.members = message.members
+                routed = self._mark_changed(message.mesh)
+                routed.received.members = message.members
+                routed.ipv4.arrival, routed.ipv4.taken_numbers = message.arrival, message.taken_numbers
             case m.LivenessChanged():
                 routed = self._mark_changed(message.mesh)
                 routed.received.set_pruned(message.pruned, now)
@@ -250,7 +252,7 @@ class RoutingTable(Scheduled):
         routed.position = part_of(routed.received.members[self._own].address)
         self._table.join(mesh, routed.position, routed.policy.bridge)
         routed.update_static_clients(self._wall())
-        routed.update_ipv4(reached(self._policy.shares, self._reached.lost), self._policy.ipv4, now)
+        routed.update_ipv4(reached(self._policy.shares, self._reached.lost), self._policy.ipv4, self._wall(), now)
         routed.received.find_loops(routed.policy, self._policy.is_chained_exit)
         changed = routed.received.update(routed.policy, self._overlays, self._grant, self._wall(), now)
         for node, advertisements in changed.items():
@@ -353,13 +355,14 @@ class RoutingTable(Scheduled):
                 self._policy.ipv4_for_all or routed.ipv4.shares != routed.ipv4.offered,
                 routed.chain,
                 routed.withheld,
+                routed.ipv4.held_for,
             )
         ]
 
     def _report_problems(self, mesh: str) -> list[Message]:
         """Report the present problems if they have changed, but no more than a person would read."""
         routed = self._meshes[mesh]
-        found = [advertise_refused(prefix) for prefix in sorted(routed.refused)]
+        found = [*routed.ipv4.problems(), *map(advertise_refused, sorted(routed.refused))]
         found += [advertise_refused(network) for network in sorted(routed.ipv4.refused)]
         found += [
             self._bridge_problem(apart, other) for apart, other in sorted(self._bridged_by_others) if apart == mesh

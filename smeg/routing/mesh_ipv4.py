@@ -2,24 +2,36 @@
 
 Unless an admin has given all members IPv4 addresses, a member has one only while it uses an exit for IPv4 or is one, or
 while any member shares a network or asks for IPv4.
+
+A newcomer takes a number or a range only when it knows those of the others. If two members have the same all the same,
+`claims` decides which one gives way.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Container, Mapping
+from dataclasses import replace
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
+from smeg.errors import Problem
 from smeg.model import ipv4, shares
+from smeg.model.arrival import Arrival
 from smeg.model.members import Members, Ranks
 from smeg.model.route_policy import PrefixFilter
-from smeg.model.shares import Share
+from smeg.model.seniority import number_claim, range_claim
+from smeg.model.shares import Location, Range, Share
+from smeg.routing import problems
+from smeg.routing.claims import Claims, Contest
 
 TAKEOVER_DELAY = 3.0
 """seconds for which a member's daemon may be down before another member takes over its shared networks. A restart is
 quicker, and then no connection is reset."""
+REPORTED_FOR = 24 * 3600.0
+"""seconds for which `status` says that this node has lost its address or a range."""
 Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
 
@@ -39,8 +51,24 @@ class MeshIpv4:
         """The user's filter for the networks of other members."""
         self.refused: frozenset[IPv4Network] = frozenset()
         """The networks that it should share, but that its certificate does not allow."""
+        self.arrival = Arrival.COMPLETE
+        self.taken_numbers: frozenset[int] | None = None
+        """See `MembersChanged`."""
+        self._claims = Claims(own)
+        self._given_up: set[str] = set()
+        """The claims that this node has given up, while its annexes still have them."""
+        self.held_for: Mapping[str, int] = {}
+        """For how many seconds it has had each claim that is contested."""
+        self._losses: list[tuple[float, Problem]] = []
+        """The addresses and ranges that it had to give up, each with the end of the report."""
+        self._lacks: list[Problem] = []
+        """The number and the chosen ranges that it cannot have."""
+        self._holders: Mapping[NodeKey, int] = {}
+        """The numbers that members keep, cached for `_ranks` and `_annexes`."""
         self._published: Mapping[NodeKey, int] = {}
-        """The numbers that members have published, cached for `_ranks` and `_annexes`."""
+        """The numbers that nodes have published, cached in the same way."""
+        self._publishers = Counter[int]()
+        """How many nodes have published each number."""
         self._ranks: Ranks | None = None
         self._annexes: Annexes = {}
         self._numbers: Mapping[NodeKey, int] = {}
@@ -49,8 +77,8 @@ class MeshIpv4:
         """The member that leads to each shared network."""
         self._down_since: dict[NodeKey, float] = {}
         """The members whose daemon is down while their host is up."""
-        self.next_takeover: float | None = None
-        """When `update` has to be called again, because of such a member."""
+        self.next_check: float | None = None
+        """When `update` has to be called again, even if nothing changes."""
 
     def set_down(self, down: Collection[NodeKey], now: float) -> None:
         self._down_since = {node: self._down_since.get(node, now) for node in down}
@@ -63,33 +91,52 @@ class MeshIpv4:
         pruned: Collection[NodeKey],
         wanted: Collection[Share],
         needed: bool,
+        wall: int,
         now: float,
     ) -> tuple[bool, bool]:
         """Choose this node's address and ranges, and the gateway to each shared network.
 
         `wanted` are the networks that this node is to share now. `needed`: it needs an address in any case. Returns
         whether its annexes have changed, and whether the routes have changed."""
-        own_before = self.number, self.shares
+        own_before = self.number, self.shares, self.held_for
         routes_before = self._network, self._numbers, self._gateways
         self._network = mesh.network
-        shared = self._choose_ranges(members, annexes, wanted)
-        if needed or mesh.for_all or self.shares or shares.is_ipv4_wanted(members, annexes):
-            self._choose_number(members, annexes)
+        self._lacks = []
+        shared = shares.shares(members, annexes)
+        self._resume(members, annexes, shared.get(self._own, ()), wall, now)
+        self._choose_ranges(members, annexes, shared, wanted, now)
+        is_needed = needed or mesh.for_all or bool(self.shares) or shares.is_ipv4_wanted(members, annexes)
+        if is_needed or (self.number and self.arrival.is_awaited):
+            self._choose_number(members, annexes, now)
         else:
             self.number = 0
             self._numbers = {}
+        self._claims.hold(_claims(self.number, self.shares), self.arrival is Arrival.COMPLETE, now)
+        self.held_for = self._claims.contested()
+        self._losses = [loss for loss in self._losses if loss[0] > now]
+        self._choose_gateways(shared | {self._own: self._ranked(self.shares, shared)}, pruned, now)
+        own_changed = own_before != (self.number, self.shares, self.held_for)
+        return own_changed, routes_before != (self._network, self._numbers, self._gateways)
+
+    def _choose_gateways(
+        self, shared: Mapping[NodeKey, Collection[Share]], pruned: Collection[NodeKey], now: float
+    ) -> None:
         takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in shared}
         stopped = {node for node, at in takeovers.items() if at <= now}
-        self.next_takeover = min((at for at in takeovers.values() if at > now), default=None)
-        self._gateways = shares.routes(
-            mesh.network, self._own, shared, lambda node: node not in pruned, self._gateways, stopped
+        times = (*takeovers.values(), self._claims.next_check(), *(until for until, _ in self._losses))
+        self.next_check = min((at for at in times if at is not None and at > now), default=None)
+        found = shares.routes(
+            self._network, self._own, shared, lambda node: node not in pruned, self._gateways, stopped
         )
-        self._gateways = {network: node for network, node in self._gateways.items() if self._accepts(network)}
-        return own_before != (self.number, self.shares), routes_before != (self._network, self._numbers, self._gateways)
+        self._gateways = {network: node for network, node in found.items() if self._accepts(network)}
 
     def _accepts(self, network: IPv4Network) -> bool:
-        """The filter is not about the mesh's own network: a range in it takes no address away from this host."""
-        return network.subnet_of(self._network) or self.imports.passes(network)
+        """The filter is not about the mesh's own network: a range in it takes no address away from this host. The plain
+        addresses of a network belong to one of its sites, and which one is known only when all sites are."""
+        return network.subnet_of(self._network) or (self.imports.passes(network) and not self.arrival.is_awaited)
+
+    def problems(self) -> list[Problem]:
+        return [*self._lacks, *(problem for _, problem in reversed(self._losses))]
 
     def hold_back(self, prefixes: Container[IPv6Network]) -> bool:
         """Offer all `shares` but these, which are mapped prefixes. Returns whether that changes anything."""
@@ -97,33 +144,125 @@ class MeshIpv4:
         self.offered = tuple(share for share in self.shares if ipv4.mapped(share.network) not in prefixes)
         return before != self.offered
 
+    def _resume(self, members: Members, annexes: Annexes, published: Collection[Share], wall: int, now: float) -> None:
+        """Go on with the number and the ranges in this node's annexes. They may be from before its start."""
+        number = ipv4.published({self._own: annexes.get(self._own, {})}).get(self._own, 0)
+        claims = _claims(number, published)
+        self._given_up &= claims
+        for claim in claims - self._given_up:
+            self._claims.inherit(claim, members, wall, now)
+        if number and not self.number and number_claim(number) not in self._given_up:
+            self.number = number
+
+    def _gives_up(self, contest: Contest, members: Members, annexes: Annexes, loss: Problem, now: float) -> bool:
+        """Whether this node has to give up a claim. Then `loss` is reported, unless the claim was new."""
+        if self._claims.keeps(contest, members, annexes, now):
+            return False
+        self._given_up.add(contest.claim)
+        if not self._claims.is_fresh(contest.claim, now):
+            self._losses.append((now + REPORTED_FOR, loss))
+        return True
+
     def _choose_ranges(
-        self, members: Members, annexes: Annexes, wanted: Collection[Share]
-    ) -> dict[NodeKey, tuple[Share, ...]]:
-        """Returns the networks that each member shares, including this node."""
-        shared = shares.shares(members, annexes)
-        if self.shares:
-            shared[self._own] = self.offered
-        ranges = shares.holders(shared)
-        for share in self.shares:
-            # The others do not know the range of a share that is held back, so it lasts only until one takes it.
-            ranges.setdefault(share.range, share.location)
-        ranges.pop(0, None)
+        self,
+        members: Members,
+        annexes: Annexes,
+        shared: Mapping[NodeKey, Collection[Share]],
+        wanted: Collection[Share],
+        now: float,
+    ) -> None:
+        """`shared` has the networks that each member has published."""
         grant = members.table[self._own].certified.grant
         allowed = [share for share in wanted if shares.may_share(grant, share)]
         self.refused = frozenset(share.network for share in wanted) - {share.network for share in allowed}
-        self.shares = shares.with_ranges(allowed, ranges)
-        return shared | {self._own: self.shares}
+        if not allowed:
+            self.shares = ()
+            return
+        inherited = (each for each in shared.get(self._own, ()) if range_claim(each.range) not in self._given_up)
+        held = [share for share in self.shares or inherited if share.range]
+        kept = {share.range: share.location for share in held if self._keeps(share, members, annexes, shared, now)}
+        others = {node: of_node for node, of_node in shared.items() if node != self._own}
+        # The order counts: if the gateways of a site have several ranges, all take the first.
+        ranges: dict[Range, Location] = {
+            **shares.holders({**others, self._own: held}),
+            **shares.holders(others),
+            **kept,
+        }
+        if self.arrival.is_awaited:
+            allowed = [share for share in allowed if share.location in kept.values()]
+        self.shares = tuple(self._without_taken_range(share, ranges) for share in shares.with_ranges(allowed, ranges))
 
-    def _choose_number(self, members: Members, annexes: Annexes) -> None:
+    def _keeps(
+        self, share: Share, members: Members, annexes: Annexes, shared: Mapping[NodeKey, Collection[Share]], now: float
+    ) -> bool:
+        """Whether this node keeps the range of one of its shares."""
+        rivals = {
+            node: other.location
+            for node, of_node in shared.items()
+            for other in of_node
+            if node != self._own and other.range == share.range and other.location != share.location
+        }
+        claim = range_claim(share.range)
+        # Another gateway of this site may hold the range for both.
+        if not rivals or shares.holders({**shared, self._own: ()})[share.range] == share.location:
+            return self._claims.keeps(Contest(claim, (), None), members, annexes, now)
+        if all(each.range != share.range for each in shared.get(self._own, ())):
+            # The others do not know the range of a share that is held back, so it lasts only until one takes it.
+            return False
+        winner = shares.holders({**shared, self._own: self._ranked((share,), shared)})[share.range]
+        holder = min((node for node, location in rivals.items() if location == winner), default=None)
+        part = shares.range_of(self._network, share)
+        loss = problems.range_lost(share.network, part, members[holder or min(rivals)].record.name)
+        return not self._gives_up(Contest(claim, rivals, holder), members, annexes, loss, now)
+
+    def _ranked(self, own: Collection[Share], shared: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
+        """These shares of this node, with the seniority that the other members see."""
+        seconds = {share.range: share.held_for for share in shared.get(self._own, ())}
+        return tuple(replace(share, held_for=seconds.get(share.range, 0)) for share in own)
+
+    def _without_taken_range(self, share: Share, ranges: Mapping[Range, Location]) -> Share:
+        """A range that the user has chosen is not replaced by another. It is left out while another site has it."""
+        if not isinstance(share.range, IPv4Network) or ranges.get(share.range, share.location) == share.location:
+            return share
+        self._lacks.append(problems.range_taken(share.network, share.range, ranges[share.range][0]))
+        return replace(share, range=0)
+
+    def _choose_number(self, members: Members, annexes: Annexes, now: float) -> None:
         if self._ranks is not members.ranks or self._annexes is not annexes:
             self._ranks = members.ranks
             self._annexes = annexes
-            self._published = ipv4.numbers(members, annexes)
-        numbers = dict(self._published)
-        held = numbers.pop(self._own, 0) or self.number
-        self.number = ipv4.choose(self._own, held, numbers.values())
+            self._published = ipv4.published(annexes)
+            self._holders = ipv4.kept(self._published, members, annexes)
+            self._publishers = Counter(self._published.values())
+        if self.number and not self._keeps_number(members, annexes, now):
+            self.number = 0
+        if not self.number and (self.taken_numbers is not None or not self.arrival.is_awaited):
+            # A node in quarantine, or one whose certificate has ended, may become a member again.
+            avoided = {*self._published.values(), *(self.taken_numbers or ())}
+            self.number = ipv4.choose(self._own, 0, avoided) or ipv4.choose(self._own, 0, {*self._holders.values()})
+            self._lacks += [] if self.number else [problems.ipv4_full(self._network)]
+        # A rival that has the number for the moment gets no route, because the address is still this host's.
+        absent = (self._own, *self._rivals(members))
+        numbers = dict(self._holders)
+        for node in absent:
+            numbers.pop(node, None)
         self._numbers = numbers
+
+    def _rivals(self, members: Members) -> list[NodeKey]:
+        """The other members that have published this node's number."""
+        if self._publishers[self.number] == int(self._published.get(self._own) == self.number):
+            return []
+        same = (node for node, number in self._published.items() if number == self.number)
+        return [node for node in same if node != self._own and node in members]
+
+    def _keeps_number(self, members: Members, annexes: Annexes, now: float) -> bool:
+        rivals = self._rivals(members)
+        holder = next((node for node in rivals if node in self._holders), None)
+        contest = Contest(number_claim(self.number), rivals, holder)
+        if not rivals:
+            return self._claims.keeps(contest, members, annexes, now)
+        loss = problems.address_lost(self._network[self.number], members[holder or min(rivals)].record.name)
+        return not self._gives_up(contest, members, annexes, loss, now)
 
     @property
     def address(self) -> IPv4Interface | None:
@@ -142,3 +281,8 @@ class MeshIpv4:
             *(Route(ipv4.mapped(network), node) for network, node in sorted(self._gateways.items())),
             *(Route(ipv4.EVERYTHING, node) for node in exits if node in self._numbers),
         )
+
+
+def _claims(number: int, own: Collection[Share]) -> set[str]:
+    ranges = {range_claim(share.range) for share in own if share.range}
+    return ranges | {number_claim(number)} if number else ranges

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 from smeg.errors import Problem
 from smeg.model.ipv4 import free_range, plain
@@ -45,6 +45,26 @@ def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
     free = free_range(taken) or "RANGE"
     hint = f"to move the mesh to another network, run `smeg-cli ipv4 on --range {free}` on an admin's machine"
     return Problem(IPV4_CLASH, message, hint)
+
+
+def address_lost(address: IPv4Address, rival: str) -> Problem:
+    message = f"this node has another IPv4 address now: {rival} had taken {address}, too, and keeps it"
+    return Problem("ipv4-changed", message, "`smeg-cli members` shows the new one; names lead there already")
+
+
+def range_lost(network: IPv4Network, part: IPv4Network | None, rival: str) -> Problem:
+    message = f"{network} no longer has the range {part}: {rival} had taken it, too, and keeps it"
+    return Problem("range-changed", message, "`smeg-cli shares` shows the present ranges")
+
+
+def range_taken(network: IPv4Network, part: IPv4Network, site: str) -> Problem:
+    message = f"{network} is shared without a range, because the site {site} has {part}"
+    return Problem("range-taken", message, f"choose another one: `smeg-cli share {network} --as RANGE`")
+
+
+def ipv4_full(mesh: IPv4Network) -> Problem:
+    message = f"this node has no IPv4 address, because all addresses for members in {mesh} are taken"
+    return Problem("ipv4-full", message, "evict members that are gone: `smeg-cli members` shows them")
 
 
 def exit_loop(names: Iterable[str]) -> Problem:

@@ -60,6 +60,7 @@ class RoutedMesh:
         self.offers = OwnOffers(mesh)
         self.withheld: Withheld = {}
         """The offers that this node would advertise in this mesh if they worked."""
+        self._forbidden: frozenset[IPv6Network] = frozenset()
         self.chain = ExitChain()
         """The exits that this node uses while it is one in this mesh."""
         self.refused: set[IPv6Network] = set()
@@ -105,12 +106,14 @@ class RoutedMesh:
             self._static_client_routes = routes
             self._routes_changed = True
 
-    def update_ipv4(self, wanted: Collection[Share], needed: bool, now: float) -> None:
+    def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
         """Update the IPv4 addresses and the shared networks: see `MeshIpv4.update`."""
         members, annexes, pruned = self.received.members, self.received.annexes, self.received.pruned
         wanted = [share for share in wanted if self.policy.exports.passes(share.network)]
         self.ipv4.imports = self.policy.imports
-        own_changed, routes_changed = self.ipv4.update(self.ipv4_network, members, annexes, pruned, wanted, needed, now)
+        own_changed, routes_changed = self.ipv4.update(
+            self.ipv4_network, members, annexes, pruned, wanted, needed, wall, now
+        )
         if own_changed:
             self.must_publish = True
         if own_changed or routes_changed:
@@ -122,7 +125,7 @@ class RoutedMesh:
 
     def next_check(self) -> float | None:
         """When to update the advertisements and shared networks again, even if nothing is received."""
-        return min((at for at in (self.received.next_check(), self.ipv4.next_takeover) if at is not None), default=None)
+        return min((at for at in (self.received.next_check(), self.ipv4.next_check) if at is not None), default=None)
 
     @property
     def may_expire(self) -> bool:
@@ -169,6 +172,9 @@ class RoutedMesh:
         """Decide which offers to hold back: see `OwnOffers.update`. Returns the IPv6 prefixes whose advertisements have
         to be updated."""
         changed = self.offers.update(policy, reached, exit_failure)
+        forbidden = frozenset(each for each in policy.offers if not self._may_offer(each))
+        self._routes_changed |= forbidden != self._forbidden
+        self._forbidden = forbidden
         before = self.withheld, self.chain
         self.withheld = {prefix: why for prefix, why in self.offers.failures.items() if self._may_offer(prefix)}
         self.chain = chain if self._may_offer(DEFAULT) else ExitChain()
@@ -256,7 +262,15 @@ class RoutedMesh:
         routes = _flatten({**self._routes, **self._static_client_routes})
         ipv4 = self.ipv4.routes(self._exits())
         return m.RoutesChanged(
-            self.id, version, routes, _flatten(differing), ipv4, self.ipv4.address, self.ipv4.shares, self.ipv4.beyond()
+            self.id,
+            version,
+            routes,
+            _flatten(differing),
+            ipv4,
+            self.ipv4.address,
+            self.ipv4.shares,
+            self.ipv4.beyond(),
+            self._forbidden,
         )
 
 

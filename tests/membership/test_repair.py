@@ -231,11 +231,9 @@ def test_one_lost_annex_of_many_is_found_and_comes_alone() -> None:
 
 
 def test_an_empty_replica_gets_annexes_after_everything_else() -> None:
-    sent = [
-        raw
-        for payload in with_annexes({0: 1, 1: 1}, {(0, 1, 2), (1, 1, 2)}).repair.everything()
-        for raw in unpack(payload)[1]
-    ]
+    made = with_annexes({0: 1, 1: 1}, {(0, 1, 2), (1, 1, 2)})
+    of_members, _ = made.repair.full_state((), made.replica.records)
+    sent = [raw for payload in of_members for raw in unpack(payload)[1]]
     annexes = {NODES[number].annex("label 1", 2).raw for number in (0, 1)}
     assert set(sent[-2:]) == annexes
 

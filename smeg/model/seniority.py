@@ -1,0 +1,62 @@
+"""Decides which of two members keeps an IPv4 number, or the range of a share, that both have published.
+
+While that lasts, each says in an annex for how many seconds it has had the *claim*. These are durations, so no two
+clocks are compared. The longer one wins, and then the lower key. Release 3 knows only the lower key. While a member
+runs it, all members follow that rule, and the durations only tell the two which of them has to give way
+(`smeg/routing/claims.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import lru_cache
+from ipaddress import IPv4Network
+
+import orjson
+
+from smeg.documents.annexes import Annex
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.wire import IPV4_SINCE, SENIORITY_SINCE
+
+LABEL = "held-for"
+"""The label of the annex."""
+MAX_SECONDS = 2**40
+
+
+def number_claim(number: int) -> str:
+    return f"number {number}"
+
+
+def range_claim(part: int | IPv4Network) -> str:
+    return f"range {part}"
+
+
+def body(seconds: Mapping[str, int]) -> bytes:
+    """The body of the annex, from the seconds of each contested claim."""
+    return orjson.dumps(seconds, option=orjson.OPT_SORT_KEYS) if seconds else b""
+
+
+def held_for(own: Mapping[str, Annex], claim: str) -> int:
+    """The seconds that the annexes of a member state for a claim; 0 if they state none."""
+    return _read(own[LABEL].body).get(claim, 0) if LABEL in own else 0
+
+
+@lru_cache(maxsize=256)
+def _read(text: bytes) -> Mapping[str, int]:
+    try:
+        value = orjson.loads(text)
+    except ValueError:
+        return {}
+    entries = value.items() if isinstance(value, dict) else ()
+    return {claim: seconds for claim, seconds in entries if isinstance(seconds, int) and 0 < seconds <= MAX_SECONDS}
+
+
+def knows_only_keys(member: Member) -> bool:
+    """Whether a member lets the lower key win in any case."""
+    return IPV4_SINCE <= member.record.protocol < SENIORITY_SINCE
+
+
+def counts(members: Mapping[NodeKey, Member]) -> bool:
+    """Whether all members that have IPv4 read the durations. Scans all members."""
+    return not any(map(knows_only_keys, members.values()))
