@@ -72,8 +72,10 @@ class MeshRules(Behaviour):
         if arguments.get("replace") is not True:
             check_base(standing, based_on, self._directory.certificates_of(self._authority.admin()[0]))
         trial = integer_argument(arguments, "trial", default=0, high=LONGEST_TRIAL, command="rules apply")
-        at = self._signer.time()
-        return self._sign(standing, SignedRules(text, names, at + trial if trial else 0), at=at)
+        if not trial:
+            return self._sign(standing, SignedRules(text, names))
+        begins = self._signer.time()
+        return self._sign(standing, SignedRules(text, names, begins + trial), trial_begins=begins)
 
     def _check(self, text: str, meshes: Mapping[str, str]) -> Checked:
         """Raises `LocalError` if the rules have mistakes. `meshes` has the names of this node's meshes by id."""
@@ -103,13 +105,13 @@ class MeshRules(Behaviour):
             raise LocalError("rules-on-trial", "the present rules are only on trial", hint)
 
     def _sign(
-        self, standing: Standing, rules: SignedRules, confirms: Original | None = None, at: int | None = None
+        self, standing: Standing, rules: SignedRules, confirms: Original | None = None, trial_begins: int | None = None
     ) -> Change:
         """Rules that the mesh has already are signed again only to settle a conflict."""
         present = standing.setting
         if rules.equals_but_for_version(rules_of(present)) and not standing.lost:
             return Change(answer={"version": present.version if present is not None else 0, "already": True})
-        signed = self._signer.change(standing, lambda number: pack(rules.numbered(number)), confirms, at)
+        signed = self._signer.change(standing, lambda number: pack(rules.numbered(number)), confirms, trial_begins)
         answer: dict[str, object] = {"version": signed.number, "trial_until": rules.until or None}
         if standing.lost and confirms is None:
             answer["lost_by"] = signers(self._directory, standing.lost)

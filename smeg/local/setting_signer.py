@@ -46,18 +46,18 @@ class SettingSigner:
         standing: Standing,
         value: Callable[[int], bytes],
         confirms: Original | None = None,
-        at: int | None = None,
+        trial_begins: int | None = None,
     ) -> Signed:
         """Sign a person's change. `value` gets its number. It replaces all versions that are known here, but one that
-        `confirms` a trial replaces only what the trial did."""
-        number = self._next_number(standing, None)
+        `confirms` a trial replaces only what the trial did. `trial_begins` is a result of `time`."""
+        number = self._next_number(standing, lasts=trial_begins is None)
         if confirms is not None:
             seen = highest([*confirms.seen.items(), confirms.id])
         else:
             own = self._authority.admin()[0].document.hash, self._last.get(standing.name, 0)
             seen = highest([*seen_in(standing.versions).items(), *([own] if own[1] else [])])
         lineage = Lineage(seen, disputed=standing.disputed, in_future=standing.in_future)
-        return self._sign(standing.name, number, value(number), lineage, at)
+        return self._sign(standing.name, number, value(number), lineage, trial_begins)
 
     def copy(self, standing: Standing) -> Signed:
         """Sign the winner again. This ends all trials that do not win."""
@@ -65,12 +65,12 @@ class SettingSigner:
         original = self._with_admin(winner.change) if winner is not None else None
         lineage = Lineage(seen_in(standing.versions), True, original, standing.disputed, standing.in_future)
         value = winner.setting.value if winner is not None else b""
-        return self._sign(standing.name, self._next_number(standing, lineage), value, lineage)
+        return self._sign(standing.name, self._next_number(standing, repeats=original), value, lineage)
 
     def merged(self, standing: Standing, value: bytes) -> Signed:
         """Sign the result of merging the rivals. Only release 3 uses it."""
         lineage = Lineage(seen_in(standing.versions), is_copy=True)
-        return self._sign(standing.name, self._next_number(standing, lineage), value, lineage)
+        return self._sign(standing.name, self._next_number(standing), value, lineage)
 
     def _with_admin(self, original: Original) -> Original:
         issuer = self._directory.issuers.get(original.by)
@@ -88,27 +88,28 @@ class SettingSigner:
         tops = {name: standings[name].top for name in self._last if name in standings}
         self._last = {name: number for name, number in self._last.items() if tops.get(name, 0) < number}
 
-    def _next_number(self, standing: Standing, copy: Lineage | None) -> int:
+    def _next_number(self, standing: Standing, lasts: bool = False, repeats: Original | None = None) -> int:
         signer = node_key(self._authority.admin()[1])
         first = max(standing.top, self._last.get(standing.name, 0)) + 1
 
         def loss(number: int) -> tuple[int, int]:
             key = lasting_key(setting_key(standing.name, number, 0), b"", signer)
             replaced = next((each for each in standing.versions if each.setting.key == key), None)
-            return _loss(standing, replaced, copy) if replaced is not None else (0, 0)
+            return _loss(standing, replaced, lasts, repeats) if replaced is not None else (0, 0)
 
         return min(first, first + 1, key=loss)
 
 
-def _loss(standing: Standing, replaced: Version, copy: Lineage | None) -> tuple[int, int]:
-    """A measure of the harm if a new version takes the place of `replaced`. `copy` is None for a person's change."""
+def _loss(standing: Standing, replaced: Version, lasts: bool, repeats: Original | None) -> tuple[int, int]:
+    """A measure of the harm if a new version takes the place of `replaced`. It `lasts` if it is neither a
+    trial nor a copy."""
     id_ = replaced.change_id
     if id_ is None or any(each is not replaced and each.change_id == id_ for each in standing.versions):
         return 0, 0
-    if copy is not None and copy.original is not None and copy.original.id == id_:
+    if repeats is not None and repeats.id == id_:
         # While the parts of a long copy arrive, neither version is complete.
         return (2, 0) if len(replaced.setting.value) > PART else (0, 0)
     if any(each.change.id == id_ for each in (*standing.rivals, *standing.without_trials().rivals)):
         return 3, 0
     # An earlier change counts again if the later ones are undone.
-    return (1, replaced.number) if copy is not None and not summary(replaced.setting).until else (0, 0)
+    return (0, 0) if lasts or summary(replaced.setting).until else (1, replaced.number)

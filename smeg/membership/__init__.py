@@ -26,4 +26,5 @@ as users see them.
 | `device_names.py` | the names of devices without a daemon |
 | `history.py` | what `smeg-cli history` lists |
 | `clocks.py` | whether this host's clock agrees with the others |
+| `settings_watch.py` | when a trial of rules is over, and whether a change is dated in the future |
 """

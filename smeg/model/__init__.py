@@ -6,6 +6,7 @@ version shares everything that is the same with the one before.
 | Subject | Files |
 |---|---|
 | members | `members` (start here), `rings`, `arrival`, `former_members`, `role_reasons`, `tags` |
+| settings that admins sign | `standing` (start here), `setting_versions`, `rules_value`, `tag_merging` |
 | interfaces and tunnels | `device`, `slack`, `round_trip`, `forwarding`, `hooks`, `new_keys` |
 | routes | `route_policy`, `advertised_routes`, `load_sharing`, `exit_chains`, `withheld_offers` |
 | IPv4, exits and shared networks | `ipv4`, `seniority`, `exits`, `shares`, `shared_here` |

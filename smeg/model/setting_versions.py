@@ -89,7 +89,8 @@ def _is_void(original: Original, settings: Sequence[Setting], removals: Collecti
     about = [each for each in removals if _admin_key(each.admin) == original.admin]
     if not about or any(original.hash in each.still_valid for each in about):
         return False
-    return not any(each.by == original.by and each.made_at >= original.at for each in settings)
+    later = (each for each in settings if each.by == original.by and each.version >= original.number)
+    return not any(each.made_at >= original.at for each in later)
 
 
 @lru_cache(maxsize=64)

@@ -18,6 +18,7 @@ The files here:
     services        protocols and ports
     entities        the members, phones and networks that rules can name
     signed_rules    the text together with the ids of its names
+    based_on        whether a text may replace the present version
     access          who reaches what
     verdicts        whether one connection gets through, for `why` and the tests in a file
     expectations    runs these tests

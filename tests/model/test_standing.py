@@ -1,0 +1,77 @@
+"""Versions of release 3 count as they did there, and a lineage that cannot be read does no harm."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from smeg.documents.lineage import Lineage, Original, lineage_as_json, read_lineage
+from smeg.documents.removes import AdminDocument
+from smeg.documents.signed_settings import newest, seal_setting
+from smeg.model.standing import Standing, standing_of
+from smeg.rules.signed_rules import SignedRules, pack, rules_of
+from tests.builders import QUICK, VERIFIER, WALL, MadeMesh
+
+MESH = MadeMesh("standing")
+OLD, NEW = MESH, MESH.deputy("second", 2)
+
+
+def version(
+    by: MadeMesh, number: int, text: str, at: int = 0, until: int = 0, lineage: Lineage | None = None
+) -> AdminDocument:
+    value = pack(SignedRules(text, until=until).numbered(number))
+    (document,) = seal_setting(MESH.id, "rules", number, value, by.admin, by.admin_seed, WALL + at, lineage)
+    return VERIFIER.read(document.raw)
+
+
+def texts(standing: Standing) -> list[str]:
+    """The winner, and the changes that have lost."""
+    return [rules_of(each.setting).text.split()[0] for each in (standing.winner, *standing.lost)]
+
+
+@QUICK
+@given(st.lists(st.tuples(st.booleans(), st.integers(1, 5), st.integers(0, 9), st.booleans()), min_size=1))
+def test_among_versions_of_release_3_its_own_order_holds(signed: list[tuple[bool, int, int, bool]]) -> None:
+    made = (version(OLD if by else NEW, number, f"{by}{at}", at, WALL * trial) for by, number, at, trial in signed)
+    documents = list({each.node: each for each in made}.values())
+    assert standing_of("rules", documents).setting == newest(documents)["rules"]
+
+
+def test_release_3_replaces_what_it_has_received_although_its_clock_is_behind() -> None:
+    documents = [version(NEW, 4, "new", 500, lineage=Lineage()), version(OLD, 5, "old"), version(OLD, 2, "older")]
+    assert texts(standing_of("rules", documents)) == ["old"]
+
+
+def test_release_3_that_goes_on_from_its_own_version_has_not_seen_a_later_one() -> None:
+    documents = [version(NEW, 2, "new", 500, lineage=Lineage()), version(OLD, 3, "old"), version(OLD, 4, "older", 9)]
+    assert texts(standing_of("rules", documents)) == ["new", "older"]
+
+
+def test_the_end_of_a_trial_by_release_3_is_no_change() -> None:
+    new = version(NEW, 2, "new", 5, lineage=Lineage({OLD.admin.hash: 1}))
+    standing = standing_of("rules", [new, version(OLD, 2, "tried", 10, WALL + 20), version(OLD, 3, "former", 20)])
+    assert (texts(standing), standing.is_plain) == (["new"], False)
+
+
+def test_a_lineage_is_read_as_it_was_written() -> None:
+    one, other = OLD.admin.hash, NEW.admin.hash
+    lineage = Lineage(
+        {one: 3}, True, Original(one, 3, WALL, {other: 2}, bytes(8), True, bytes(32)), 4, {(one, 3): True}
+    )
+    assert read_lineage(lineage_as_json(lineage), 5) == lineage
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        7,
+        {"seen": {}},
+        {"seen": [[]]},
+        {"original": {}},
+        {"disputed": 5},
+        lineage_as_json(Lineage({OLD.admin.hash: 5})),
+    ],
+)
+def test_a_damaged_lineage_or_one_that_names_a_later_version_counts_as_none(content: object) -> None:
+    assert read_lineage(content, 5) is None
