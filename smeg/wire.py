@@ -26,8 +26,8 @@ END_TO_END_SINCE = 6
 packets."""
 IPV4_SINCE = 6
 """Nodes with a lower version have no IPv4 addresses in a mesh."""
-OUTLINE_SINCE = 7
-"""Nodes with a lower version do not know `STATE_OUTLINE`."""
+STATE_PARTS_SINCE = 7
+"""Nodes with a lower version do not know `STATE_PART` and `TAKEN_NUMBERS`."""
 SENIORITY_SINCE = 7
 """Nodes with a lower version give an IPv4 address that two members have published to the lower key."""
 MAX_VERSION = 65_535
@@ -45,9 +45,10 @@ class PayloadKind(bytes, Enum):
     """Signed documents, each after the certificates of its issuers."""
     FULL_STATE = b"S"
     """All documents of the sender, for a node with an empty replica. They are not passed on."""
-    STATE_OUTLINE = b"s"
-    """Comes before `FULL_STATE`. Two numbers of 4 bytes count the payloads that will follow. Then the IPv4 numbers that
-    are taken may follow, 2 bytes each: see `membership.first_state`."""
+    STATE_PART = b"s"
+    """The same, but the first item says which part of the state this is: see `membership.first_state.Part`."""
+    TAKEN_NUMBERS = b"n"
+    """Comes before a state of several parts. One item has the IPv4 numbers that nodes have published, 2 bytes each."""
     ROOT_DIGEST = b"R"
     """The digest of the sender's whole replica, 8 bytes. It begins a repair."""
     RANGE_DIGESTS = b"P"

@@ -34,7 +34,7 @@ from smeg.errors import RemoteError
 from smeg.membership import history
 from smeg.membership.admission import Admission, refusal_payloads
 from smeg.membership.clocks import Clocks
-from smeg.membership.first_state import FirstState, read_outline
+from smeg.membership.first_state import FirstState, Part, read_numbers, read_part
 from smeg.membership.introductions import MAX_INTRODUCTION_ITEMS, current_records, introduced_member, proof_of_removal
 from smeg.membership.ledger import DOUBLE_COUNTER, Ledger, LedgerChanges
 from smeg.membership.range_digest import EMPTY
@@ -197,11 +197,13 @@ class Membership(Scheduled):
             if kind is PayloadKind.INTRODUCTION and items:
                 return self._answer_introduction(message, items[0], items[1:MAX_INTRODUCTION_ITEMS], now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
-        if kind is PayloadKind.STATE_OUTLINE:
-            self._first_state.add_outline(message.curve, read_outline(items), now)
+        if kind is PayloadKind.TAKEN_NUMBERS:
+            self._first_state.add_numbers(read_numbers(items))
             return []
+        if kind is PayloadKind.STATE_PART:
+            return self._receive_state(message, read_part(items), items[1:], now)
         if kind is PayloadKind.FULL_STATE:
-            return self._receive_state(message, items, now)
+            return self._receive_state(message, None, items, now)
         self._first_state.add_other_message(message.curve)
         if kind is PayloadKind.DOCUMENTS:
             return self._receive_documents(items, message.sender, now)
@@ -225,14 +227,17 @@ class Membership(Scheduled):
             out += self._send(sender, answer) if self._may_answer(sender, answer, now) else []
         return out + self._announce_first_members(now)
 
-    def _receive_state(self, message: m.Received, items: list[bytes], now: float) -> list[Message]:
+    def _receive_state(self, message: m.Received, part: Part | None, items: list[bytes], now: float) -> list[Message]:
         """These documents are not passed on, because the neighbours have them already."""
         state, sender = self._first_state, message.curve
         # The members so far are certain, and the next ones will be held back.
-        out = self._announce(Schedule(now)) if state.may_mislead(sender) and not state.is_misleading else []
-        changes = self.ledger.accept_documents(items, self._wall(), now)
+        out = self._announce(Schedule(now)) if state.may_mislead(part) and not state.is_misleading else []
+        early = state.pop_early(sender, part) if part is not None else []
+        changes = self.ledger.accept_documents([*items, *early], self._wall(), now)
         out += self._react(changes, message.sender, now)
-        if state.add_payload(sender, len(message.payload), bool(changes.annexes), now):
+        if part is not None:
+            state.add_part(sender, part, changes.waiting, now)
+        elif state.add_unnumbered(sender, len(message.payload), bool(changes.annexes), now):
             out += self._send_to_curve(sender, m.Channel.MEMBERSHIP, [pack(PayloadKind.ROOT_DIGEST, [EMPTY])])
         return out + self._announce_first_members(now)
 
@@ -364,7 +369,7 @@ class Membership(Scheduled):
 
     def _announce_members(self) -> list[Message]:
         roster, state = self.ledger.roster, self._first_state
-        basis = roster.version, state.arrival, state.is_misleading
+        basis = roster.version, state.arrival, state.is_misleading, state.numbers is None
         if basis == self._announced_basis:
             return []
         self._announced_basis = basis

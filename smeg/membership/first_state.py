@@ -1,72 +1,82 @@
 """The first state: all documents of a mesh, for a node that has joined or has lost its database.
 
 They fill many payloads, and a part of them can mislead: a node seems to be a member until its eviction arrives, and an
-IPv4 address seems to be free. So the sender puts the present members first, and says beforehand what will follow
-(`Outline`). The receiver (`FirstState`) uses these members at once. It holds all others back until it has everything.
+IPv4 address seems to be free. So the sender puts the present members first, and says in each payload which part of the
+state it is (`Part`). The receiver uses these members at once. It holds all others back until it has everything.
 
-Releases 1 to 3 send no outline, and send removals after all records. Of their state only the sender itself counts at
-once, and the others when the removals are over.
+Releases 1 to 3 do not number the parts, and send removals after all records. Of their state only the sender itself
+counts at once, and the others when the removals are over.
 """
 
 from __future__ import annotations
 
 import struct
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.documents.signing import MAX_DOCUMENT
 from smeg.errors import RemoteError
 from smeg.membership.ledger import Ledger
+from smeg.membership.range_digest import DIGEST_BYTES
 from smeg.model import ipv4
 from smeg.model.arrival import Arrival
 from smeg.schedule import Schedule
-from smeg.wire import MAX_PAYLOAD, OUTLINE_SINCE, PayloadKind, expect, pack
+from smeg.wire import MAX_PAYLOAD, STATE_PARTS_SINCE, PayloadKind, expect, pack
 
 INTERRUPTED_AFTER = 5.0
 """seconds without a payload."""
 OVERDUE_AFTER = 10.0
 """seconds after the first interruption in which other members are asked."""
-_COUNTS = struct.Struct(">II")
+_PART = struct.Struct(f">{DIGEST_BYTES}sHHH")
+_MOST_PARTS = 0xFFFF
+_MOST_EARLY = 16_384
+"""documents that are kept because their part has overtaken the one with their certificates."""
 _MOST_NUMBERS = 25_000
-"""IPv4 numbers that fit into an outline."""
+"""IPv4 numbers that fit into a payload."""
 _FULL_PAYLOAD = MAX_PAYLOAD - 3 * MAX_DOCUMENT
 """bytes. A smaller payload had room for another record with its certificates, so it is the last one."""
 
 
 @dataclass(frozen=True, slots=True)
-class Outline:
-    """The items of `STATE_OUTLINE`."""
+class Part:
+    """The first item of `STATE_PART`."""
 
+    state: bytes
+    """The digest of the sender's replica. Parts of different states do not add up."""
+    index: int
     of_members: int
-    """The number of payloads at the beginning that have no records but those of members."""
+    """The number of parts at the beginning that have no records but those of members."""
     total: int
-    """The number of all payloads; 0 if the sender still waits for documents itself."""
-    numbers: frozenset[int] | None = None
-    """The IPv4 numbers that are taken. With them, the receiver can choose its own before the annexes arrive."""
+    """The number of all parts; 0 if the sender still waits for documents itself."""
 
-    def packed(self) -> bytes:
-        numbers = [] if self.numbers is None else [struct.pack(f">{len(self.numbers)}H", *sorted(self.numbers))]
-        return pack(PayloadKind.STATE_OUTLINE, [_COUNTS.pack(self.of_members, self.total), *numbers])
+    def with_documents(self, payload: bytes) -> bytes:
+        """This part with the items of another payload."""
+        header = _PART.pack(self.state, self.index, self.of_members, self.total)
+        return pack(PayloadKind.STATE_PART, [header]) + payload[1:]
 
 
-def read_outline(items: list[bytes]) -> Outline:
-    """Further items are ignored. Raises `RemoteError`."""
-    (counts,) = expect(items[:1], _COUNTS.size)
-    of_members, total = _COUNTS.unpack(counts)
-    if len(items) < 2:
-        return Outline(of_members, total)
-    if len(items[1]) % 2:
+def read_part(items: list[bytes]) -> Part:
+    """Raises `RemoteError`."""
+    return Part(*_PART.unpack(*expect(items[:1], _PART.size)))
+
+
+def read_numbers(items: list[bytes]) -> frozenset[int]:
+    """The items of `TAKEN_NUMBERS`. Raises `RemoteError`."""
+    (packed,) = expect(items, None)
+    if len(packed) % 2:
         raise RemoteError("malformed", "the list of IPv4 numbers has the wrong length")
-    return Outline(of_members, total, frozenset(struct.unpack(f">{len(items[1]) // 2}H", items[1])))
+    return frozenset(struct.unpack(f">{len(packed) // 2}H", packed))
 
 
 @dataclass(slots=True)
 class _Transfer:
-    outline: Outline | None
+    state: bytes | None
     """None if the sender is of an earlier release."""
-    received: int = 0
-    """payloads."""
+    received: set[int] = field(default_factory=set)
+    """The indexes of the parts."""
+    early: list[bytes] = field(default_factory=list)
+    """Documents that have to wait for an earlier part."""
 
 
 class FirstState:
@@ -79,7 +89,7 @@ class FirstState:
         self.is_misleading = False
         """Whether the roster may have members whose removals are still to come."""
         self.numbers: frozenset[int] | None = None
-        """The IPv4 numbers from an outline, until the state is complete."""
+        """The IPv4 numbers that a sender has listed, until the state is complete."""
         self._transfers: dict[bytes, _Transfer] = {}
         self._interrupted_at: float | None = None
         self._overdue_at: float | None = None
@@ -89,19 +99,22 @@ class FirstState:
     def payloads_for(self, asker: Member) -> list[bytes]:
         """All documents of the mesh."""
         ledger = self._ledger
-        of_members, others = ledger.repair.full_state((self._own, asker.key), ledger.roster.members)
+        of_members, others = ledger.repair.full_state((self._own, asker.key), ledger.roster.members, _PART.size + 2)
         payloads = [*of_members, *others]
-        if asker.record.protocol < OUTLINE_SINCE:
+        if asker.record.protocol < STATE_PARTS_SINCE or len(payloads) > _MOST_PARTS:
             return payloads
-        if self.arrival.is_awaited:
-            return [Outline(0 if self.is_misleading else len(of_members), 0).packed(), *payloads]
-        numbers = self._numbers_for(asker.key) if len(payloads) > 1 else None
-        return [Outline(len(of_members), len(payloads), numbers).packed(), *payloads]
+        counts = 0 if self.is_misleading else len(of_members), 0 if self.arrival.is_awaited else len(payloads)
+        state = ledger.replica.digest.of()
+        parts = [Part(state, index, *counts).with_documents(payload) for index, payload in enumerate(payloads)]
+        return [*self._taken_numbers(asker.key), *parts] if len(parts) > 1 else parts
 
-    def _numbers_for(self, asker: NodeKey) -> frozenset[int] | None:
-        """None if the asker has a number from before it lost its database: it has to wait for that annex."""
+    def _taken_numbers(self, asker: NodeKey) -> list[bytes]:
+        """With this list, the asker can choose its IPv4 number before the annexes arrive. If it has a number from
+        before it lost its database, it has to wait for that annex instead."""
         published = ipv4.published(self._ledger.replica.annexes)
-        return None if asker in published or len(published) > _MOST_NUMBERS else frozenset(published.values())
+        if self.arrival is not Arrival.COMPLETE or asker in published or len(published) > _MOST_NUMBERS:
+            return []
+        return [pack(PayloadKind.TAKEN_NUMBERS, [struct.pack(f">{len(published)}H", *sorted(published.values()))])]
 
     # Receiving.
 
@@ -120,44 +133,59 @@ class FirstState:
         holders = map(self._ledger.roster.members.holder, self._transfers)
         return [holder for holder in holders if holder is not None]
 
-    def add_outline(self, sender: bytes, outline: Outline, now: float) -> None:
+    def add_numbers(self, numbers: frozenset[int]) -> None:
         if self.arrival is not Arrival.COMPLETE:
-            self._transfers[sender] = _Transfer(outline)
-            self.numbers = outline.numbers
-            self._note_progress(now)
+            self.numbers = numbers
 
-    def may_mislead(self, sender: bytes) -> bool:
-        """Whether the next payload of this sender may have records of nodes that are not members."""
-        if not self.arrival.is_awaited:
-            return False
+    def may_mislead(self, part: Part | None) -> bool:
+        """Whether a part may have records of nodes that are not members. Those of earlier releases are None."""
+        return self.arrival.is_awaited and (part is None or part.index >= part.of_members)
+
+    def pop_early(self, sender: bytes, part: Part) -> list[bytes]:
+        """The documents of later parts that may have waited for this one."""
         transfer = self._transfers.get(sender)
-        return transfer is None or transfer.outline is None or transfer.received >= transfer.outline.of_members
+        if transfer is None or part.index > max(transfer.received):
+            return []
+        early, transfer.early = transfer.early, []
+        return early
 
-    def add_payload(self, sender: bytes, size: int, has_annexes: bool, now: float) -> bool:
-        """The ledger has taken a payload of `size` bytes. Returns whether the sender has to be asked something, because
-        only its answer will show where the state ends."""
+    def add_part(self, sender: bytes, part: Part, waiting: list[bytes], now: float) -> None:
+        """The ledger has taken a part, except for the documents in `waiting`."""
+        if self.arrival is Arrival.COMPLETE:
+            return
+        transfer = self._continue(sender, part, now)
+        transfer.received.add(part.index)
+        transfer.early += waiting[: _MOST_EARLY - len(transfer.early)]
+        if len(transfer.received) == part.total:
+            self.completed()
+
+    def add_unnumbered(self, sender: bytes, size: int, has_annexes: bool, now: float) -> bool:
+        """The ledger has taken a payload of `size` bytes from an earlier release. Returns whether the sender has to be
+        asked something, because only its answer will show where the state ends."""
         if self.arrival is Arrival.COMPLETE:
             return False
-        self.is_misleading |= self.may_mislead(sender)
-        self._note_progress(now)
-        transfer = self._transfers.setdefault(sender, _Transfer(None))
-        transfer.received += 1
-        if transfer.outline is not None:
-            if transfer.received == transfer.outline.total:
-                self.completed()
-            return False
+        transfer = self._continue(sender, None, now)
+        transfer.received.add(len(transfer.received))
         if size < _FULL_PAYLOAD:
             self.completed()
             return False
         if has_annexes:
             self.is_misleading = False
-        return transfer.received == 1
+        return len(transfer.received) == 1
 
     def add_other_message(self, sender: bytes) -> None:
         """A sender queues its whole state at once, so its next message comes after the end."""
         transfer = self._transfers.get(sender)
-        if transfer is not None and transfer.outline is None:
+        if transfer is not None and transfer.state is None:
             self.completed()
+
+    def _continue(self, sender: bytes, part: Part | None, now: float) -> _Transfer:
+        self.is_misleading |= self.may_mislead(part)
+        self._note_progress(now)
+        state = part.state if part is not None else None
+        if sender not in self._transfers or self._transfers[sender].state != state:
+            self._transfers[sender] = _Transfer(state)
+        return self._transfers[sender]
 
     def _note_progress(self, now: float) -> None:
         if self.arrival.is_awaited:

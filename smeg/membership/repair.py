@@ -86,9 +86,12 @@ class Repair:
         bundles = [*self._admin_bundles(admin_documents, sent), *self._record_bundles(keys, sent)]
         return _payloads(PayloadKind.DOCUMENTS, [*bundles, *self._annex_bundles(keys)])
 
-    def full_state(self, first: Iterable[NodeKey], members: Collection[NodeKey]) -> tuple[list[bytes], list[bytes]]:
+    def full_state(
+        self, first: Iterable[NodeKey], members: Collection[NodeKey], spare: int = 0
+    ) -> tuple[list[bytes], list[bytes]]:
         """All documents of the mesh, for a node that knows nothing: the payloads with no records but those of
-        `members`, and the others. The members in `first` come first."""
+        `members`, and the others. The members in `first` come first. Each payload has room for `spare` bytes
+        more, and for one more item."""
         sent = set[bytes]()
         ahead = [key for key in dict.fromkeys(first) if key in members]
         behind = [key for key in self._replica if key in members and key not in ahead]
@@ -108,7 +111,10 @@ class Repair:
             *self._admin_bundles(rest, sent),
         ]
         others = [*self._record_bundles(former, sent), *self._annex_bundles(former)]
-        return _payloads(PayloadKind.FULL_STATE, of_members), _payloads(PayloadKind.FULL_STATE, others)
+        limits = MAX_ITEMS - 1, MAX_PAYLOAD - spare
+        return _payloads(PayloadKind.FULL_STATE, of_members, *limits), _payloads(
+            PayloadKind.FULL_STATE, others, *limits
+        )
 
     def credentials_of(self, invite: bytes) -> list[bytes]:
         """All credentials of an invitation, including those that no record names."""
@@ -244,8 +250,10 @@ class Repair:
         return list(dict.fromkeys(key for prefix in prefixes for key in self._replica.digest.listing(prefix.hex())))
 
 
-def _payloads(kind: PayloadKind, bundles: Iterable[list[bytes]], max_items: int = MAX_ITEMS) -> list[bytes]:
-    """Pack documents into as many payloads as are needed. None is larger than `MAX_PAYLOAD` or has more than
+def _payloads(
+    kind: PayloadKind, bundles: Iterable[list[bytes]], max_items: int = MAX_ITEMS, max_bytes: int = MAX_PAYLOAD
+) -> list[bytes]:
+    """Pack documents into as many payloads as are needed. None is larger than `max_bytes` or has more than
     `max_items` items. A bundle is never divided: the receiver could not use the first half, and would have to ask for
     all its ancestors."""
     payloads: list[bytes] = []
@@ -253,7 +261,7 @@ def _payloads(kind: PayloadKind, bundles: Iterable[list[bytes]], max_items: int 
     size = 1
     for bundle in bundles:
         more = sum(len(item) + _ITEM_OVERHEAD for item in bundle)
-        if waiting and (size + more > MAX_PAYLOAD or len(waiting) + len(bundle) > max_items):
+        if waiting and (size + more > max_bytes or len(waiting) + len(bundle) > max_items):
             payloads.append(pack(kind, waiting))
             waiting = []
             size = 1

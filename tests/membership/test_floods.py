@@ -7,12 +7,19 @@ from functools import cache
 from random import Random
 
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
+from smeg import messages as m
+from smeg.documents.admin_documents import confirmation_part
 from smeg.documents.verifier import Verifier
+from smeg.membership import chain
 from smeg.membership.chain import USES_SLACK
 from smeg.membership.ledger import RECORDS_BURST
 from smeg.membership.roster import Verdict
+from smeg.wire import PayloadKind, pack, unpack
 from tests.builders import WALL, MadeMesh, Node, NodeLedger
+from tests.membership import cores
 
 MESH = MadeMesh("flood")
 FOUNDER = MESH.founder()
@@ -58,6 +65,52 @@ def test_replicas_keep_the_same_users_whatever_arrived_first(seed: int, confirme
     assert len(first.replica.records) <= 1 + MOST + len(some)
     if confirmed:
         assert all(first.roster.verdict(node.key, WALL) is Verdict.MEMBER for node in some)
+
+
+@settings(max_examples=40, deadline=None)
+@given(
+    st.lists(st.tuples(st.integers(0, 1), st.integers(0, 20), st.integers(1, 4)), min_size=6, max_size=16), st.randoms()
+)
+def test_replicas_become_equal_whoever_vouches_for_whom(plan: list[tuple[int, int, int]], random: Random) -> None:
+    """Each entry of the plan is a node: its token, the node that has admitted it, and its serial number. An admin
+    confirms some nodes, and later only a part of them. The room is smaller than usual, so that few nodes fill it."""
+    invites, nodes = (MESH.invite("left"), MESH.invite("right")), [FOUNDER]
+    for number, (invite, by, serial) in enumerate(plan):
+        nodes.append(MESH.joined(f"node {number}", invites[invite], nodes[by % len(nodes)], serial, proven=False))
+    confirmed = random.sample(nodes[1:], random.randint(0, 4))
+    lists = MESH.confirm(confirmed, 1), MESH.confirm([*confirmed[:1], *in_the_same_lists(confirmed[1:])], 2)
+    messages = [*(node.documents() for node in nodes), *([MESH.admin.raw, *(d.raw for d in each)] for each in lists)]
+    ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id), NodeLedger(MESH.id)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(chain, "USES_SLACK", 1)
+        for ledger in ledgers:
+            for documents in random.sample(messages, random.randint(0, len(messages))):
+                ledger.take(documents)
+        exchanged(*ledgers)
+    assert all(each.replica == ledgers[0].replica and each.members == ledgers[0].members for each in ledgers)
+
+
+def in_the_same_lists(nodes: list[Node]) -> list[Node]:
+    """Other nodes that are confirmed in the same lists as these, so that their lists replace those."""
+    return [
+        next(other for other in users() if confirmation_part(other.key) == confirmation_part(node.key))
+        for node in nodes
+    ]
+
+
+def test_a_member_that_was_flooded_with_certificates_alone_passes_them_to_one_that_disagrees() -> None:
+    invite, flooded, other = cores.MESH.invite("bare"), cores.core(), cores.core(own=cores.TALKER)
+    guest = cores.MESH.joined("guest", invite, cores.OWN, serial=9, proven=False)
+    other.ledger.accept_documents(guest.documents(), WALL)
+    for number in range(MOST):
+        made_up = cores.MESH.joined(f"made up {number}", invite, cores.OWN, serial=1, proven=False)
+        flooded.ledger.accept_documents(made_up.certificates, WALL)
+    offer = cores.received(cores.TALKER, pack(PayloadKind.DOCUMENTS, guest.documents()))
+    for answer in flooded.handle(offer, 1.0):
+        if isinstance(answer, m.SendMember):
+            other.ledger.accept_documents(unpack(answer.payload)[1], WALL, 1.0)
+    assert other.ledger.replica == flooded.ledger.replica
+    assert flooded.handle(offer, 1.1) == [], "but not again at once"
 
 
 def test_the_earliest_users_of_a_flooded_token_stay() -> None:

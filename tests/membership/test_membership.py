@@ -52,9 +52,8 @@ def test_the_initial_state_is_stored_but_not_spread() -> None:
 
 def test_an_introduction_with_an_empty_digest_is_answered_with_the_whole_state() -> None:
     out = core().handle(introduction_of(OTHERS[0]), 1.0)
-    outline, *payloads = [unpack(message.payload) for message in out if isinstance(message, m.SendStranger)]
-    assert outline[0] is PayloadKind.STATE_OUTLINE
-    assert {kind for kind, _ in payloads} == {PayloadKind.FULL_STATE}
+    payloads = [unpack(message.payload) for message in out if isinstance(message, m.SendStranger)]
+    assert {kind for kind, _ in payloads} == {PayloadKind.STATE_PART}
     documents = [raw for _, items in payloads for raw in items]
     for node in (OWN, TALKER):
         # Each record directly follows its certificates, so the newcomer knows another member as soon as it has read

@@ -74,3 +74,9 @@ def test_if_two_members_publish_one_number_the_lower_key_keeps_it() -> None:
         for node, number in ((high, 7), (low, 7), (middle, 8), (stranger, 9))
     }
     assert ipv4.numbers({low, middle, high}, annexes) == {low: 7, middle: 8}
+
+
+def test_the_last_free_number_is_found_and_then_there_is_none() -> None:
+    key, taken = node_key(Secret(bytes(32))), set(range(1, 1 << 15))
+    assert ipv4.choose(key, 5, taken) == 0
+    assert ipv4.choose(key, 5, taken - {12_345}) == 12_345

@@ -1,0 +1,60 @@
+"""Newcomers whose keys draw the IPv4 numbers of members join a simulated mesh."""
+
+from __future__ import annotations
+
+import pytest
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.model.arrival import Arrival
+from tests.local.addressed_mesh import AddressedMesh
+from tests.local.worlds import codes, only_via
+
+
+@pytest.mark.parametrize(
+    ("members", "newcomers"), [(45, 5), pytest.param(1000, 300, marks=[pytest.mark.long, pytest.mark.timeout(3600)])]
+)
+def test_no_member_loses_its_address_to_a_crowd_of_newcomers(members: int, newcomers: int) -> None:
+    world = AddressedMesh(members, newcomers)
+    token = world.begin()
+    for host in world.newcomers:
+        host.join(token)
+    world.run(12.0)
+    assert world.moved() == []
+    assert world.agree(world.hosts)
+    taken = {host.addresses[0] for host in world.members}
+    assert not any(taken.intersection(host.addresses) for host in world.newcomers), "not even for a moment"
+
+
+@pytest.mark.parametrize("payloads", [0, 2])
+def test_a_newcomer_gets_everything_although_its_peer_dies_halfway(
+    payloads: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The token names no other peer if the newcomer gets some members. The first payload lists the numbers."""
+    world = AddressedMesh(45, 1, heartbeat_interval=10.0)
+    token, peer, (newcomer,) = world.begin(), world.members[0], world.newcomers
+    send, sent = world.network.send, []
+
+    def send_until_death(source: object, target: object, mesh: str, channel: m.Channel, payload: bytes) -> None:
+        if source is peer.station and target is newcomer.station and channel is m.Channel.MEMBERSHIP:
+            sent.append(payload)
+            if len(sent) > payloads:
+                world.runtime.at(world.runtime.time + 0.5, peer.crash)
+                return
+        send(source, target, mesh, channel, payload)
+
+    def note_arrival(message: Message) -> None:
+        if isinstance(message, m.MembersChanged):
+            arrivals.append(message.arrival)
+
+    arrivals: list[Arrival] = []
+    newcomer.heard = note_arrival
+    monkeypatch.setattr(world.network, "send", send_until_death)
+    newcomer.join(only_via(peer, token) if payloads == 2 else token)
+    world.run(12.0)
+    assert len(sent) > payloads
+    assert arrivals[-1] is Arrival.COMPLETE
+    assert world.moved() == []
+    assert len(newcomer.addresses) == 1
+    assert world.agree(world.hosts[1:])
+    assert "ipv4-changed" not in codes(newcomer)

@@ -1,0 +1,161 @@
+"""A newcomer receives the documents of a mesh, and never counts a node as a member that is none."""
+
+from __future__ import annotations
+
+from functools import cache
+from random import Random
+
+import pytest
+
+from smeg import messages as m
+from smeg.documents.records import OwnRecord
+from smeg.errors import RemoteError
+from smeg.membership.core import Membership
+from smeg.membership.first_state import INTERRUPTED_AFTER, OVERDUE_AFTER, FirstState, read_numbers, read_part
+from smeg.membership.ledger import Ledger
+from smeg.model.arrival import Arrival
+from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack, unpack
+from tests.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger
+
+MESH = MadeMesh("first state")
+PEER, NEWCOMER = MESH.founder("peer"), MESH.founder("newcomer")
+
+
+@cache
+def past() -> NodeLedger:
+    """A mesh with members, and with nodes that have left, were evicted, are orphaned, or are in quarantine."""
+    ledger, wide, narrow = NodeLedger(MESH.id), MESH.invite("wide", uses=500), MESH.invite("narrow", uses=45)
+
+    def joined(name: str, count: int, invite: Invite = wide, by: Node = PEER) -> list[Node]:
+        nodes = [MESH.joined(f"{name} {number}", invite, by, proven=False) for number in range(count)]
+        ledger.take(raw for node in nodes for raw in node.documents())
+        return nodes
+
+    ledger.take([*PEER.documents(), *NEWCOMER.documents()])
+    members = joined("member", 60)
+    ledger.take(node.annex("ipv4", 2, b"%d" % number).raw for number, node in enumerate(members, 1))
+    ledger.take(node.leave(2).raw for node in joined("left", 40))
+    evicted = joined("evicted", 10)
+    joined("orphan", 10, by=evicted[0])
+    ledger.take(MESH.evict(node).raw for node in evicted)
+    joined("quarantined", 46, narrow)
+    assert len(ledger.members) == 62
+    return ledger
+
+
+def todays_state() -> list[bytes]:
+    return FirstState(PEER.key, past().ledger).payloads_for(past().members[NEWCOMER.key])
+
+
+def state_of_release_3() -> list[bytes]:
+    replica, chain = past().replica, past().ledger.chain
+    records = [record.raw for record in replica.records.values()]
+    removes = [each.raw for each in (*replica.admin_documents.values(), *replica.leaves.values())]
+    annexes = [annex.raw for node in replica for annex in replica.sorted_annexes(node)]
+    bundles = [bundle for _, bundle in chain.bundles(chain.credentials)]
+    groups = ([raw for bundle in bundles[at : at + 50] for raw in bundle] for at in range(0, len(bundles), 50))
+    certificates = [pack(PayloadKind.FULL_STATE, group) for group in groups]
+    # Unreadable documents fill each payload, as those of a large mesh would.
+    padded = [payload + pack(PayloadKind.FULL_STATE, [bytes(40_000)])[1:] for payload in certificates]
+    return [*padded, *chunks(PayloadKind.FULL_STATE, [*records, *removes, *annexes, *[bytes(8000)] * 7])]
+
+
+class Newcomer:
+    def __init__(self) -> None:
+        node, ledger = NEWCOMER, Ledger(MESH.id, VERIFIER)
+        keys = node.key, node.identity, node.curve
+        self.core = Membership(MESH.id, *keys, ledger, Random(1), lambda: WALL, 1e6, node.documents(), True)
+        self.out = self.core.begin(0.0)
+
+    def receive(self, *payloads: bytes, channel: m.Channel = m.Channel.MEMBERSHIP) -> None:
+        curve = past().members[PEER.key].certified.curve
+        for payload in payloads:
+            self.out += self.core.handle(m.Received(MESH.id, channel, None, curve, payload), 0.0)
+            self.out += self.core.settle(0.0)
+
+    def snapshots(self) -> list[m.MembersChanged]:
+        return [message for message in self.out if isinstance(message, m.MembersChanged)]
+
+    def wait(self, until: float) -> Arrival:
+        self.out += self.core.settle(until)
+        return self.snapshots()[-1].arrival
+
+    def saw_only_members(self) -> bool:
+        return all(snapshot.members.keys() <= past().members.keys() for snapshot in self.snapshots())
+
+
+def test_the_members_come_first_and_nobody_else_ever_counts() -> None:
+    newcomer, (numbers, first, *rest) = Newcomer(), todays_state()
+    newcomer.receive(numbers, first)
+    snapshot = newcomer.snapshots()[-1]
+    assert PEER.key in snapshot.members
+    assert len(snapshot.members) > 20
+    assert (snapshot.arrival, snapshot.taken_numbers) == (Arrival.UNDER_WAY, set(range(1, 61)))
+    newcomer.receive(*rest)
+    assert newcomer.saw_only_members()
+    assert newcomer.snapshots()[-1].arrival is Arrival.COMPLETE
+    assert newcomer.snapshots()[-1].members.keys() == past().members.keys()
+    assert newcomer.core.ledger.replica == past().replica
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_parts_may_overtake_each_other_and_come_twice(seed: int) -> None:
+    newcomer, payloads = Newcomer(), todays_state()
+    assert max(map(len, payloads)) <= MAX_PAYLOAD
+    last, *others = Random(seed).sample(payloads[1:], len(payloads) - 1)
+    newcomer.receive(*others, others[0])
+    assert newcomer.snapshots()[-1].arrival is Arrival.UNDER_WAY
+    newcomer.receive(last)
+    assert newcomer.saw_only_members()
+    assert newcomer.snapshots()[-1].arrival is Arrival.COMPLETE
+    assert newcomer.core.ledger.replica == past().replica
+
+
+def test_the_state_from_release_3_counts_when_its_removals_are_over() -> None:
+    newcomer, (*most, last) = Newcomer(), state_of_release_3()
+    newcomer.receive(*most[:-1])
+    assert newcomer.snapshots()[-1].members.keys() <= {PEER.key, NEWCOMER.key}
+    newcomer.receive(most[-1], last, pack(PayloadKind.RANGE_DIGESTS, []))
+    assert newcomer.saw_only_members()
+    assert newcomer.snapshots()[-1].arrival is Arrival.COMPLETE
+    assert newcomer.snapshots()[-1].members.keys() == past().members.keys()
+
+
+def test_a_newcomer_of_release_3_gets_the_payloads_that_it_knows_and_no_record_before_its_removal() -> None:
+    member = past().members[NEWCOMER.key]
+    old = NodeLedger(MESH.id)
+    old.take([*NEWCOMER.certificates, NEWCOMER.record(1, OwnRecord("old", protocol=6)).raw])
+    for payloads in (
+        FirstState(PEER.key, past().ledger).payloads_for(old.members[member.key]),
+        past().ledger.repair.documents(past().replica),
+    ):
+        ledger = NodeLedger(MESH.id)
+        for kind, items in map(unpack, payloads):
+            assert kind in (PayloadKind.FULL_STATE, PayloadKind.DOCUMENTS)
+            ledger.take(items)
+            assert ledger.members.keys() <= {*past().members, *past().roster.quarantined}
+        assert ledger.replica == past().replica
+
+
+def test_a_lost_payload_is_noticed_and_waited_for_only_so_long() -> None:
+    newcomer, (numbers, first, _, *rest) = Newcomer(), todays_state()
+    newcomer.receive(numbers, first, *rest)
+    assert newcomer.wait(INTERRUPTED_AFTER - 0.1) is Arrival.UNDER_WAY
+    assert newcomer.wait(INTERRUPTED_AFTER) is Arrival.INTERRUPTED
+    assert newcomer.wait(INTERRUPTED_AFTER + OVERDUE_AFTER) is Arrival.OVERDUE
+    newcomer.receive(*todays_state())
+    assert newcomer.snapshots()[-1].arrival is Arrival.COMPLETE
+
+
+def test_a_peer_that_lacks_documents_lets_nobody_in() -> None:
+    newcomer = Newcomer()
+    newcomer.receive(pack(PayloadKind.JOIN_REQUEST, []), channel=m.Channel.JOIN)
+    (answer,) = (unpack(each.payload) for each in newcomer.out if isinstance(each, m.SendStranger))
+    assert (answer[0], answer[1][0]) == (PayloadKind.REFUSED, b"no-authority")
+
+
+@pytest.mark.parametrize("items", [[], [bytes(7)], [bytes(3), b""]])
+def test_broken_parts_and_lists_are_refused(items: list[bytes]) -> None:
+    for read in (read_part, read_numbers):
+        with pytest.raises(RemoteError):
+            read(items)

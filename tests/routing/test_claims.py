@@ -1,0 +1,212 @@
+"""Two members have published the same IPv4 number or range, as after a partition. The later one gives way."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from ipaddress import IPv4Network
+
+import pytest
+
+from smeg import messages as m
+from smeg.documents.keys import NodeKey
+from smeg.model import ipv4, seniority, shares
+from smeg.model.arrival import Arrival
+from smeg.model.members import Members
+from smeg.model.route_policy import RoutePolicy
+from smeg.model.shares import Share
+from smeg.routing.claims import PATIENCE
+from smeg.routing.core import RoutingTable
+from smeg.routing.mesh_ipv4 import REPORTED_FOR
+from tests.builders import WALL, grant
+from tests.routing.routed_meshes import Daemon, Meshes
+
+OFFICE = IPv4Network("192.168.1.0/24")
+CHOSEN = IPv4Network("10.201.0.0/24")
+MAY = grant(prefixes=("::ffff:0:0/96",))
+NEEDS_IPV4 = RoutePolicy(ipv4=True)
+
+
+class Rivals(Meshes):
+    """One mesh. The members in `release_3` have that version in their records."""
+
+    def __init__(self) -> None:
+        super().__init__("a")
+        self.id = self["a"].id
+        self.release_3: set[NodeKey] = set()
+
+    def members(self, mesh: str) -> Members:
+        members = super().members(mesh)
+        old = (members[key] for key in self.release_3)
+        return members.change({each.key: replace(each, record=replace(each.record, protocol=6)) for each in old})
+
+    def two(self, first_is_lower: bool, *policies: RoutePolicy) -> tuple[Daemon, Daemon]:
+        """Two daemons that are off."""
+        daemons = sorted((self.add(name, "a", given=MAY) for name in ("x", "y")), key=lambda daemon: daemon.key)
+        first, second = daemons if first_is_lower else daemons[::-1]
+        for daemon, policy in zip((first, second), policies or (NEEDS_IPV4, NEEDS_IPV4), strict=True):
+            daemon.table, daemon.alive = RoutingTable(daemon.key, policy, lambda: WALL), False
+        return first, second
+
+    def start_apart(self, *daemons: Daemon) -> None:
+        """Start the daemons a minute after each other, each without the annexes of the others. Then they meet."""
+        published = {}
+        for daemon in daemons:
+            self.annexes[self.id], daemon.alive = {}, True
+            self.wait()
+            self.wait(60)
+            published |= self.annexes[self.id]
+            daemon.alive = False
+        self.annexes[self.id] = published
+        for daemon in daemons:
+            daemon.alive = True
+
+    def number(self, daemon: Daemon) -> int:
+        return daemon.advertisements[self.id].number
+
+    def numbers(self) -> dict[NodeKey, int]:
+        return ipv4.numbers(self.members(self.id), self.annexes[self.id])
+
+    def range(self, daemon: Daemon) -> shares.Range:
+        return daemon.advertisements[self.id].shares[0].range
+
+    def is_contested(self) -> bool:
+        return any(seniority.LABEL in own for own in self.annexes[self.id].values())
+
+
+@pytest.fixture
+def world(monkeypatch: pytest.MonkeyPatch) -> Rivals:
+    """All keys draw the same numbers, beginning with 7."""
+    monkeypatch.setattr(ipv4, "_draw", lambda _, attempt: 7 + attempt)
+    return Rivals()
+
+
+def with_bystander_of_release_3(world: Rivals) -> None:
+    bystander = world.add("old", "a")
+    bystander.alive = False
+    world.release_3.add(bystander.key)
+
+
+@pytest.mark.parametrize("is_mixed", [False, True])
+@pytest.mark.parametrize("earlier_is_lower", [False, True])
+def test_the_later_member_takes_another_number(world: Rivals, earlier_is_lower: bool, is_mixed: bool) -> None:
+    earlier, later = world.two(earlier_is_lower)
+    if is_mixed:
+        with_bystander_of_release_3(world)
+    world.start_apart(earlier, later)
+    assert world.number(earlier) == world.number(later)
+    world.settle()
+    world.wait(2 * PATIENCE)
+    assert world.numbers() == {earlier.key: 7, later.key: 8}
+    assert (earlier.problems.get(world.id), later.problems[world.id]) == (None, ["ipv4-changed"])
+    assert not world.is_contested()
+    world.wait(REPORTED_FOR)
+    assert later.problems[world.id] == []
+
+
+def test_a_later_member_that_was_off_for_a_day_still_gives_way(world: Rivals) -> None:
+    earlier, later = world.two(False)
+    world.start_apart(earlier, later)
+    later.alive = False
+    world.settle()
+    world.wait(86_400)
+    assert world.numbers() == {earlier.key: 7}
+    later.alive = True
+    world.wait()
+    assert world.numbers() == {earlier.key: 7, later.key: 8}
+
+
+def test_a_member_keeps_its_number_through_a_restart_during_the_conflict(world: Rivals) -> None:
+    earlier, later = world.two(False)
+    world.start_apart(earlier, later)
+    earlier.table = RoutingTable(earlier.key, NEEDS_IPV4, lambda: WALL)
+    world.wait()
+    assert world.numbers() == {earlier.key: 7, later.key: 8}
+
+
+@pytest.mark.parametrize("earlier_is_lower", [False, True])
+def test_a_member_gives_way_to_a_lower_key_of_release_3_and_says_so(world: Rivals, earlier_is_lower: bool) -> None:
+    earlier, newcomer = world.two(earlier_is_lower)
+    world.release_3.add(newcomer.key)
+    world.start_apart(earlier)
+    world.publish(world.id, newcomer.key, {ipv4.LABEL: b"7"})
+    world.settle()
+    assert world.number(earlier) == (7 if earlier_is_lower else 8)
+    assert earlier.problems.get(world.id) == (None if earlier_is_lower else ["ipv4-changed"])
+
+
+def test_all_agree_with_release_3_if_the_later_member_has_died(world: Rivals) -> None:
+    earlier, later = world.two(False)
+    with_bystander_of_release_3(world)
+    world.start_apart(earlier, later)
+    later.alive = False
+    world.settle()
+    assert world.number(earlier) == 7
+    assert earlier.table.next_deadline() == pytest.approx(world.now + PATIENCE, abs=1)
+    world.wait(PATIENCE)
+    assert world.numbers() == {earlier.key: 8, later.key: 7}
+
+
+def sharing(site: str, chosen: shares.Range = 0) -> RoutePolicy:
+    return RoutePolicy(shares=(Share(OFFICE, site, chosen),))
+
+
+def sites_with_one_range() -> tuple[str, str]:
+    def drawn(site: str) -> shares.Range:
+        return shares.with_ranges([Share(OFFICE, site)], {})[0].range
+
+    return "oslo", next(site for site in (f"site{number}" for number in range(999)) if drawn(site) == drawn("oslo"))
+
+
+@pytest.mark.parametrize("is_mixed", [False, True])
+@pytest.mark.parametrize("earlier_is_lower", [False, True])
+def test_the_later_site_takes_another_range(earlier_is_lower: bool, is_mixed: bool) -> None:
+    world = Rivals()
+    earlier, later = world.two(earlier_is_lower, *map(sharing, sites_with_one_range()))
+    if is_mixed:
+        with_bystander_of_release_3(world)
+    world.start_apart(earlier, later)
+    before = world.range(earlier)
+    assert world.range(later) == before
+    world.settle()
+    world.wait(2 * PATIENCE)
+    assert world.range(earlier) == before
+    assert world.range(later) not in (0, before)
+    assert (earlier.problems.get(world.id), later.problems[world.id]) == (None, ["range-changed"])
+    assert not world.is_contested()
+
+
+def test_a_chosen_range_waits_until_the_earlier_site_no_longer_has_it() -> None:
+    world = Rivals()
+    earlier, later = world.two(False, sharing("oslo", CHOSEN), sharing("rome", CHOSEN))
+    world.start_apart(earlier)
+    later.alive = True
+    world.wait()
+    assert (world.range(earlier), world.range(later), later.problems[world.id]) == (CHOSEN, 0, ["range-taken"])
+    earlier.table.handle(m.Reconfigured("x", 25, RoutePolicy()), world.now)
+    world.wait()
+    assert (world.range(later), later.problems[world.id]) == (CHOSEN, [])
+
+
+def test_a_newcomer_takes_nothing_before_it_knows_what_is_taken(world: Rivals) -> None:
+    earlier, newcomer = world.two(False, *map(sharing, sites_with_one_range()))
+    world.start_apart(earlier)
+    members, table = world.members(world.id), newcomer.table
+    table.handle(m.MeshStarted(world.id, "a", "", "smeg0"), world.now)
+
+    def published(arrival: Arrival, taken: frozenset[int] | None = None) -> tuple[int, int]:
+        table.handle(m.MembersChanged(world.id, 1, members, arrival=arrival, taken_numbers=taken), world.now)
+        (sent,) = (each for each in table.settle(world.now) if isinstance(each, m.AdvertisementsChanged))
+        return sent.number, len(sent.shares)
+
+    table.handle(m.Reconfigured("y", 25, replace(sharing(sites_with_one_range()[1]), ipv4=True)), world.now)
+    assert published(Arrival.UNDER_WAY) == (0, 0)
+    assert published(Arrival.UNDER_WAY, frozenset({7})) == (8, 0)
+    assert published(Arrival.OVERDUE) == (8, 1)
+
+    # The range was a guess, so the newcomer gives it up however much later it hears of the other.
+    before = world.range(earlier)
+    world.now += 3600
+    earlier.alive, newcomer.alive = False, True
+    world.settle()
+    assert world.range(newcomer) != before
+    assert newcomer.problems.get(world.id) is None
