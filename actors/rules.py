@@ -190,7 +190,7 @@ class RulesActor(Actor):
         if mesh.sent != (interface, version, allowed, arguments):
             number = next(self._numbers)
             mesh.sent, mesh.loading = (interface, version, allowed, arguments), (number, now)
-            wanted = open_filter(interface) if allowed is None else rules_filter(interface, allowed, *arguments)
+            wanted = open_filter(interface, former) if allowed is None else rules_filter(interface, allowed, *arguments)
             yield m.FilterWanted(mesh.id, interface, wanted, number, version, former)
 
     def _loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> None:

@@ -15,6 +15,8 @@ from smeg.model.kernel_routing import Network
 
 MESHES = '"smeg-*"'
 """The interfaces of all meshes, as a pattern in a rule."""
+MIDSTREAM = "tcp flags & (syn | rst) == 0"
+"""The packets of a TCP connection after its beginning."""
 FAMILIES = {4: "ip", 6: "ip6"}
 _SET = re.compile(r"\b(saddr|daddr|iifname) (!= )?@(\w+)")
 

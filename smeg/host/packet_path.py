@@ -10,7 +10,6 @@
 | 6. filter | `_filter`: who may pass through this host. Then `rules_filter.py`: the rules of each mesh. | the same |
 | 7. translate | `_translate_sources` | the same |
 | 8. keep in | `_keep_in`: nothing leaves beside the exit. | the same |
-| 9. ask | `_ask_other_end`: a connection with an unknown beginning counts as one from the mesh. | the same |
 
 The functions in this file write the chains of the table `TABLE`. `layout.py` defines the sets that they name, such as
 `@near`. Three more things are on a host:
@@ -33,7 +32,7 @@ from collections.abc import Iterator
 
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
-from smeg.host.nft_text import FAMILIES, MESHES, TableForBothFamilies, only
+from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, TableForBothFamilies, only
 from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.exits import ANY_DNS_SERVER, DNS_PORT, GOSSIP_DSCP
 from smeg.model.host_plan import MeshOnHost
@@ -63,14 +62,6 @@ _REQUEST, _ANSWER = "ct direction original", "ct direction reply"
 _TCP_OR_UDP = "meta l4proto { tcp, udp }"
 _QUERY = f"{_TCP_OR_UDP} th dport 53"
 _FIT_SEGMENTS = "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
-_MIDSTREAM = "tcp flags & (syn | rst) == 0"
-_PORTS = "tcp sport . tcp dport"
-_UNSEEN = "unseen_ports"
-_SERVING = ("own", "offered")
-_UNSEEN_SET = (
-    f"  set {_UNSEEN} {{ type inet_service . inet_service; size 65535; flags dynamic, timeout; timeout 3m; }}\n"
-)
-"""The time is longer than TCP ever waits before it repeats a packet."""
 Chains = Iterator[tuple[str, str, list[str]]]
 """The name, the hook and the rules of each chain."""
 
@@ -87,14 +78,14 @@ def packet_path(layout: Layout) -> str:
     table = TableForBothFamilies(layout.networks(), interfaces)
     steps = (
         _guard_addresses, _remember_requests, _translate_destinations, _mark_arriving, _mark_own, _filter,
-        _translate_sources, _keep_in, _ask_other_end,
+        _translate_sources, _keep_in,
     )  # fmt: skip
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
         if name not in EXIT_CHAINS or 4 in layout.kept_in:
             table.add_chain(name, hook, rules)
         elif layout.kept_in and any(rules):
             table.add_chain(name, hook, [f"{only(4)} accept", *rules])
-    return _UNSEEN_SET + table.text()
+    return table.text()
 
 
 def _guard_addresses(layout: Layout) -> Chains:
@@ -213,7 +204,7 @@ def _mark_own(layout: Layout) -> Chains:
     ]
     yield "exit_own", "route hook output priority mangle", rules
     # These are answers to requests from before this table, such as those of ssh.
-    yield "exit_serving", "", [f"{_ANSWER} {_STAY_DIRECT}", f"ct state new {_MIDSTREAM} {_STAY_DIRECT}"]
+    yield "exit_serving", "", [f"{_ANSWER} {_STAY_DIRECT}", f"ct state new {MIDSTREAM} {_STAY_DIRECT}"]
 
 
 def _filter(layout: Layout) -> Chains:
@@ -307,7 +298,8 @@ def _translate_sources(layout: Layout) -> Chains:
         ),
         f"iifname @inside saddr != @invited {_TO_MESH} masquerade",
         f"daddr @translated {_FROM_MESH} oifname != {MESHES} masquerade",
-        f'daddr @translated saddr @own oifname != {MESHES} masquerade comment "this host asks its own range"',
+        # This host asks its own range.
+        f"daddr @offered saddr @own oifname != {MESHES} ct status dnat masquerade",
         f"daddr != @near {_FROM_MESH} oifname != {MESHES} masquerade" if layout.is_exit else "",
     ]
     yield "sources", "nat hook postrouting priority srcnat - 5", rules
@@ -329,14 +321,3 @@ def _keep_in(layout: Layout) -> Chains:
             'counter drop comment "would leave beside the exit"',
         ]
     yield KEEPING_IN, "filter hook postrouting priority srcnat + 100", rules
-
-
-def _ask_other_end(layout: Layout) -> Chains:
-    """The kernel takes the first packet that it sees of a connection for its beginning. If that is one into a mesh, the
-    rules would never judge the connection. So that packet is dropped, and its repetitions pass untracked. The
-    acknowledgement of the other end is then the first that the kernel sees."""
-    unseen = f"{_TO_MESH} {_MIDSTREAM} ct state new meta mark != {_EXIT} update @{_UNSEEN} {{ {_PORTS} }} drop"
-    yield "unseen", "filter hook postrouting priority srcnat - 20", [f"saddr @{each} {unseen}" for each in _SERVING]
-    repeated = f"{_MIDSTREAM} {_PORTS} @{_UNSEEN} notrack"
-    yield "repeated_own", "filter hook output priority raw", [f"{_TO_MESH} {repeated}"]
-    yield "repeated", "filter hook prerouting priority raw", [f"saddr @offered {_FROM_OUTSIDE} {repeated}"]

@@ -21,7 +21,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from math import ceil
 
-from smeg.host.nft_text import FAMILIES, MESHES, base_chain, chain, collapsed
+from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, base_chain, chain, collapsed
 from smeg.model.device import DIRECT_MARK, EXIT_MARK
 from smeg.model.host_plan import Filter
 from smeg.model.own_pings import IDENTIFIER, SELF_TEST
@@ -35,7 +35,7 @@ _BRANCHES = 6
 _NO_SENDERS = Senders()
 _REQUEST, _ANSWER = "ct direction original", "ct direction reply"
 _UNTRACKED = "meta l4proto tcp ct state untracked accept"
-"""The packet path lets such a packet out, so that the other end speaks first: see `_ask_other_end` there."""
+"""`_ask_other_end` lets such packets out."""
 _PROBES = (
     f'icmpv6 id {IDENTIFIER} accept comment "smegmesh measures its paths"',
     f'icmpv6 type {{ echo-request, echo-reply }} @th,64,32 0x{SELF_TEST.hex()} accept comment "up and doctor"',
@@ -49,15 +49,45 @@ _REFUSED = (
 )
 
 
-def open_filter(interface: str) -> Filter:
+def open_filter(interface: str, former_interface: str = "") -> Filter:
     """Lets everything in. It makes the kernel track connections, so that rules can apply to them later."""
-    return Filter(_filter_chain("arriving", "input", [f'iifname "{interface}" ct direction original accept']))
+    return Filter(_ask_other_end(_names([interface, former_interface])))
 
 
 def closed_filter(interfaces: Iterable[str]) -> Filter:
     """Lets no connection begin, until the rules are known."""
-    rule = f"iifname {_names(interfaces)} ct direction original drop"
-    return Filter(_filter_chain("arriving", "input", [rule]) + _filter_chain("passing", "forward", [rule]))
+    mesh = _names(interfaces)
+    rules = [f"iifname {mesh} {_REQUEST} drop"]
+    chains = _filter_chain("arriving", "input", rules) + _filter_chain("passing", "forward", rules)
+    return Filter(_ask_other_end(mesh) + chains)
+
+
+def pausing_filter(interfaces: Iterable[str]) -> Filter:
+    """Holds back the packets of open TCP connections, and tracks none. The kernel begins to track connections while it
+    loads a table, before the rules of that table apply. Such a packet would slip past `_ask_other_end`."""
+    rules = [f"oifname {_names(interfaces)} {MIDSTREAM} drop"]
+    return Filter(_filter_chain("pausing_own", "output", rules) + _filter_chain("pausing_behind", "forward", rules))
+
+
+def _ask_other_end(mesh: str, behind: Collection[Network] = ()) -> str:
+    """The kernel takes the first packet that it sees of a connection for its beginning. If that is one into the mesh,
+    the rules would never judge the connection. So that packet is dropped, and its repetitions pass untracked. The
+    acknowledgement of the other end is then the first that the kernel sees. `behind` are the networks behind this host.
+
+    The set keeps the ports for longer than TCP ever waits before it repeats a packet."""
+    ports = "tcp sport . tcp dport"
+    into_mesh = f"oifname {mesh} {MIDSTREAM} ct state new meta mark != {{ {DIRECT_MARK:#x}, {EXIT_MARK:#x} }}"
+    unseen = f"{into_mesh} update @unseen {{ {ports} }} drop"
+    repeated = f"{MIDSTREAM} {ports} @unseen notrack"
+    sources = [f"iifname != {MESHES} {family} saddr {networks}" for family, networks in _sets(behind)]
+    chains = [
+        ("unseen_own", "output priority filter + 5", [unseen]),
+        ("repeated_own", "output priority raw", [f"oifname {mesh} {repeated}"]),
+        ("unseen_behind", "forward priority filter + 5", [f"{each} {unseen}" for each in sources]),
+        ("repeated_behind", "prerouting priority raw", [f"{each} {repeated}" for each in sources]),
+    ]
+    ports_set = "  set unseen { type inet_service . inet_service; size 65535; flags dynamic, timeout; timeout 3m; }\n"
+    return ports_set + "".join(base_chain(name, f"filter hook {hook}", rules) for name, hook, rules in chains if rules)
 
 
 def rules_filter(
@@ -142,6 +172,7 @@ def rules_filter(
     ]
     text = [
         "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
+        _ask_other_end(mesh, behind),
         chain("refused", _REFUSED),
         chain("probes", _PROBES),
         *by_source.chains,

@@ -181,6 +181,14 @@ def test_nothing_leaves_by_another_way_than_the_exit(hosts: Hosts) -> None:
     assert hosts.is_offline(), "systemd-networkd has removed the rules, and no daemon brings them back"
     near.start()
     wait_for("the daemon brings the rules back", partial(hosts.is_online, 1), 20)
+    near.kill9()
+    near.host.run(["nft", "flush", "ruleset"])
+    for target in (WEB, WEB_4):
+        wait_for("routing alone takes packets to the exit", partial(pings, near.host, target), 10)
+    near.host.run(["dig", "+time=1", "+tries=1", "who.test", f"@{GATE_4}"], check=False)
+    assert hosts.seen() == before
+    near.start()
+    wait_for("the daemon brings the tables back", partial(hosts.is_online, 1), 20)
     near.stop(signal.SIGTERM)
     assert hosts.is_online(), "an upgrade ends the daemon and starts the next one"
     near.start()
@@ -193,6 +201,8 @@ def test_nothing_leaves_by_another_way_than_the_exit(hosts: Hosts) -> None:
     assert hosts.is_offline()
     user.communicate(b"\n", 10)
     assert hosts.seen() == before
+    for own in (OWN, OWN_4):
+        wait_for("a ping from outside is answered without an exit", partial(pings, hosts.web, own), 10)
     near.call("exit", use=True, node="", or_direct=True)
     wait_for("traffic leaves directly", partial(hosts.is_online, 1), 20)
     assert hosts.busy_user().communicate(b"\n", 10)[0] == b"", "connections work without the exit"
@@ -205,6 +215,8 @@ def test_an_exit_can_be_left_without_a_daemon_and_nothing_stays(hosts: Hosts) ->
     near = hosts.near
     near.stop()
     assert hosts.is_offline(), "it outlives the daemon"
+    for own in (OWN, OWN_4):
+        wait_for("a ping from outside is answered without a daemon", partial(pings, hosts.web, own), 10)
     near.host.run(["nft", "flush", "ruleset"])
     near.host.run(["nft", "-f", "state/exit.nft"])
     assert hosts.is_offline(), "at boot"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 
 import pytest
 
@@ -18,7 +19,7 @@ def push(connection):
     try:
         while True:
             connection.sendall(b"x")
-            time.sleep(0.05)
+            time.sleep(0.002)
     except OSError:
         pass
 for port in (80, 7000):
@@ -64,7 +65,9 @@ class Team:
 
     def connect(self, node: Node, port: int) -> Process:
         """Open a connection to `web`. The program that reads from it ends with the connection."""
-        reader = node.host.start([*PYTHON, READER, self.address, str(port)], log=node.host.folder / f"{port}.log")
+        log = node.host.folder / f"{port}.log"
+        log.unlink(missing_ok=True)
+        reader = node.host.start([*PYTHON, READER, self.address, str(port)], log=log)
         wait_for("it is connected", lambda: "connected" in reader.log.read_text(), 20)
         return reader
 
@@ -126,6 +129,25 @@ def test_rules_hold_while_the_daemon_is_restarted(team: Team) -> None:
     team.web.host.run(["nft", "flush", "ruleset"])
     wait_for("they come back by themselves", lambda: outcome(team.cy, team.address, 7000) == "refused", 20)
     assert outcome(team.cy, team.address, 80) == "connected"
+
+
+def test_connections_from_a_time_without_tables_are_judged_as_if_their_beginning_had_been_seen(team: Team) -> None:
+    """The server speaks first, and the clients only read."""
+    team.web.kill9()
+    team.web.host.run(["nft", "flush", "ruleset"])
+    allowed, refused = team.connect(team.cy, 80), team.connect(team.cy, 7000)
+    team.web.start()
+    wait_for("the refused connection ends", lambda: not refused.running, 20)
+
+    def received() -> str:
+        return team.cy.host.run(["sh", "-c", "ss -tiH dport = 80 | grep -o 'bytes_received:[0-9]*'"]).stdout
+
+    for _ in range(3):
+        wait_for("the allowed one goes on", partial(lambda before: received() != before, received()), 20)
+    team.apply("allow: []", "--yes")
+    wait_for("it ends with its rule", lambda: not allowed.running, 20)
+    team.apply(RULES, "--yes")
+    wait_for("all members enforce the rules", team.enforced, 20)
 
 
 def test_the_former_rules_come_back_without_a_confirmation(team: Team) -> None:

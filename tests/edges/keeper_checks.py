@@ -16,6 +16,7 @@ from smeg.host.outcome import Applied
 from smeg.host.packet_path import KEEPING_IN, TABLE
 from smeg.model.exits import ExitSwitch
 from smeg.model.forwarding import Mode
+from smeg.model.load_sharing import DEFAULT
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 from tests.host.hosts import FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WORK, Case, random_case
@@ -151,7 +152,26 @@ def without_a_daemon_the_exit_is_left_and_the_share_stays_guarded(folder: Path) 
     assert "dev smeg-home" in sh("ip route get 192.168.7.7")
 
 
+def an_offer_is_open_only_to_the_meshes_in_which_the_node_may_make_it(folder: Path) -> None:
+    sh(NETWORKS)
+    for name, bridge, address, router in (
+        ("member", "smeg-home", "10.7.0.2/16", "10.7.0.1"),
+        ("printer", "lan", "192.168.1.20/24", "192.168.1.1"),
+        ("site", "wan", "203.0.113.1/24", "203.0.113.2"),
+    ):
+        sh(f"""ip netns add {name}; ip link add {name} up master {bridge} type veth peer eth0 netns {name}
+            ip -n {name} link set eth0 up; ip -n {name} address add {address} dev eth0
+            ip -n {name} route add default via {router}""")
+    offering = Case(ExitSwitch(offer=True), SharedHere((Share(LAN, "oslo"),)))
+    with closing(Keeper(folder)) as keeper:
+        for forbidden, expected in (((), "yes yes"), ((LAN,), "no yes"), ((DEFAULT,), "yes no")):
+            keeper.set_up(replace(offering, meshes=(replace(HOME, forbidden=forbidden), WORK)))
+            ping = "ip netns exec member ping -qc1 -w20 $to >/dev/null && echo yes || echo no"
+            assert sh(f"for to in 192.168.1.20 203.0.113.1; do {ping}; done").split() == expected.split(), forbidden
+
+
 CHECKS = (
+    an_offer_is_open_only_to_the_meshes_in_which_the_node_may_make_it,
     any_plan_follows_any_other_and_is_applied_only_once,
     whatever_another_program_removes_comes_back,
     the_held_table_survives_a_flush_and_ends_with_its_owner,

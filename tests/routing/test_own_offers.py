@@ -119,6 +119,13 @@ def test_a_failure_in_one_mesh_leaves_the_offers_in_another() -> None:
     assert (reached(world, one), reached(world, two, "b").keys()) == ({}, GATE.offers)
 
 
+def test_the_host_is_told_which_offers_the_certificate_does_not_allow() -> None:
+    world = Meshes("a")
+    gate = world.add("gate", "a", GATE, grant(prefixes=("2001:db8::/32",)))
+    world.settle()
+    assert gate.routes[world["a"].id].forbidden == GATE.offers - {LAB}
+
+
 def test_a_restarted_daemon_keeps_what_it_had_published_and_adds_nothing_unchecked() -> None:
     world, gate, user = working()
     published = dict(world.annexes[world["a"].id][gate.key])

@@ -25,6 +25,9 @@ class HeldTables:
         self._refused: dict[str, tuple[Filter, str]] = {}
         """The contents that could not be loaded, and why. They are not tried again."""
 
+    def __contains__(self, name: str) -> bool:
+        return name in self._held
+
     @property
     def error(self) -> str:
         """Why a table is not held; empty if all are."""

@@ -16,7 +16,7 @@ from smeg.edges.system.nftables import NftablesTable, removal
 from smeg.edges.wireguard.netlink import GET, Netlink, text_attribute
 from smeg.host.nft_text import changed_elements, contents, table_name
 from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN, TABLE
-from smeg.host.rules_filter import closed_filter
+from smeg.host.rules_filter import closed_filter, pausing_filter
 from smeg.model.enforced_rules import Instead
 from smeg.model.host_plan import Filter
 
@@ -37,6 +37,8 @@ class Tables:
         self.held = HeldTables()
         self._tables: dict[str, NftablesTable] = {}
         self._loaded: dict[str, Filter] = {}
+        self._inherited = mesh_interfaces()
+        """The interfaces that may have carried connections before this daemon has loaded a table for them."""
         self._successors: dict[str, str] = {}
         """The table that has replaced each one of a former interface."""
         self._replaced: set[str] | None = None
@@ -63,14 +65,28 @@ class Tables:
                 return ""
             has_table = bool(former) and self._table(former).exists()
             closed = closed_filter([interface, "" if has_table else former_interface])
-            return self._ensure(name, self._loaded.get(name, closed))
-        error = self._ensure(name, wanted)
+            return self._ensure_rules(self._loaded.get(name, closed), interface, former_interface)
+        error = self._ensure_rules(wanted, interface, former_interface)
         self._successors.pop(name, None)
         if error or not former or self._successors.get(former) == name:
             return error
         error = self.remove_rules(former_interface)
         if not error:
             self._successors[former] = name
+        return error
+
+    def _ensure_rules(self, wanted: Filter, interface: str, former_interface: str) -> str:
+        name = table_name(interface)
+        table = self._table(name)
+        was_in_use = name in self._loaded or interface in self._inherited
+        if not was_in_use or name in self.held or (name in self._loaded and table.is_intact()) or table.exists():
+            return self._ensure(name, wanted)
+        # Connections may have begun while there was no table.
+        self._loaded.pop(name, None)
+        error = table.ensure(contents(pausing_filter([interface, former_interface]))) or self._ensure(name, wanted)
+        if error:
+            self._inherited.add(interface)
+            table.ensure("")
         return error
 
     def remove_rules(self, interface: str) -> str:
