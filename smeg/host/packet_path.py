@@ -100,14 +100,9 @@ def _guard_addresses(layout: Layout) -> Chains:
     yield "guard", "filter hook prerouting priority raw", rules
     if layout.is_exit:
         # The users of an exit can send packets to any address, also to one that this host has in a private network.
-        not_offered = (
-            f"daddr @not_internet daddr != @own daddr != @offered {_FROM_MESH} {_REQUEST} fib daddr type local"
-        )
-        yield (
-            "private_addresses",
-            "filter hook prerouting priority mangle - 1",
-            [f"{_QUERY} accept", f"{not_offered} drop"],
-        )
+        not_offered = "daddr @not_internet daddr != @own daddr != @offered"
+        rules = [f"{_QUERY} accept", f"{not_offered} {_FROM_MESH} {_REQUEST} fib daddr type local drop"]
+        yield "private_addresses", "filter hook prerouting priority mangle - 1", rules
 
 
 def _remember_requests(layout: Layout) -> Chains:
@@ -130,7 +125,7 @@ def _remember_requests(layout: Layout) -> Chains:
         f"{to_this_host} {_TCP_OR_UDP} th dport < {layout.facts.first_ephemeral_port} {_STAY_DIRECT}",
         f"{to_this_host} meta l4proto != {{ tcp, udp }} {_STAY_DIRECT}",
         f"fib daddr type local {_GO_DIRECT}",
-        f"saddr != @private {_REQUEST} ct mark 0 ct mark set {_DIRECT}",
+        f"saddr != @private daddr @offered daddr != @not_internet {_REQUEST} ct mark 0 ct mark set {_DIRECT}",
         f'saddr != @private {_GO_DIRECT} comment "machines with public addresses do not take the exit"',
     ]
     yield "exit_requests", "filter hook prerouting priority mangle", rules
