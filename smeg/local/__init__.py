@@ -34,6 +34,7 @@ saved, published and answered. After that, each behaviour can be read alone.
 | change a member's rights; renew its certificate | `granting`, `renewing` |
 | add and remove admins; the root key | `admins` |
 | sign the rules; choose the IPv4 network | `mesh_rules`, `ipv4_setting` |
-| sign a version of a setting; repeat the one that counts; report one that has lost | `setting_signer`, `setting_copies`, `setting_conflicts` |
+| sign a version of a setting; repeat the one that counts | `setting_signer`, `setting_copies` |
+| report a change of a setting that has lost | `setting_conflicts` |
 | confirm members; list the history | `confirming`, `history_lists` |
 """

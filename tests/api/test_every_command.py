@@ -54,6 +54,7 @@ ELSEWHERE = {
     "history --verify": "this needs no daemon",
     "exit offer --stop": "an operation of its own",
     "routes --offered": "the answer has both",
+    "rules show --lost": "the answer has both",
     "export --static": "an operation of its own",
     "invite --code": "an operation of its own",
 }
