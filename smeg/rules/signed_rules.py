@@ -55,16 +55,24 @@ class SignedRules:
         return read(self.text).rules if self.text is not None else None
 
     def numbered(self, version: int) -> SignedRules:
-        """The same rules, with the version in a comment at the end. `rules apply` reads it to notice a text that would
-        overwrite another admin's changes."""
+        """The same rules, with the version in a comment. `rules apply` reads it to notice a text that would overwrite
+        another admin's changes. A comment that is there keeps its place, so that all lines keep their numbers."""
         if self.text is None:
             return self
-        lines = [line for line in BREAK.split(self.text) if not VERSION.fullmatch(line)]
+        comment, lines = f"# version: {version}", BREAK.split(self.text)
+        for count, at in enumerate([at for at, line in enumerate(lines) if VERSION.fullmatch(line)]):
+            lines[at] = "" if count else comment
         text = "\n".join(lines).rstrip("\n")
-        return replace(self, text=f"{text}\n# version: {version}\n")
+        return replace(self, text=f"{text}\n" if comment in lines else f"{text}\n{comment}\n")
 
     def equals_but_for_version(self, other: SignedRules) -> bool:
-        return self.numbered(0) == other.numbered(0)
+        return self._without_version() == other._without_version()
+
+    def _without_version(self) -> SignedRules:
+        if self.text is None:
+            return self
+        lines = (line for line in BREAK.split(self.text) if not VERSION.fullmatch(line))
+        return replace(self, text="\n".join(lines).rstrip("\n"))
 
     def networks(self) -> dict[Network, str]:
         """The networks in the rules, each with its name there: a prefix, or `mesh:NAME`."""

@@ -139,6 +139,7 @@ class Judge:
 
     def verdict(self, source: End, destination: End, services: Services) -> Verdict:
         """Whether the source reaches any of these services."""
+        destination = self._seen_from(source.entity, destination)
         one, other = source.entity, destination.entity
         if reason := _reason_to_pass(one, other):
             return Verdict(True, EVERYTHING, reason=reason)
@@ -152,6 +153,22 @@ class Judge:
             if not found.allowed and services != EVERYTHING and shared(services, DNS):
                 return replace(found, allowed=True, reason="a phone may always ask its peer for names")
         return found
+
+    def _seen_from(self, source: Entity, destination: End) -> End:
+        """If two sites have the same addresses, these lead to its own site for the member there, and for its phones."""
+        address, entities = destination.address, self._known.entities
+        if address is None or destination.entity.kind is not Kind.NETWORK or source.via & destination.entity.via:
+            return destination
+        around = self._addresses.around(address)
+        shares = [
+            (entities[at], each)
+            for at, each in around
+            if entities[at].kind is Kind.NETWORK and not entities[at].is_part
+        ]
+        if not any(share.via & source.via and each == shares[0][1] for share, each in shares):
+            return destination
+        own = next(at for at, _ in around if entities[at].via & source.via)
+        return End(entities[own], own, address)
 
     def _by_rules(self, source: End, destination: End, services: Services) -> Verdict:
         assert destination.index is not None
@@ -200,8 +217,14 @@ class Judge:
                     yield source, destination, verdict
 
     def _is_plain(self, entity: Entity) -> bool:
-        """Whether this is a member whose addresses belong to nothing else."""
-        return entity.kind is Kind.MEMBER and all(len(self._addresses.around(each)) == 1 for each in entity.networks)
+        """Whether this is a member whose addresses belong to nothing else, and that has the usual routes."""
+        if entity.kind is not Kind.MEMBER or entity.via & self._at_hidden_sites:
+            return False
+        return all(len(self._addresses.around(each)) == 1 for each in entity.networks)
+
+    @cached_property
+    def _at_hidden_sites(self) -> set[NodeKey]:
+        return {key for entity in self._entities if entity.is_hidden for key in entity.via}
 
 
 def is_same_place(one: Entity, other: Entity) -> bool:
