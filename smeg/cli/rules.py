@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from tempfile import mkstemp
 from typing import Any
@@ -16,7 +16,8 @@ import click
 
 from smeg.cli.files import read_text
 from smeg.cli.parameters import duration, mesh_argument
-from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
+from smeg.cli.program import UNHEALTHY, problem_fields, report, shared_options, show_done, with_settings
+from smeg.cli.rules_here import problem_here
 from smeg.cli.settings import CliSettings, only_set
 from smeg.cli.tables import Cell, clean, coloured, print_labelled, rows_of, show_rows
 from smeg.decoding import UNDECODED
@@ -88,16 +89,21 @@ def diff(settings: CliSettings, mesh: str, file: str) -> int:
 def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool) -> int:
     """Apply the rules in FILE to all members. Run this on an admin.
 
-    It first shows what changes for whom, and names the members that cannot enforce rules.
+    It first shows what changes for whom, and names the members that cannot enforce rules. The exit status is 3
+    if FILE has mistakes, or if this host cannot load the rules.
     """
-    return _apply(settings, mesh, file, _read_rules(file), trial, replace, yes)
+    status = _apply(settings, mesh, file, _read_rules(file), trial, replace, yes)
+    return UNHEALTHY if status is None else status
 
 
-def _apply(settings: CliSettings, mesh: str, name: str, text: str, trial: int | None, replace: bool, yes: bool) -> int:
+def _apply(
+    settings: CliSettings, mesh: str, name: str, text: str, trial: int | None, replace: bool, yes: bool
+) -> int | None:
+    """Returns the exit status, or None if the text has mistakes."""
     result = settings.ask("rules-check", {"mesh": mesh, "text": text})
     if result["mistakes"]:
         settings.show(result, lambda _: _show_mistakes(name, result))
-        return UNHEALTHY
+        return None
     if settings.machine_format is None:
         _show_mistakes(name, result)
         _show_changes(result)
@@ -112,8 +118,21 @@ def _apply(settings: CliSettings, mesh: str, name: str, text: str, trial: int | 
         for risk in risks:
             click.confirm(f"{risk}. Is that intended?", abort=True, err=True)
     arguments = {"mesh": mesh, "text": text, "replace": replace, **only_set(trial=trial)}
-    settings.show(settings.ask("rules-apply", arguments), _show_applied)
-    return 0
+    return _show_when_loaded(settings, mesh, settings.ask("rules-apply", arguments), _show_applied)
+
+
+def _show_when_loaded(
+    settings: CliSettings, mesh: str, result: Mapping[str, Any], show: Callable[[Mapping[str, Any]], None]
+) -> int:
+    """Print the result of a change, and whether this host could load it. Returns the exit status."""
+    problem = problem_here(settings.ask, mesh, result["version"])
+    if problem is None:
+        settings.show(result, show)
+        return 0
+    settings.show({**result, "problem": problem_fields(problem)}, show)
+    report("problem", problem.message)
+    report("hint", problem.hint)
+    return UNHEALTHY
 
 
 def _show_applied(result: Mapping[str, Any]) -> None:
@@ -121,7 +140,8 @@ def _show_applied(result: Mapping[str, Any]) -> None:
     if result.get("already"):
         report("done", f"the mesh has these rules already: version {version}")
         return
-    report("done", f"version {version} of the rules is in force now")
+    state = "is signed, and goes to the other members" if "problem" in result else "is in force now"
+    report("done", f"version {version} of the rules {state}")
     for name in result.get("lost_by", ()):
         report("warning", f"these rules also replace those of {name}, which had lost a conflict")
     if result.get("trial_until"):
@@ -151,12 +171,12 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
         except (LocalError, click.Abort):
             report("hint", f"your text is in {name}")
             raise
-        if not status:
+        if status is not None:
             os.unlink(name)
-            return 0
+            return status
         if not click.confirm("edit the text again?", default=True, err=True):
             report("hint", f"your text is in {name}")
-            return status
+            return UNHEALTHY
 
 
 @rules.command()
@@ -170,9 +190,10 @@ def confirm(settings: CliSettings, mesh: str) -> None:
 @rules.command()
 @mesh_argument
 @with_settings
-def undo(settings: CliSettings, mesh: str) -> None:
+def undo(settings: CliSettings, mesh: str) -> int:
     """End a trial at once, and restore the previous rules."""
-    show_done(settings, settings.ask("rules-undo", {"mesh": mesh}), "the former rules are back")
+    result = settings.ask("rules-undo", {"mesh": mesh})
+    return _show_when_loaded(settings, mesh, result, lambda _: report("done", "the former rules are back"))
 
 
 @rules.command()

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from click.testing import Result
 
 from scenarios.real.hosts import Host
 from tests.daemons.lans import plug
@@ -64,6 +65,21 @@ def office() -> Iterator[Office]:
         away.call("join-mesh", token=gate.call("invite", mesh=MESH)["token"])
         wait_until_all_alive([gate, away], MESH)
         yield Office(gate, away, desktop)
+
+
+def test_rules_apply_fails_if_this_host_cannot_load_them(office: Office) -> None:
+    def apply(text: str) -> Result:
+        return office.gate.cli_in_process("rules", "apply", "-", input=text, check=False)
+
+    assert apply("allow: [{from: all}]").exit_code == 0
+    office.broken.touch()
+    for _ in ("new rules", "the same again"):
+        failed = apply("allow: [{from: gate}]")
+        assert failed.exit_code == 3
+        assert "still lets in those whom earlier rules allowed" in failed.stderr
+        assert "in force" not in failed.stderr
+    office.broken.unlink()
+    assert apply("allow: [{from: away}]").exit_code == 0
 
 
 def test_offers_are_withheld_with_their_reason_until_the_host_can_be_set_up(office: Office) -> None:
