@@ -29,9 +29,13 @@ from smeg.documents.removes import (
     SettingPart,
     history_list_key,
 )
+from smeg.documents.signed_settings import versions
 from smeg.documents.signing import document_hash
 from smeg.membership.ledger import Ledger
+from smeg.model import tags
 from smeg.model.enforced_rules import SETTING
+from smeg.model.ipv4 import plain
+from smeg.model.tag_merging import signed_tags
 
 
 class HistoryEvent(StrEnum):
@@ -44,6 +48,8 @@ class HistoryEvent(StrEnum):
     ADMIN_REMOVED = "admin-removed"
     TOKEN_CANCELLED = "token-cancelled"
     RULES_CHANGED = "rules-changed"
+    TAGS_CHANGED = "tags-changed"
+    """An admin has changed the tags of a node, or has made an invitation with tags."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +62,8 @@ class HistoryEntry:
     by: bytes
     """The key that signed it."""
     detail: str = ""
+    version: int = 0
+    """Of a setting. It orders the entries of one second."""
 
     @property
     def id(self) -> bytes:
@@ -66,8 +74,8 @@ class HistoryEntry:
 
 def entries(ledger: Ledger) -> list[HistoryEntry]:
     """All entries, the oldest first."""
-    unsorted = [*_node_entries(ledger), *_admin_entries(ledger)]
-    return sorted(unsorted, key=lambda entry: (entry.at, entry.what, entry.about, entry.by))
+    unsorted = [*_node_entries(ledger), *_admin_entries(ledger), *_tag_entries(ledger)]
+    return sorted(unsorted, key=lambda entry: (entry.at, entry.what, entry.about, entry.version, entry.by))
 
 
 def _node_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
@@ -124,18 +132,29 @@ def _admin_entry(ledger: Ledger, document: AdminDocument) -> HistoryEntry | None
     return None
 
 
+def _tag_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
+    """The versions of tags that people have signed. Each entry has all tags that the node or the token had then."""
+    for name, settings in versions(ledger.replica.admin_documents.values()).items():
+        owner = tags.owner_of(name)
+        for setting in settings if owner else ():
+            by, found = ledger.chain.issuer(setting.by), signed_tags(setting.value)
+            if by is not None and (setting.lineage is None or setting.lineage.original is None):
+                detail = f"tags: {', '.join(sorted(found))}" if found else "no tags"
+                yield HistoryEntry(setting.at, HistoryEvent.TAGS_CHANGED, owner, by.key, detail, setting.version)
+
+
 def _describe_grant(grant: Grant) -> str:
     exit_right = ["exit"] if grant.exit else []
-    return ", ".join([grant.role.value, *exit_right, *map(str, grant.prefixes)])
+    return ", ".join([grant.role.value, *exit_right, *(str(plain(each)) for each in grant.prefixes)])
 
 
 def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
     """The ids of the entries that an admin lists.
 
     `CHANGED` is not listed: nobody can hide it, because the record of the node names the new certificate.
-    `RULES_CHANGED` is not listed, because older releases do not know it.
+    `RULES_CHANGED` and `TAGS_CHANGED` are not listed, because older releases do not know them.
     """
-    unlisted = (HistoryEvent.CHANGED, HistoryEvent.RULES_CHANGED)
+    unlisted = (HistoryEvent.CHANGED, HistoryEvent.RULES_CHANGED, HistoryEvent.TAGS_CHANGED)
     return frozenset(entry.id for entry in history if entry.what not in unlisted)
 
 

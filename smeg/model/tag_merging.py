@@ -61,6 +61,17 @@ def read_tags(value: bytes, entrance: bytes | None) -> frozenset[str] | None:
     return _texts(content["tags"]) if content is not None else None
 
 
+def signed_tags(value: bytes) -> frozenset[str]:
+    """The tags in a setting, whichever membership they are for."""
+    try:
+        match orjson.loads(value):
+            case {"tags": list(tags)}:
+                return _texts(tags)
+    except ValueError:
+        pass
+    return frozenset()
+
+
 def merge(rivals: Sequence[Rival], entrance: bytes | None) -> Merged | None:
     """The tags by all changes that no other one has replaced. None if none of them is about this membership."""
     if all(each.change.is_old for each in rivals):

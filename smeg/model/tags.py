@@ -9,12 +9,13 @@ If admins change a member's tags without knowing of each other, `tag_merging` de
 
 from __future__ import annotations
 
+from base64 import b32decode
 from collections.abc import Iterable, Iterator, Mapping
 
 from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label, label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, base32
-from smeg.documents.records import Member
+from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminDocument
 from smeg.errors import LocalError
 from smeg.model.standing import Standing, standings
@@ -34,6 +35,18 @@ def of_member(node: NodeKey) -> str:
 def of_invitation(invite: bytes) -> str:
     """The name of the setting with the tags of the members that join with an invitation. `invite` is its hash."""
     return _PREFIX + "invitation:" + base32(invite)
+
+
+def owner_of(setting: str) -> bytes:
+    """The key of the member whose tags a setting has, or the beginning of the invitation's hash. Empty for others."""
+    if not setting.startswith(_PREFIX):
+        return b""
+    kind, _, text = setting.removeprefix(_PREFIX).rpartition(":")
+    try:
+        found = b32decode(text + "=" * (-len(text) % 8), casefold=True)
+    except ValueError:
+        return b""
+    return found[:PREFIX_BYTES] if kind else found
 
 
 def value(tags: Iterable[str]) -> bytes:

@@ -18,7 +18,7 @@ from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.membership.history import entries
 from tests.builders import MadeMesh, NodeLedger
-from tests.local.worlds import UntracedWorld
+from tests.local.worlds import UntracedWorld, quick_mesh
 
 Events = list[tuple[str, str, str]]
 
@@ -116,6 +116,21 @@ def test_nothing_that_an_admin_has_listed_can_be_left_out_or_changed_unnoticed(
         write(tmp_path / "forged", answer, [forged if each == evict else each for each in documents]), None
     )
     assert (found["missing"], found["invalid"]) == (1, 1)
+
+
+def test_tags_have_one_spelling_and_their_changes_are_listed(tmp_path: Path) -> None:
+    world = quick_mesh(6, 2)
+    admin, member = world.hosts
+    admin.ask("grant", mesh="demo", node="HOST2", tags=["Büro", "Server"], prefixes=["192.168.1.0/24"])
+    admin.ask("grant", mesh="demo", node="host2", tags=["bu\u0308ro"], revoke=True)
+    admin.ask("invite", mesh="demo", tags=["guest"])
+    world.run(10.0, lambda: False)
+    answer = ask(member, documents=True)
+    details = [(row["name"], row["detail"]) for row in answer["entries"] if row["what"] == "tags-changed"]
+    assert [each for name, each in details if name == "host2"] == ["tags: server, xn--bro-hoa", "tags: server"]
+    assert ("", "tags: guest") in details
+    assert any(row["detail"].endswith(", 192.168.1.0/24") for row in answer["entries"])
+    assert verify_history(write(tmp_path / "all", answer, answer["documents"]), None)["entries"] == answer["entries"]
 
 
 @pytest.mark.parametrize("reason", ["two\nlines", "\U000e0080", "long" * 2000], ids=["newline", "unassigned", "long"])
