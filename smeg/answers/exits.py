@@ -29,6 +29,8 @@ def exits(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> dic
         "uses": policy.uses_exit,
         "uses_exits": sorted({each for view in views for each in _used_here(view, chains[view.id], own, policy)}),
         "paused_until": policy.paused_until or None,
+        "or_direct": policy.or_direct,
+        "local_names": policy.local_names,
         "offers": policy.is_exit,
         "exits": [row for view in views for row in _exits(view, chains[view.id], own)],
         "withheld": [row for view in views for row in _withheld(view, chains[view.id], own)],

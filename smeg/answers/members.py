@@ -7,15 +7,18 @@ A new field of `members` also needs a column in `smeg/cli/members.py` and a desc
 from __future__ import annotations
 
 from collections.abc import Collection
+from functools import lru_cache
+from ipaddress import IPv6Network
 from typing import Any
 
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
 from smeg.documents.addresses import node_id, overlay_address
-from smeg.documents.certificates import Role
+from smeg.documents.certificates import Grant, Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.model.device import PeerStats
+from smeg.model.ipv4 import plain
 from smeg.model.role_reasons import role_reason
 from smeg.model.shares import member_addresses
 from smeg.model.tags import tags_of_members
@@ -67,6 +70,7 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
             "protocol": member.record.protocol,
             "admitted_by": view.node_reference(certified.countersigner) if certified.countersigner else None,
             "expires": certified.expires,
+            "rights": _rights(certified.grant),
             **_traffic(view.handshakes.get(certified.wireguard)),
             **paths.fields(key),
             **({"tags": sorted(tags[key])} if key in tags else {}),
@@ -99,6 +103,15 @@ def _static_client_state(view: MeshView, own: NodeKey, peer: NodeKey, wireguard:
     if state != "alive" or (handshake is not None and handshake.age is not None):
         return state
     return "never-connected" if peer == own else "unknown"
+
+
+def _rights(grant: Grant) -> dict[str, Any]:
+    return {"role": grant.role.value, "prefixes": list(map(_prefix_text, grant.prefixes)), "exit": grant.exit}
+
+
+@lru_cache(maxsize=1024)
+def _prefix_text(prefix: IPv6Network) -> str:
+    return str(plain(prefix))
 
 
 def _role_reason(view: MeshView, member: Member, own: NodeKey) -> str:

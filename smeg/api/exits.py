@@ -59,6 +59,8 @@ class Exits(BaseModel):
     offers: bool = Field(description="Whether this node is set to be one.")
     uses_exits: list[str] = Field([], description="The ids of the exits that this node may use.")
     paused_until: int | None = Field(None, description="The end of a pause, in seconds since 1970.")
+    or_direct: bool = Field(False, description="As it was set together with the exit.")
+    local_names: bool = Field(False, description="As it was set together with the exit.")
     exits: list[Exit]
     withheld: list[WithheldExit] = Field([], description="Members that are set to be an exit, but cannot be one now.")
     meshes: list[MeshOfExit]

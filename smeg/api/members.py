@@ -28,6 +28,12 @@ State = Literal["alive", "daemon-down", "pruned", "quarantined", "unknown"]
 MAX_REASON = 200
 
 
+class MemberRights(BaseModel):
+    role: Literal["peer", "client"] = Field(description="With `client`, it cannot be a peer.")
+    prefixes: list[str] = Field(description="The routes that it may advertise. `::/0` stands for any prefix.")
+    exit: bool = Field(description="Whether it may be an exit.")
+
+
 class Member(Card):
     node: str
     name: str
@@ -47,6 +53,7 @@ class Member(Card):
     protocol: int = Field(description="The version of the gossip protocol that its program speaks.")
     admitted_by: NodeName | None = Field(None, description="The member that admitted it; null if an admin did.")
     expires: int = Field(0, description="Seconds since 1970 when its certificate ends, if no admin renews it.")
+    rights: MemberRights | None = Field(None, description="The rights in its certificate.")
     former_address: str | None = Field(None, description="Its previous address, while that still works.")
     former_until: int | None = Field(None, description="When that address ends, in seconds since 1970.")
     handshake_age: float | None = Field(description="seconds")

@@ -87,6 +87,7 @@ class Config(FileConfig):
             both_ways=both_ways,
             chains_exits=self.exit.use_now is True,
             or_direct=self.exit.or_direct,
+            local_names=self.exit.local_names,
             awaits_host=self.has_interfaces,
         )
 

@@ -87,6 +87,8 @@ class RoutePolicy:
     """Whether this node uses an exit even if it is one itself. Only `smeg-cli exit use` asks for that."""
     or_direct: bool = False
     """Whether traffic may leave directly while there is no exit."""
+    local_names: bool = False
+    """Whether queries to the local network's DNS server leave beside the exit."""
     awaits_host: bool = False
     """Whether a new offer is advertised only after `OffersChecked` has said that the host is set up for it."""
 

@@ -15,6 +15,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from smeg.dns_labels import label, readable
 from smeg.errors import LocalError, Problem
 from tests.api.api_service import Service, api_service
 from tests.api.canned_meshes import alone, many, twenty
@@ -405,3 +406,80 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         page.get_by_label("Tags").fill("server")
         press(page, "Change")
         wait_for("cy has one", lambda: ada.members("paris")["cy"].get("tags") == ["server"], 20)
+
+
+@pytest.mark.long
+def test_rights_are_shown_and_taking_back_never_gives(browser: Browser, real: tuple[Daemon, Daemon, Service]) -> None:
+    ada, cy, api = real
+    form_mesh("paris", ada, cy)
+    ada.does("grant", "cy", "--tag", "Büro", "--tag", "server", "--exit", "--prefix", "192.168.1.0/24")
+    wait_for("cy may be an exit", lambda: ada.members("paris")["cy"]["rights"]["exit"], 20)
+    with opened(browser, api) as page:
+        page.locator("#search").fill("tag:BÜRO")
+        row(page, "cy").click()
+        page.get_by_role("button", name="Rights…").click()
+        page.get_by_text(re.compile(r"tags server, büro\. It is .*192\.168\.1\.0/24, and can be an exit")).wait_for()
+        page.get_by_label("Tags").fill("server BÜRO web")
+        press(page, "Change")
+        wait_for_message(page, "cy has the tags server, büro, web")
+        page.locator("#detail").get_by_text("server, web, büro").wait_for()
+
+        page.get_by_role("button", name="Rights…").click()
+        page.get_by_label("Tags").fill("admin büro")
+        page.get_by_label("What to do").select_option("revocations")
+        press(page, "Change")
+        wait_for_message(page, "cy has the tags server, web")
+        page.locator("#search").fill("")
+        page.locator("#detail").get_by_text("server, web", exact=True).wait_for()
+
+        page.get_by_role("button", name="Rights…").click()
+        page.get_by_label("What to do").select_option("revocations")
+        page.get_by_label("Be an exit").check()
+        press(page, "Change")
+        wait_for("cy is no exit", lambda: not ada.members("paris")["cy"]["rights"]["exit"], 20)
+        assert ada.members("paris")["cy"]["tags"] == ["server", "web"]
+
+
+@pytest.mark.long
+def test_names_in_other_scripts_are_read_as_the_command_line_shows_them(bare: Page) -> None:
+    names = [
+        *map(label, ("büro", "straße-7", "москва", "東京タワー", "ελλάδα", "p\u0430ypal")),
+        "xn--a-",
+        "xn--99999999",
+    ]
+    shown = bare.evaluate("async (names) => names.map((await import('./names.js')).readable)", names)
+    assert shown == list(map(readable, names))
+
+
+@pytest.mark.long
+def test_an_exit_is_used_with_local_names_and_paused(browser: Browser, real: tuple[Daemon, Daemon, Service]) -> None:
+    ada, cy, api = real
+    form_mesh("paris", ada, cy)
+    ada.does("grant", "cy", "--exit")
+    wait_for("cy may be an exit", lambda: cy.members("paris")["cy"]["rights"]["exit"], 20)
+    cy.does("exit", "offer")
+    wait_for("ada knows the exit", lambda: ada.ask("exits")["exits"], 20)
+
+    def open_exits(page: Page) -> None:
+        page.get_by_role("button", name="More…").click()
+        page.get_by_role("button", name="Exits").click()
+
+    with opened(browser, api) as page:
+        open_exits(page)
+        page.get_by_label("local network's DNS server").check()
+        press(page, "Use it")
+        wait_for_message(page, "Internet traffic goes through cy")
+        assert ada.ask("exits")["local_names"]
+        open_exits(page)
+        assert page.get_by_label("local network's DNS server").is_checked()
+        press(page, "Pause for 5 minutes")
+        wait_for_message(page, "Traffic leaves directly for 5 minutes")
+        open_exits(page)
+        page.get_by_text("The exit is paused until").wait_for()
+        press(page, "Use it")
+        wait_for("the pause is over", lambda: not ada.ask("exits")["paused_until"], 20)
+        assert ada.ask("exits")["local_names"]
+        page.locator("dialog").wait_for(state="hidden")
+        open_exits(page)
+        press(page, "Use no exit")
+        wait_for("it uses none", lambda: not ada.ask("exits")["uses"], 20)

@@ -1,5 +1,6 @@
 // The details of one node: its names and keys, the path to it, its traffic and its events. Also the list of all events.
 
+import { readable } from "./names.js";
 import { STATES, glyph, kindOf } from "./signs.js";
 import { age, bytes, clock, h, path } from "./words.js";
 
@@ -56,7 +57,7 @@ function inMesh(world, node, mesh, row, elapsed) {
     ["Because", row.path === "none" ? null : row.reason],
     ["Tried", row.tried?.join("\n"), true],
     ["Role", row.role],
-    ["Tags", row.tags?.join(", ")],
+    ["Tags", readable(row.tags?.join(", ") ?? "")],
     ["Relay", row.via.map((one) => one.name).join(", ")],
     ["Next relay", row.warm?.name],
     ["Endpoints", row.endpoints.join("\n"), true],

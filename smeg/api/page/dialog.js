@@ -2,7 +2,8 @@
 
 import { byId, commands, h } from "./words.js";
 
-export const LABEL = "[a-z0-9]([a-z0-9\\-]*[a-z0-9])?"; // the pattern of names
+// The pattern of names, which may be in any script.
+export const LABEL = "[\\p{L}\\p{N}]([\\p{L}\\p{M}\\p{N}\\-]*[\\p{L}\\p{M}\\p{N}])?";
 
 export const dialogElement = () => byId("dialog");
 

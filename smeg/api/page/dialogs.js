@@ -14,7 +14,7 @@ export function makeMesh(client, changed) {
       field(
         "Name",
         h("input", { name: "name", required: true, maxlength: 63, pattern: LABEL }),
-        "Lower-case letters, digits and hyphens.",
+        "Letters, digits and hyphens.",
       ),
     ],
     "Create",

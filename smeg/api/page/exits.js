@@ -10,8 +10,9 @@ function outcome(name, { problem, notes }) {
 }
 
 export async function exits(client, changed) {
-  const { uses, offers, paused_until: pausedUntil, exits: rows } = await client.get("/exits");
-  const isSet = uses || pausedUntil;
+  const present = await client.get("/exits");
+  const { uses, offers, paused_until: pausedUntil, exits: rows } = present;
+  const isSet = Boolean(uses || pausedUntil);
   const button = (label, method, path, message) =>
     requestButton(
       label,
@@ -29,8 +30,8 @@ export async function exits(client, changed) {
       () => changed(outcome(row.name, result)),
     );
   };
-  const direct = h("input", { type: "checkbox" });
-  const localNames = h("input", { type: "checkbox" });
+  const direct = h("input", { type: "checkbox", checked: isSet && present.or_direct });
+  const localNames = h("input", { type: "checkbox", checked: isSet && present.local_names });
   open(
     "Exits",
     [

@@ -1,8 +1,10 @@
-// The dialogs that evict members and devices, appoint admins, and grant or revoke rights.
+// The dialogs that evict members and devices, and appoint admins.
 
 import { choice, meshField, close, field, open } from "./dialog.js";
 import { table } from "./lookups.js";
-import { errorText, h, sleep, splitWords } from "./words.js";
+import { errorText, h, sleep } from "./words.js";
+
+export { rights } from "./rights.js";
 
 export function removeDevice(client, device, changed) {
   open(
@@ -193,54 +195,4 @@ function forgetRoot(client, mesh, changed) {
     },
     true,
   );
-}
-
-export function rights(client, world, node, changed) {
-  const meshes = world.meshesOf(node);
-  const tagsIn = (mesh) => node.rows.get(mesh).tags ?? [];
-  const tagged = h("input", { name: "tags", placeholder: "server …", autocomplete: "off" });
-  const pick = meshes.length > 1 ? meshField(meshes) : null;
-  const fill = () => (tagged.value = tagsIn(pick?.querySelector("select").value ?? meshes[0].id).join(" "));
-  pick?.addEventListener("change", fill);
-  fill();
-  const fields = [
-    pick,
-    field("Tags", tagged, "Rules name members by these."),
-    field(
-      "What to do",
-      choice("how", [
-        ["grants", "allow this"],
-        ["revocations", "take this back"],
-      ]),
-    ),
-    h("label", { class: "check" }, h("input", { name: "exit", type: "checkbox" }), "Be an exit to the internet"),
-    field("Advertise these routes", h("input", { name: "prefixes", placeholder: "2001:db8:1::/48 …" })),
-    field(
-      "Role",
-      choice("role", [
-        ["", "as it is"],
-        ["peer", "may be a peer"],
-        ["client", "can only be a client"],
-      ]),
-    ),
-  ];
-  open(`Rights of ${node.name}`, fields, "Change", async ({ mesh = meshes[0].id, how, exit, prefixes, role, tags }) => {
-    const change = (operation, body) =>
-      client.request("POST", `/meshes/${mesh}/${operation}`, { node: node.id, ...body });
-    const [before, after] = [tagsIn(mesh), splitWords(tags.toLowerCase())];
-    const added = after.filter((tag) => !before.includes(tag));
-    const removed = before.filter((tag) => !after.includes(tag));
-    if (added.length) await change("grants", { tags: added });
-    if (removed.length) await change("revocations", { tags: removed });
-    if ((added.length || removed.length) && !exit && !prefixes && !role) {
-      close();
-      return changed(`${node.name} has ${after.length ? `the tags ${after.join(", ")}` : "no tags"}`);
-    }
-    const body = { exit: exit === "on", prefixes: splitWords(prefixes) };
-    const granted = await change(how, how === "grants" && role ? { ...body, role } : body);
-    const routes = granted.prefixes.includes("::/0") ? "any route" : granted.prefixes.join(", ") || "no routes";
-    close();
-    const can = granted.exit ? "can" : "cannot";
-    changed(`${granted.name} is a ${granted.role}, may advertise ${routes}, and ${can} be an exit`);
-  });
 }

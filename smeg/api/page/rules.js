@@ -23,8 +23,12 @@ const TRIAL = 60; // seconds
 const POLL_INTERVAL = 1000; // milliseconds between two polls of who enforces the rules
 const MANY_MEMBERS = 1000; // larger meshes are polled less often
 
-// The last line of the text names the version that it is based on, so that no admin overwrites another's change.
-const textOf = ({ text, version }) => text ?? EXAMPLE + (version ? `# version: ${version}\n` : "");
+// Release 3 has signed texts with characters that reorder a line.
+const spelledOut = (text) =>
+  text?.replace(/[\u202a-\u202e\u2066-\u2069]/g, (found) => `\\u${found.codePointAt(0).toString(16)}`);
+
+// A line of the text names the version that it is based on, so that no admin overwrites another's change.
+const textOf = ({ text, version }) => spelledOut(text) ?? EXAMPLE + (version ? `# version: ${version}\n` : "");
 const bare = (text) => text.replace(/^# version: \d+[ \t]*\n?/gm, "").trimEnd();
 const isSame = (one, other) => bare(one) === bare(other);
 

@@ -1,5 +1,6 @@
 // The table of members. Only the visible rows are in the page, so that it can sort and filter thousands.
 
+import { comparable, readable } from "./names.js";
 import { glyph, kindOf } from "./signs.js";
 import { age, bytes, collator, h, path } from "./words.js";
 
@@ -98,7 +99,7 @@ export class Table {
           ...row.services.map((service) => service.name),
           ...(row.tags ?? []),
         ];
-        this.lines.push({ node, row, mesh: meshes.get(id), words: words.join("\n").toLowerCase() });
+        this.lines.push({ node, row, mesh: meshes.get(id), words: searchable(words.join("\n")) });
       }
     }
     this.container.classList.toggle("one-mesh", Boolean(only) || meshes.size < 2);
@@ -213,12 +214,15 @@ export class Table {
   }
 }
 
+// Names in other scripts are found as people write them, too.
+const searchable = (text) => (text.includes("xn--") ? `${text}\n${readable(text)}` : text).toLowerCase();
+
 // Turns a word of the filter into a test for a line.
 function filterFor(word) {
   const [, field, value] = word.match(/^(state|role|mesh|is|tag):(.+)$/) ?? [];
   if (field === "is") return (line) => line.node.marks.has(value);
-  if (field === "tag") return (line) => line.row.tags?.includes(value);
-  if (field === "mesh") return (line) => line.mesh.name.startsWith(value);
+  if (field === "tag") return (line) => line.row.tags?.map(comparable).includes(comparable(value));
+  if (field === "mesh") return (line) => comparable(line.mesh.name).startsWith(comparable(value));
   if (field) return (line) => line.row[field].startsWith(value);
   return (line) => line.words.includes(word);
 }
