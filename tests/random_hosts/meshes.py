@@ -68,7 +68,7 @@ class Meshes:
             self._add_phone()
         if new.rules and rules_change:
             self._converge()
-            self.far.cli_in_process("rules", "apply", "-", "--yes", input=_rules(new))
+            self.far.cli_in_process("rules", "apply", "-", "--yes", input=_rules(new, self.partner.address(WORK)))
         self._aim_laptop_at_host()
         self._converge()
 
@@ -180,10 +180,12 @@ def _share(node: Node, networks: tuple[str, ...], site: str, how: str, both_ways
         run(*(["share", network, "--site", site, *options] if how else ["unshare", network]))
 
 
-def _rules(c: Combination) -> str:
-    """The file with the rules of the model, without the phone and the LAN where the mesh does not have them."""
+def _rules(c: Combination, partner: str) -> str:
+    """The file with the rules of the model, without the phone and the LAN where the mesh does not have them.
+    `partner` is the address of that machine."""
     absent = {*([] if c.phone else ["phone"]), *([] if c.share else ["lan"])}
-    groups = {"office": ["site:office", OFFICE[1]], **({"lan": ["site:lan", LAN[1]]} if c.share else {})}
+    meanings = {"office": ["site:office", OFFICE[1]], "lan": ["site:lan", LAN[1]], "partner": [partner]}
+    groups = {name: meaning for name, meaning in meanings.items() if name not in absent}
     allow = [
         {"from": source, "to": destination}
         for source, destinations in RULES[c.rules].items()

@@ -14,11 +14,22 @@ from __future__ import annotations
 from tests.random_hosts.combinations import Combination
 from tests.random_hosts.probes import CLOSED, DNS, OPEN, PUBLISHED, Probe
 
-NOTHING, ANYTHING = "nothing", "anything"
+NOTHING = "nothing"
 RULES = {
-    "outwards": {"host": "laptop far office internet", "lan": "host laptop", "phone": "laptop"},
-    "inwards": {"laptop": "host lan phone internet", "office": "lan laptop", "phone": "host"},
-    "mixed": {"host": "laptop internet", "laptop": "lan internet", "lan": "office far", "office": "host"},
+    "outwards": {
+        "host": "laptop far office internet",
+        "lan": "host laptop",
+        "phone": "laptop lan",
+        "partner": "laptop",
+    },
+    "inwards": {"laptop": "host lan phone internet", "office": "lan laptop", "phone": "host laptop office"},
+    "mixed": {
+        "host": "laptop internet",
+        "laptop": "lan internet",
+        "lan": "office far",
+        "office": "host",
+        "partner": "host",
+    },
 }
 """The destinations that each source may reach. `lan` and `office` are the shared networks."""
 
@@ -26,8 +37,6 @@ RULES = {
 def expected(c: Combination, p: Probe) -> str:
     if (p.port == PUBLISHED and not c.container) or (p.port == CLOSED and c.firewall == "inet"):
         return NOTHING
-    if c.rules and (p.which == "former" or (p.client, p.family) == ("phone", 4)) and p.client != "neighbour":
-        return ANYTHING  # Known gaps of the rules.
     in_mesh = p.which in ("mesh", "former", "work", "range", "work_range") or p.machine == "printer"
     if p.client in ("host", "container", "desktop"):
         return from_host_to_mesh(c, p) if in_mesh else from_host_to_elsewhere(c, p)
@@ -45,7 +54,7 @@ def from_host_to_mesh(c: Combination, p: Probe) -> str:
     if p.client == "desktop" and (p.machine == "host" or not routes_lan(c)):
         return NOTHING
     if p.machine in ("host", "phone", "desktop"):  # The rules do not stand between the host and its own.
-        return reaches(c, p, "container" if p.client == "container" else "host.mesh")
+        return sees(p.server, {"host": "container", "phone": "host.mesh", "desktop": "host.lan"}[p.machine])
     return in_tunnel(c, p, "host", "host.work" if p.machine == "partner" else "host.mesh")
 
 
@@ -54,7 +63,8 @@ def from_mesh(c: Combination, p: Probe) -> str:
     if p.client == "printer":
         source = "printer.range" if c.office == "translated" and p.family == 4 else "printer"
         return in_tunnel(c, p, "office", source) if c.office_both_ways else NOTHING
-    if {p.client, p.machine} == {"laptop", "partner"} and not (c.second_mesh == "bridge" and p.family == 6):
+    changes_mesh = p.which in (("mesh", "former") if p.client == "partner" else ("work",))
+    if changes_mesh and not (c.second_mesh == "bridge" and p.family == 6):
         return NOTHING
     if p.machine == "phone" and p.family == 4:
         return NOTHING
@@ -67,7 +77,7 @@ def in_tunnel(c: Combination, p: Probe, sender: str, source: str) -> str:
     """The rules know the client as `sender`. The second mesh has no rules."""
     in_lan = p.machine == "desktop" or p.target in ("host.lan", "host.range")
     destination = "lan" if in_lan else "office" if p.machine == "printer" else p.machine
-    in_second_mesh = p.which == "work" or (p.client == "partner" and in_lan)
+    in_second_mesh = p.machine == "partner" or (p.client == "partner" and p.which not in ("mesh", "former"))
     return reaches(c, p, source) if in_second_mesh or allows(c, sender, destination) else NOTHING
 
 
@@ -101,6 +111,8 @@ def by_exit(c: Combination, p: Probe) -> str:
 
 def from_user_of_exit(c: Combination, p: Probe) -> str:
     """The host opens the internet, but none of its own networks. If it uses an exit itself, it passes its users on."""
+    if c.uses_exit == "gone":
+        return NOTHING  # The host then withdraws its own offer.
     if p.target == "host.lan" and p.family == 6:  # This is a public address of the host itself.
         is_allowed = allows(c, "laptop", "internet" if p.port == PUBLISHED else "host")
         return sees(p.server, "laptop.mesh") if is_allowed else NOTHING

@@ -41,12 +41,12 @@ _TARGETS = {
     "host": f"{_FROM_INSIDE} container desktop desktop:53 desktop.range phone.mesh",
     "container": f"{_FROM_INSIDE} host.mesh desktop desktop:53",
     "desktop": f"{_FROM_INSIDE} host.mesh host.lan host.lan:8080",
-    "laptop": """web web:53 neighbour neighbour.private container phone.mesh partner.work
+    "laptop": """web web:53 neighbour neighbour.private container phone.mesh partner.work host.work
         host.mesh host.mesh:81 host.mesh:8080 host.former host.lan host.lan:8080 host.range host.range:8080
         desktop desktop.range desktop:53 printer printer:53""",
     "printer": "host host:8080 host.mesh host.mesh:8080 laptop.mesh desktop desktop.range",
-    "phone": "host.mesh host.mesh:8080 laptop.mesh desktop.range printer.range",
-    "partner": "host.work host.work:8080 laptop.mesh desktop desktop.work_range",
+    "phone": "host.mesh host.mesh:8080 laptop.mesh far.mesh desktop.range printer.range",
+    "partner": "host.work host.work:8080 host.mesh host.mesh:8080 host.former laptop.mesh desktop desktop.work_range",
     "neighbour": "host host:8080 host.private host.mesh host.former host.work laptop.mesh desktop desktop.range",
     "web": "host host:81 host:8080 desktop",
 }

@@ -15,7 +15,7 @@ from tests.nodes import make_world, wait_for, wait_for_value
 from tests.random_hosts.agents import Agents, Comparison
 from tests.random_hosts.combinations import CHOICES, Combination, draw, read
 from tests.random_hosts.meshes import Meshes
-from tests.random_hosts.model import ANYTHING, expected
+from tests.random_hosts.model import expected
 from tests.random_hosts.network import build
 from tests.random_hosts.owner import changed_forwarding
 from tests.random_hosts.probes import probes
@@ -66,7 +66,7 @@ def _compare(meshes: Meshes, agents: Agents) -> None:
     c, addresses = meshes.now, meshes.addresses()
     present = {"container": c.container, "phone": c.phone, "partner": c.second_mesh}
     absent = {name for name, exists in present.items() if not exists}
-    claims = {probe: claim for probe in probes(absent, addresses) if (claim := expected(c, probe)) != ANYTHING}
+    claims = {probe: expected(c, probe) for probe in probes(absent, addresses)}
     comparison = Comparison(agents, claims, addresses)
     try:
         wait_for("the packets agree with the model", comparison.agrees, 20)
