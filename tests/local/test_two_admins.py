@@ -127,13 +127,12 @@ def test_a_version_that_the_mesh_never_had_is_refused() -> None:
 def test_a_trial_ends_on_members_with_any_clock_although_the_admin_is_dead(error: int) -> None:
     world = with_rules(7, hosts=5, admins=1)
     admin, wrong, restarted, *others = members = world.hosts
-    wrong.runtime.wall_error = restarted.runtime.wall_error = error
-    others[0].runtime.wall_error = -error
+    wrong.runtime.wall_error, restarted.runtime.wall_error = error, -error
     world.run(20.0)
     admin.apply(2, trial=20)
     world.run(2.0)
     admin.crash()
-    assert wrong.open_port() == others[1].open_port() == 2
+    assert world.open_ports(wrong, restarted, *others) == {2}
     world.run(10.0)
     restarted.restart()
     world.run(7.0)
