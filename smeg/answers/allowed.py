@@ -35,6 +35,7 @@ class Question:
         judge = Judge(self._access, names)
         one, other = self._find(judge, names[0], is_source=True), self._find(judge, names[1], is_source=False)
         verdict = judge.verdict(one, other, services)
+        missing = dict.fromkeys(each.entity.id for each in (one, other) if judge.is_stand_in(each))
         rule = verdict.rule
         lines = BREAK.split(self._signed.text or "")[rule.line - 1 : rule.last] if rule is not None else []
         return {
@@ -45,7 +46,7 @@ class Question:
             "rule": " ".join(map(str.strip, lines)),
             "services": listed(verdict.reached),
             "reason": verdict.reason,
-            "notes": [verdict.note] if verdict.note else [],
+            "notes": [*(f"nobody has {each} now" for each in missing), *filter(None, [verdict.note])],
         }
 
     def _canonical(self, text: str) -> str:

@@ -64,7 +64,7 @@ def _is_allowed(board: Dashboard, query: Query) -> dict[str, Any]:
     failure = failures[-1]
     if len(reports) > 1 and (address := next(filter(None, (each.address_of(source) for each in reports)), "")):
         answered = {each["mesh"] for each in found}
-        found += (each for each in answers(address) if each["mesh"] not in answered)
+        found += ({**each, "from": source} for each in answers(address) if each["mesh"] not in answered)
     if not found:
         raise failure
     first, *others = found

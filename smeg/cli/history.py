@@ -33,9 +33,10 @@ KIND = "history"
               help="Verify and show a file from --export; this works without smeg-node.")  # fmt: skip
 @with_settings
 def history(settings: CliSettings, mesh: str | None, target: Path | None, source: Path | None) -> int:
-    """List who was admitted, changed, tagged, evicted or made an admin.
+    """List who was admitted, changed, evicted or made an admin.
 
-    Each line says when it happened, and who signed it. For each node, only the latest entry of each kind is kept.
+    Each line says when it happened, and who signed it. Changes of tags and rules are listed, too. Only the latest
+    entries of each kind are kept for a node.
     The exit status is 3 if an entry that an admin has listed is missing, or if a signature in FILE is wrong.
     """
     if source is not None:

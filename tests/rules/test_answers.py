@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
 from scenarios.simulated.simulation import World
+from smeg.answers.queries import QUERIES, Query
 from smeg.answers.rules import RulesReport
 from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.errors import LocalError
@@ -71,6 +73,23 @@ def test_why_knows_other_meshes_and_the_internet(world: World, source, destinati
 def test_why_does_not_answer_for_another_mesh(world: World) -> None:
     with pytest.raises(LocalError, match="neither in demo nor shared there"):
         report(world).why("host2", "mesh:work", "80")
+
+
+def test_why_asks_the_mesh_that_has_the_address_of_a_bridge(world: World) -> None:
+    bridge = world.hosts[0]
+
+    def why(source: str, destination: str, port: str) -> dict[str, Any]:
+        arguments = {"source": source, "destination": destination, "port": port}
+        return QUERIES["why"](bridge.dashboard, Query(arguments, 0.0, bridge.runtime.wall()))
+
+    bridge.ask("rules-apply", mesh="work", text="allow: [{from: mesh:demo, ports: ssh}]")
+    world.run(1.0)
+    in_work = bridge.dashboard.find("work").address
+    asked = [why("HOST2", in_work, port) for port in ("22", "80")]
+    assert [(each["mesh"], each["allowed"]) for each in asked] == [("work", True), ("work", False)]
+    by_name = why("host2", "host1", "80")
+    assert (by_name["mesh"], by_name["allowed"]) == ("demo", True)
+    assert "at its address in work, it is refused" in by_name["notes"][0]
 
 
 def test_why_answers_for_a_machine_in_a_network_that_is_shared_both_ways() -> None:
