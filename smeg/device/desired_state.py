@@ -59,7 +59,7 @@ class View:
     """The networks outside its meshes that this node offers to members. Sorted."""
     ipv4: tuple[Route, ...] = ()
     """IPv4 prefixes that are reached through members, as mapped IPv6 prefixes. They only become allowed IPs of peers:
-    the Exit actor makes the routes."""
+    the Host actor makes the routes."""
     detours: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
     """The paths that this node has agreed on (`PathsChanged.hops`): member → the neighbour that gets its packets. For a
     direct path that is the member itself."""

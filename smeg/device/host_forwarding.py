@@ -26,5 +26,5 @@ class HostForwarding:
         # A relay needs forwarding only for the packets that it decrypts.
         decrypts = is_relay and bool(view.members.decrypting_relays)
         is_needed = not view.is_client and (self._bridges or decrypts or bool(view.static_clients))
-        before, self._reported = self._reported, m.ForwardingNeeded(view.mesh, is_needed)
+        before, self._reported = self._reported, m.ForwardingNeeded(view.mesh, is_needed, self._bridges)
         return [self._reported] if self._reported != before else []

@@ -139,6 +139,14 @@ class Layout:
         ipv4 = (mesh.address.network for mesh in self.meshes if mesh.address is not None)
         return [*(mesh.overlay for mesh in self.meshes), *ipv4, *self.phones]
 
+    def own_elsewhere(self, mesh: MeshOnHost) -> Iterator[Address]:
+        """This host's addresses in the other meshes that the members of this one do not reach. No bridge has IPv4."""
+        for other in (each for each in self.meshes if each is not mesh):
+            if other.address is not None:
+                yield other.address.ip
+            if not (mesh.is_bridged and other.is_bridged):
+                yield from (each for each in self.facts.mesh_addresses if each in other.overlay)
+
     @cached_property
     def phones(self) -> list[Network]:
         return [mesh.phones for mesh in self.meshes if mesh.phones is not None]

@@ -88,7 +88,8 @@ class HostMeshes:
                 phones = ipv4.static_client_network(message.mesh) if message.clients else None
                 mesh.on_host = replace(mesh.on_host, phones=phones)
             case m.ForwardingNeeded():
-                mesh.on_host = replace(mesh.on_host, forwards_between_members=message.between_members)
+                forwards, bridges = message.between_members, message.bridges
+                mesh.on_host = replace(mesh.on_host, forwards_between_members=forwards, is_bridged=bridges)
 
     def _decide_on_exit(self) -> None:
         is_due = self.keeps_in or self.settings.exit.use is True or self._has_exit()

@@ -90,12 +90,18 @@ def packet_path(layout: Layout) -> str:
 
 def _guard_addresses(layout: Layout) -> Chains:
     """Linux accepts a packet for any of its addresses on every interface. So a neighbour could reach a service that
-    listens only on a mesh address, or claim to be in a network that is shared both ways."""
+    listens only on a mesh address, and so could a member of another mesh. A neighbour could also claim to be in a
+    network that is shared both ways."""
     forged = f"{_FROM_OUTSIDE} saddr @both_ways fib saddr . iif oif missing"
     rules = [
         f"daddr @own {_FROM_OUTSIDE} saddr != @invited iifname != @containers drop",
         f"daddr @meshes {forged} drop",
         f"daddr @shared {forged} drop",
+        *(
+            f'{FAMILIES[address.version]} daddr {address} iifname "{mesh.interface}" drop'
+            for mesh in layout.meshes
+            for address in layout.own_elsewhere(mesh)
+        ),
     ]
     yield "guard", "filter hook prerouting priority raw", rules
     if layout.is_exit:

@@ -31,6 +31,8 @@ class ForwardingNeeded:
 
     mesh: str
     between_members: bool
+    bridges: bool = False
+    """Whether the members of this mesh may reach the other meshes that this node bridges."""
 
 
 @dataclass(frozen=True, slots=True)

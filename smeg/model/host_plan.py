@@ -53,6 +53,7 @@ class MeshOnHost:
     phones: IPv4Network | None = None
     """The network of the static clients that connect to this host."""
     forwards_between_members: bool = False
+    is_bridged: bool = False
     answers_dns: bool = False
     """Whether the daemon listens here for the queries of those who use this host as their exit."""
 

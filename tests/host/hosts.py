@@ -89,6 +89,7 @@ def random_case(random: Random) -> Case:
             bridged=some(IPv6Network("fd0c::/64")),
             phones=IPv4Network((mesh.address.network[0xC000], 18)) if maybe() else None,
             forwards_between_members=maybe(),
+            is_bridged=maybe(),
             forbidden=some(LAN, LAN_6, DEFAULT) if maybe() else (),
         )
         for mesh in some(HOME, HOME, WORK)[-2:]
