@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import lru_cache
 from hashlib import blake2b
 from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network
 from itertools import chain
@@ -112,10 +113,13 @@ def kept(
     wanted: Mapping[NodeKey, int], members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
 ) -> dict[NodeKey, int]:
     """The same as `numbers`, for a caller that has the `published` numbers already."""
+    found = {node: wanted[node] for node in sorted(filter(members.__contains__, wanted))}
+    if len(set(found.values())) == len(found):
+        return found
     by_number: dict[int, NodeKey] = {}
     contests: dict[int, list[NodeKey]] = {}
-    for node, number in wanted.items():
-        if node in members and (other := by_number.setdefault(number, node)) != node:
+    for node, number in found.items():
+        if (other := by_number.setdefault(number, node)) != node:
             contests.setdefault(number, [other]).append(node)
     by_seniority = any(seniority.LABEL in annexes[node] for nodes in contests.values() for node in nodes)
     by_seniority = by_seniority and seniority.counts(members)
@@ -123,7 +127,7 @@ def kept(
         claim = seniority.number_claim(number)
         ranked = ((-seniority.held_for(annexes[node], claim) if by_seniority else 0, node) for node in nodes)
         by_number[number] = min(ranked)[1]
-    return {node: wanted[node] for node in sorted(by_number.values())}
+    return {node: number for node, number in found.items() if by_number[number] == node}
 
 
 def published(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:
@@ -177,6 +181,7 @@ def plain(network: IPv6Network) -> IPv4Network | IPv6Network:
     return IPv4Network((packed[12:], network.prefixlen - 96))
 
 
+@lru_cache(maxsize=_NUMBERS)
 def _read(text: bytes) -> int:
     """The number in the body of an annex; 0 if there is none."""
     number = int(text) if text.isdigit() and len(text) <= 5 else 0

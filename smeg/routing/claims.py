@@ -49,7 +49,7 @@ class Contest:
     """The rival that the members count as the holder; None if they count none of the rivals."""
 
 
-class Claims:
+class OwnClaims:
     """The claims of the node `own` in one mesh."""
 
     def __init__(self, own: NodeKey) -> None:

@@ -25,7 +25,7 @@ from smeg.model.route_policy import PrefixFilter
 from smeg.model.seniority import number_claim, range_claim
 from smeg.model.shares import Location, Range, Share
 from smeg.routing import problems
-from smeg.routing.claims import Claims, Contest
+from smeg.routing.claims import Contest, OwnClaims
 
 TAKEOVER_DELAY = 3.0
 """seconds for which a member's daemon may be down before another member takes over its shared networks. A restart is
@@ -54,7 +54,7 @@ class MeshIpv4:
         self.arrival = Arrival.COMPLETE
         self.taken_numbers: frozenset[int] | None = None
         """See `MembersChanged`."""
-        self._claims = Claims(own)
+        self._claims = OwnClaims(own)
         self._given_up: set[str] = set()
         """The claims that this node has given up, while its annexes still have them."""
         self.held_for: Mapping[str, int] = {}

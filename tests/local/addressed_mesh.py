@@ -8,6 +8,7 @@ from ipaddress import IPv4Interface
 from typing import Any
 
 from actors.environment import ActorEnvironment
+from scenarios.simulated.network import Network
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.stand_ins import MemoryDisk, NoDevice
@@ -61,15 +62,24 @@ class WatchedHost(Host):
 
 
 class AddressedMesh(World):
-    """The key of each newcomer draws the number of a member, and is lower than that member's."""
+    """The key of each newcomer draws the number of a member, and is lower than that member's.
 
-    def __init__(self, members: int, newcomers: int, seed: int = 1, **settings: Any) -> None:
+    The last `off` members are clients whose hosts are off. In `lockstep` all messages take equally long. Then many
+    arrive together, which takes far less time to simulate.
+    """
+
+    def __init__(
+        self, members: int, newcomers: int, seed: int = 1, off: int = 0, lockstep: bool = False, **settings: Any
+    ) -> None:
         super().__init__(seed, 0, routes=RoutePolicy(ipv4=True), **settings)
         self.runtime.tracing = False
+        if lockstep:
+            self.network = Network(self.runtime, sigma=0.0)
         self.members = [WatchedHost(self, number + 1) for number in range(members)]
         self.newcomers = [WatchedHost(self, members + number + 1) for number in range(newcomers)]
-        self.hosts = [*self.members, *self.newcomers]
-        self.mesh = populate(self, self.members)
+        self.running = self.members[: members - off]
+        self.hosts = [*self.running, *self.newcomers]
+        self.mesh = populate(self, self.members, self.members[members - off :])
         self.holders: dict[int, WatchedHost] = {}
         for host in self.members:
             self.holders[ipv4.choose(host.key, 0, self.holders)] = host
@@ -95,8 +105,11 @@ class AddressedMesh(World):
         return str(self.members[0].ask("invite", mesh="demo", uses=len(self.newcomers))["token"])
 
     def moved(self) -> list[str]:
-        """The names of the earlier members that have had more than one address, or none."""
-        return [host.name for host in self.members if len(host.addresses) != 1]
+        """The names of the earlier members that have had another address than theirs, or that are no longer seen with
+        it."""
+        seen = self.hosts[-1].numbers()
+        lost = [host for number, host in self.holders.items() if seen.get(host.key) != number]
+        return [host.name for host in (*lost, *(host for host in self.running if len(host.addresses) != 1))]
 
     def agree(self, hosts: list[WatchedHost]) -> bool:
         """Whether each of these hosts has an address of its own, and all of them know it."""

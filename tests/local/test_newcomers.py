@@ -12,18 +12,20 @@ from tests.local.worlds import codes, only_via
 
 
 @pytest.mark.parametrize(
-    ("members", "newcomers"), [(45, 5), pytest.param(1000, 300, marks=[pytest.mark.long, pytest.mark.timeout(3600)])]
+    ("members", "off", "newcomers"),
+    [(45, 0, 5), pytest.param(1000, 900, 300, marks=[pytest.mark.long, pytest.mark.timeout(3600)])],
 )
-def test_no_member_loses_its_address_to_a_crowd_of_newcomers(members: int, newcomers: int) -> None:
-    world = AddressedMesh(members, newcomers)
+def test_no_member_loses_its_address_to_a_crowd_of_newcomers(members: int, off: int, newcomers: int) -> None:
+    """A member that is off is the harder case, because it cannot say that it was earlier."""
+    world = AddressedMesh(members, newcomers, off=off, lockstep=off > 0)
     token = world.begin()
     for host in world.newcomers:
         host.join(token)
     world.run(12.0)
     assert world.moved() == []
     assert world.agree(world.hosts)
-    taken = {host.addresses[0] for host in world.members}
-    assert not any(taken.intersection(host.addresses) for host in world.newcomers), "not even for a moment"
+    numbers = {int(address.ip) & 0xFFFF for host in world.newcomers for address in host.addresses}
+    assert numbers.isdisjoint(world.holders), "not even for a moment"
 
 
 @pytest.mark.parametrize("payloads", [0, 2])
