@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from smeg.host.packet_path import TABLE
 from tests.machines.bed import Bed
 from tests.machines.machine import Machine
 from tests.machines.router import ADDRESS, INTERNET, INTERNET_NAME
@@ -30,6 +31,7 @@ for verb in $(yes start reload stop | head -n 10); do
 done
 """
 SSH = 22
+HARDENING = "/etc/sysctl.d/90-hardened.conf"
 HARDENED = """net.ipv4.conf.*.rp_filter=1
 net.ipv4.conf.*.forwarding=0
 net.ipv4.conf.*.src_valid_mark=0
@@ -58,7 +60,7 @@ def laptop(machines: list[Machine]) -> Iterator[Machine]:
     """A member that uses no exit yet."""
     yield machines[1]
     for machine in machines:
-        machine.run("systemctl reset-failed; systemctl start smeg-node")
+        machine.run(f"rm -f {HARDENING}; systemctl reset-failed; systemctl start smeg-node")
     machines[1].run("smeg-cli exit off")
 
 
@@ -105,6 +107,17 @@ def test_no_query_of_resolved_leaves_beside_the_exit_while_the_daemon_runs(
         leaks.stop()
 
 
+def test_without_the_daemon_the_table_comes_back_whenever_nftables_has_removed_it(
+    paris: Machine, laptop: Machine
+) -> None:
+    """Routing alone does not keep in the queries of systemd-resolved, whose sockets are bound to an interface."""
+    use_exit(laptop, paris)
+    laptop.run("systemctl stop smeg-node")
+    for verb in ("start", "reload", "restart", "stop", "start"):
+        laptop.run(f"systemctl reset-failed; systemctl {verb} nftables")
+        laptop.eventually(f"nft list table inet {TABLE}")
+
+
 def test_no_packet_passes_the_rules_while_nftables_is_started_reloaded_and_stopped(
     paris: Machine, laptop: Machine
 ) -> None:
@@ -130,12 +143,13 @@ def test_no_packet_passes_the_rules_while_nftables_is_started_reloaded_and_stopp
 def test_hardened_settings_of_the_kernel_are_repaired_and_logged(paris: Machine, laptop: Machine) -> None:
     use_exit(laptop, paris)
     for machine in (laptop, paris):
-        cursor = machine.run("journalctl --sync; journalctl -n0 --show-cursor").split()[-1]
-        machine.write("/etc/sysctl.d/90-hardened.conf", HARDENED)
+        setting = "rp_filter" if machine is laptop else "forwarding"
+        logged = f"$(journalctl --sync; journalctl --unit=smeg-node | grep -c {setting})"
+        before = int(machine.run(f"echo {logged}"))
+        machine.write(HARDENING, HARDENED)
         machine.run("systemctl restart systemd-sysctl")
         wait_until_seen_as(laptop, paris)
-        setting = "rp_filter" if machine is laptop else "forwarding"
-        machine.eventually(f"journalctl --unit=smeg-node --after-cursor='{cursor}' | grep {setting}")
+        machine.eventually(f"test {logged} -gt {before}")
 
 
 def test_after_a_reboot_nothing_leaks_and_requests_from_outside_are_answered(
@@ -148,6 +162,7 @@ def test_after_a_reboot_nothing_leaks_and_requests_from_outside_are_answered(
         "ssh": command(laptop, "serve", SSH),
     }
     use_exit(laptop, paris)
+    laptop.write(HARDENING, HARDENED)
     for name, program in programs.items():
         laptop.write(f"/etc/systemd/system/{name}-test.service", f"{early}{program}\n")
         laptop.run(f"systemctl enable --now {name}-test")
