@@ -65,14 +65,14 @@ class Tracer:
         return answer
 
     def _why_ipv4(self, to: IPv4Address) -> dict[str, Any]:
-        """The steps to a member's IPv4 address, or to a machine in a shared network."""
+        """The steps to a member's IPv4 address, to a machine in a shared network, or through an exit."""
         answer: dict[str, Any] = {"destination": str(to), "name": "", "reached": False, "steps": [], "problem": ""}
         routes = [
             (network.prefixlen, view.id, network, route.via)
             for view in self._views.values()
             for route in (view.routes.ipv4 if view.routes is not None else ())
-            if isinstance(network := plain(route.prefix), IPv4Network) and network.prefixlen and to in network
-            if route.via in view.table
+            if isinstance(network := plain(route.prefix), IPv4Network) and to in network
+            if route.via in view.table and (network.prefixlen or is_public(to))
         ]
         if not routes:
             return {**answer, "problem": self._why_no_share(to)}
@@ -81,7 +81,8 @@ class Tracer:
         sharer = view.table[via].address
         found = self._why_ipv6(sharer, self._name_at(sharer))
         if found["reached"] and network.prefixlen < to.max_prefixlen:
-            rule = f"{view.display_name(via)} shares {network}"
+            offer = f"shares {network}" if network.prefixlen else "is the exit of this node"
+            rule = f"{view.display_name(via)} {offer}"
             found["steps"].append(_step("", view.display_name(via), str(to), rule))
         return {**found, "destination": str(to)}
 

@@ -168,6 +168,16 @@ def test_a_node_without_an_exit_gets_a_hint_how_to_use_one() -> None:
     assert walk(why(world, "keen", away, keen)) == [("a", "here", "exit"), ("", "exit", away)]
 
 
+def test_a_public_ipv4_address_is_reached_through_the_exit_and_a_private_one_is_not() -> None:
+    world = Meshes("a")
+    world.add("exit", "a", RoutePolicy(behind=frozenset({DEFAULT}), ipv4=True))
+    keen = RoutePolicy(general=MeshPolicy(accept_defaults=True), ipv4=True)
+    world.add("keen", "a", keen)
+    world.settle()
+    assert walk(why(world, "keen", "9.9.9.9", keen)) == [("a", "here", "exit"), ("", "exit", "9.9.9.9")]
+    assert not why(world, "keen", "192.168.7.7", keen)["reached"]
+
+
 def test_routes_lists_each_route_and_marks_the_chosen_ones() -> None:
     world = chain()
     world.add("ab2", "ab", BRIDGE)
