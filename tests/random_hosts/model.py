@@ -132,7 +132,7 @@ def from_stranger(c: Combination, p: Probe) -> str:
     if p.target not in reached:
         return NOTHING
     if c.uses_exit and p.target == "desktop" and p.family == 4:  # Its private address sends by the exit only.
-        return sees("desktop", source) + UNANSWERED if p.protocol == "udp" else NOTHING
+        return sees("desktop", source) + UNANSWERED
     return sees(p.server, source)
 
 
