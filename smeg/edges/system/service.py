@@ -31,6 +31,8 @@ API = "smeg-api"
 """The program, and also its user and group."""
 _COMPANIONS = {NAME: ("smeg-exit",)}
 """The units that are installed, enabled and removed together with that of a program."""
+_ADDITIONS = {NAME: {"nftables.service.d/smeg-exit.conf": "nftables.conf"}}
+"""The additions to the units of other programs: their paths in a folder of units, and the files with their text."""
 UNITS = Path("/usr/local/lib/systemd/system")
 """The folder for units of installations without a package. An administrator's units in /etc take precedence:
 systemd.unit(5)."""
@@ -61,8 +63,12 @@ def program(name: str = NAME) -> Path:
 
 def unit_text(name: str = NAME) -> str:
     """The unit for systemd, with the path of this installation's program."""
-    text = (resources.files("smeg.edges.system") / "units" / f"{name}.service").read_text()
+    text = _shipped(f"{name}.service")
     return text.replace(f"{_IN_UNIT}{name}", str(program(name))) if f"{_IN_UNIT}{name}" in text else text
+
+
+def _shipped(file: str) -> str:
+    return (resources.files("smeg.edges.system") / "units" / file).read_text()
 
 
 class Systemd:
@@ -72,6 +78,7 @@ class Systemd:
         self._name = name
         self._unit = f"{name}.service"
         self._companions = _COMPANIONS.get(name, ())
+        self._additions = _ADDITIONS.get(name, {})
         self.log = f"journalctl --unit {name}"
         """The command that shows why the program did not start."""
 
@@ -113,11 +120,18 @@ class Systemd:
         if not self.installed:
             return False
         _systemctl("stop", self._unit)
+        for name in self._companions:
+            if Systemd(name).runs:
+                _systemctl("stop", f"{name}.service")
         if self.at_boot:
             _systemctl("disable", self._unit)
         for name in (self._name, *self._companions):
             for folder in (UNITS, _BOOTED):
                 (folder / f"{name}.service").unlink(missing_ok=True)
+        for addition in (folder / path for folder in (UNITS, _BOOTED) for path in self._additions):
+            addition.unlink(missing_ok=True)
+            if addition.parent.is_dir() and not any(addition.parent.iterdir()):
+                addition.parent.rmdir()
         _systemctl("daemon-reload")
         return True
 
@@ -141,6 +155,7 @@ class Systemd:
         if self._unit_file() not in ("", str(folder / self._unit)):
             return
         texts = {folder / f"{name}.service": unit_text(name) for name in (*self._companions, self._name)}
+        texts |= {folder / path: _shipped(file) for path, file in self._additions.items()}
         changed = {own: text for own, text in texts.items() if not own.exists() or own.read_text() != text}
         for own, text in changed.items():
             _write(own, text)
