@@ -118,21 +118,22 @@ def _remember_requests(layout: Layout) -> Chains:
         f"saddr @shared {_FROM_OUTSIDE} {_REQUEST} ct mark 0 ct mark set {_DIRECT}",
     ]
     yield "requests", "filter hook prerouting priority mangle + 1", rules
-    # The mark on a packet for this host is for a strict `rp_filter`, which then finds the route back.
-    to_this_host = f"{_REQUEST} ct state new,established fib daddr type local"
+    # At an ephemeral port, only a SYN counts as a request. Otherwise the next packet of an open download would, or a
+    # datagram that a neighbour has forged, and the rest of that connection would leave directly.
+    beginnings = (
+        "tcp flags & (syn | ack) == syn",
+        f"{_TCP_OR_UDP} th dport < {layout.facts.first_ephemeral_port}",
+        "meta l4proto != { tcp, udp }",
+    )
+    # The packets for this host and those from public addresses take no exit. A strict `rp_filter` needs the mark, too.
+    direct = ("fib daddr type local", "saddr != @private")
     rules = [
         f"{_FROM_MESH} {_REQUEST} ct mark set {_EXIT}",
-        f"{_FROM_MESH} {_QUERY} {to_this_host} {_GO_DIRECT}",
+        f"{_FROM_MESH} {_QUERY} {_REQUEST} fib daddr type local {_GO_DIRECT}",
         f"{_FROM_MESH} accept",
         'iifname "lo" accept',
-        # At an ephemeral port, only a SYN counts as a request. Otherwise the next packet of an open download would, or
-        # a datagram that a neighbour has forged, and the rest of that connection would leave directly.
-        f"{to_this_host} tcp flags & (syn | ack) == syn {_STAY_DIRECT}",
-        f"{to_this_host} {_TCP_OR_UDP} th dport < {layout.facts.first_ephemeral_port} {_STAY_DIRECT}",
-        f"{to_this_host} meta l4proto != {{ tcp, udp }} {_STAY_DIRECT}",
-        f"fib daddr type local {_GO_DIRECT}",
-        f"saddr != @private daddr @offered daddr != @not_internet {_REQUEST} ct mark 0 ct mark set {_DIRECT}",
-        f'saddr != @private {_GO_DIRECT} comment "machines with public addresses do not take the exit"',
+        *(f"{_REQUEST} ct state new,established {one} {each} {_STAY_DIRECT}" for each in direct for one in beginnings),
+        *(f"{each} {_GO_DIRECT}" for each in direct),
     ]
     yield "exit_requests", "filter hook prerouting priority mangle", rules
 
@@ -248,7 +249,8 @@ def _filter(layout: Layout) -> Chains:
         'ct status dnat accept comment "ranges, and published ports"',
         *(rule for mesh in layout.meshes for rule in _not_offered_in(mesh, layout)),
         "daddr @offered accept",
-        *(["daddr != @closed_to_users accept"] if layout.is_exit else []),
+        # The kernel does not translate an invalid packet, so it would leave with the sender's own address.
+        *(["daddr != @closed_to_users ct state != invalid accept"] if layout.is_exit else []),
         *([f"{only(6)} accept"] if layout.advertises_default and not layout.is_exit else []),
         "reject",
     ]

@@ -31,7 +31,8 @@ ip -4 route replace default via 203.0.113.1; ip -6 route replace default via 200
 echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter
 """
 STATE = """
-nft --stateless list ruleset; ip -4 rule; ip -6 rule; ip route show table all proto 83; ip -6 route show table all proto 83
+nft --stateless list ruleset; ip -4 rule; ip -6 rule
+ip route show table all proto 83; ip -6 route show table all proto 83
 ip -4 -brief address
 cd /proc/sys/net; grep -H . ipv?/conf/[adlw]*/*forwarding ipv4/conf/[adlw]*/src_valid_mark ipv6/conf/[adlw]*/accept_ra
 """

@@ -35,10 +35,11 @@ from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.enforced_rules import Instead
 from smeg.rules.access import targets
+from smeg.rules.senders import senders
 from smeg.rules.signed_rules import check
 from smeg.tunnels.relaying import Flow
 from tests.edges.keeper_checks import everything_at_once_is_set_up
-from tests.rules.entities import ENTITIES, MESH, key
+from tests.rules.entities import ENTITIES, MESH, RANGE, key
 
 everything_at_once_is_set_up(Path(sys.argv[1]))
 
@@ -49,7 +50,9 @@ ports = ["icmp", "ssh", "53/udp", "20-30"]
 allow = [{"from": ["ada", "site:office"], "to": ["all"], "ports": ports}, {"from": ["bo"], "to": ["internet"]}]
 signed = check(json.dumps({"allow": allow}), ENTITIES, {}).signed
 for name in ("web", "ada"):
-    error = tables.ensure_rules("smeg-x", rules_filter("smeg-x", targets(signed.access(ENTITIES), key(name), [MESH]), 51800))
+    access = signed.access(ENTITIES)
+    allowed, sending = targets(access, key(name), [MESH]), senders(access, key(name), [MESH, RANGE])
+    error = tables.ensure_rules("smeg-x", rules_filter("smeg-x", allowed, 51800, "smeg-y", [MESH], sending))
     assert not error and not tables.held.error, (error, tables.held.error)
 
 relay = RelayOffload(40000)

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from scenarios.real.hosts import Host
 from tests.nodes import PATIENCE
-from tests.random_hosts.model import NOTHING, UNANSWERED, sees
+from tests.random_hosts.model import NOTHING, sees
 from tests.random_hosts.network import Addresses
 from tests.random_hosts.probes import CLOSED, DNS, OPEN, Probe
 
@@ -44,9 +44,9 @@ class Agents:
         """Try each probe once. Returns the outcomes that are not as `wanted`.
 
         The probes that must fail are sent first. So they have had their chance when the others are answered."""
-        probes = {next(self._tokens): probe for probe in sorted(wanted, key=lambda each: _succeeds(wanted[each]))}
+        probes = {next(self._tokens): probe for probe in sorted(wanted, key=lambda each: wanted[each] != NOTHING)}
         self._send(probes, addresses)
-        awaited = {token for token, probe in probes.items() if _succeeds(wanted[probe])}
+        awaited = {token for token, probe in probes.items() if wanted[probe] != NOTHING}
         names = {address: name for (name, _), address in addresses.items()}
         heard, answered = defaultdict(set), set()
         deadline = time.monotonic() + seconds
@@ -79,15 +79,11 @@ class Agents:
         return lines
 
 
-def _succeeds(outcome: str) -> bool:
-    return outcome != NOTHING and not outcome.endswith(UNANSWERED)
-
-
 def _outcome(heard: set[str], is_answered: bool) -> str:
     """A request that arrives counts, even if its answer is lost."""
     if not heard:
         return "somebody else answers" if is_answered else NOTHING
-    return " and ".join(sorted(heard)) + ("" if is_answered else UNANSWERED)
+    return " and ".join(sorted(heard)) + ("" if is_answered else ", but no answer comes")
 
 
 class Comparison:
@@ -96,7 +92,7 @@ class Comparison:
     def __init__(self, agents: Agents, wanted: Mapping[Probe, str], addresses: Addresses) -> None:
         self._agents, self._wanted, self._addresses = agents, wanted, addresses
         self._seconds = _SHORTEST
-        self._differing = {probe: "not tried" for probe, outcome in wanted.items() if _succeeds(outcome)}
+        self._differing = {probe: "not tried" for probe, outcome in wanted.items() if outcome != NOTHING}
 
     def agrees(self) -> bool:
         """Whether all probes are as expected in the same round. That is tried once those that differed have agreed."""

@@ -14,7 +14,7 @@ from __future__ import annotations
 from tests.random_hosts.combinations import Combination
 from tests.random_hosts.probes import CLOSED, DNS, OPEN, PUBLISHED, Probe
 
-NOTHING, UNANSWERED = "nothing", ", but no answer comes"
+NOTHING = "nothing"
 RULES = {
     "outwards": {
         "host": "laptop far office internet",
@@ -129,11 +129,7 @@ def from_stranger(c: Combination, p: Probe) -> str:
     if p.family == 6 or p.client == "neighbour":
         reached += ["host.lan", "desktop"] if forwards(c) and not c.firewall else ["host.lan"]
     source = "neighbour.private" if p.which == "private" else p.client
-    if p.target not in reached:
-        return NOTHING
-    if c.uses_exit and p.target == "desktop" and p.family == 4:  # Its private address sends by the exit only.
-        return sees("desktop", source) + UNANSWERED
-    return sees(p.server, source)
+    return sees(p.server, source) if p.target in reached else NOTHING
 
 
 def sees(server: str, source: str) -> str:

@@ -47,17 +47,15 @@ _TARGETS = {
     "printer": "host host:8080 host.mesh host.mesh:8080 laptop.mesh desktop desktop.range",
     "phone": "host.mesh host.mesh:8080 laptop.mesh far.mesh desktop.range printer.range",
     "partner": "host.work host.work:8080 host.mesh host.mesh:8080 host.former laptop.mesh desktop desktop.work_range",
-    "neighbour": "host host:8080 host.private host.mesh host.former host.work laptop.mesh desktop/udp desktop.range",
+    "neighbour": "host host:8080 host.private host.mesh host.former host.work laptop.mesh desktop desktop.range",
     "web": "host host:81 host:8080 desktop",
 }
-"""The targets of each client. `/udp` leaves out TCP, which cannot show whether a request without an answer arrived."""
 
 
 def probes(absent: Container[str], addresses: Container[tuple[str, int]]) -> Iterator[Probe]:
     """`absent` are machines, and `addresses` the names and families of the addresses that exist."""
     for client, targets in _TARGETS.items():
         for word, family, protocol in product(targets.split(), (4, 6), ("tcp", "udp")):
-            target, _, port = word.removesuffix("/udp").partition(":")
-            is_tried = protocol == "udp" or not word.endswith("/udp")
-            if is_tried and client not in absent and (target, family) in addresses:
+            target, _, port = word.partition(":")
+            if client not in absent and (target, family) in addresses:
                 yield Probe(client, target, int(port or OPEN), family, protocol)
