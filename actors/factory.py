@@ -21,7 +21,7 @@ from smeg.config.configuration import Config
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.config.values import PublicEndpoint
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import NodeKey, node_key
+from smeg.documents.keys import NodeKey, node_key, x25519_public
 from smeg.documents.tokens import Token
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.detection import Detection
@@ -127,7 +127,8 @@ class ActorFactory:
         ledger = self.environment.ledger(stored.id)
         random = runtime.random(f"membership@{stored.id}")
         interval = self.config.repair_interval
-        has_others = origin is Origin.JOINED or bool(stored.contacts)
+        curve = x25519_public(keys.curve)
+        has_others = origin is Origin.JOINED or any(contact.curve != curve for contact in stored.contacts)
         own = self._own, keys.identity, keys.curve
         return Membership(stored.id, *own, ledger, random, runtime.wall, interval, stored.documents, has_others)
 

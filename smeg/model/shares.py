@@ -190,8 +190,11 @@ def holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Location
     return found
 
 
-def with_ranges(wanted: Iterable[Share], holders: Mapping[Range, Location]) -> tuple[Share, ...]:
-    """The networks of this node with their ranges. A network without a chosen range keeps the one that it has."""
+def with_ranges(
+    wanted: Iterable[Share], holders: Mapping[Range, Location], lost: Collection[Range] = ()
+) -> tuple[Share, ...]:
+    """The networks of this node with their ranges. A network without a chosen range keeps the one that it has. The
+    ranges that this node has `lost` are its last choice: a rival that has given way, too, may return to them."""
     ranges: dict[Location, int] = {}
     for number, location in holders.items():
         if isinstance(number, int):
@@ -204,16 +207,20 @@ def with_ranges(wanted: Iterable[Share], holders: Mapping[Range, Location]) -> t
             continue
         number = ranges.get(share.location, 0)
         if not number and share.network.prefixlen >= WIDEST_WITH_RANGE:
-            number = _free_range(share, taken)
+            number = _free_range(share, {*taken, *lost}) or _free_range(share, taken)
             taken.add(number)
         found.append(replace(share, range=number))
     return tuple(found)
 
 
 def _free_range(share: Share, taken: Container[Range]) -> int:
-    """The first free range of a sequence that follows from the site and the network. 0 if there is none."""
-    drawn = blake2b(f"{share.site} {share.network}".encode(), digest_size=1, person=b"smeg-ipv4-range").digest()[0]
-    sequence = (FIRST_RANGE + (drawn + step) % _RANGES for step in range(_RANGES))
+    """The first free range of a sequence that follows from the site and the network. 0 if there is none.
+
+    Two sites that take the same range at the same moment both give way, so their sequences must not go on alike."""
+    name = f"{share.site} {share.network}".encode()
+    first = blake2b(name, digest_size=1, person=b"smeg-ipv4-range").digest()[0]
+    drawn = (first, *blake2b(name, person=b"smeg-ipv4-range").digest(), *range(_RANGES))
+    sequence = (FIRST_RANGE + each % _RANGES for each in drawn)
     return next((number for number in sequence if number not in taken), 0)
 
 

@@ -57,6 +57,7 @@ class MeshIpv4:
         self._claims = OwnClaims(own)
         self._given_up: set[str] = set()
         """The claims that this node has given up, while its annexes still have them."""
+        self._lost_ranges: set[Range] = set()
         self.held_for: Mapping[str, int] = {}
         """For how many seconds it has had each claim that is contested."""
         self._losses: list[tuple[float, Problem]] = []
@@ -181,6 +182,7 @@ class MeshIpv4:
         inherited = (each for each in shared.get(self._own, ()) if range_claim(each.range) not in self._given_up)
         held = [share for share in self.shares or inherited if share.range]
         kept = {share.range: share.location for share in held if self._keeps(share, members, annexes, shared, now)}
+        self._lost_ranges |= {share.range for share in held if isinstance(share.range, int)} - kept.keys()
         others = {node: of_node for node, of_node in shared.items() if node != self._own}
         # The order counts: if the gateways of a site have several ranges, all take the first.
         ranges: dict[Range, Location] = {
@@ -190,7 +192,8 @@ class MeshIpv4:
         }
         if self.arrival.is_awaited:
             allowed = [share for share in allowed if share.location in kept.values()]
-        self.shares = tuple(self._without_taken_range(share, ranges) for share in shares.with_ranges(allowed, ranges))
+        chosen = shares.with_ranges(allowed, ranges, self._lost_ranges)
+        self.shares = tuple(self._without_taken_range(share, ranges) for share in chosen)
 
     def _keeps(
         self, share: Share, members: Members, annexes: Annexes, shared: Mapping[NodeKey, Collection[Share]], now: float
