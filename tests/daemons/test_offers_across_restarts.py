@@ -1,4 +1,4 @@
-"""Whole daemons in virtual time: an exit that uses another one and shares a network restarts unnoticed."""
+"""An exit that uses another one and shares a network restarts unnoticed. The daemons run in virtual time."""
 
 from __future__ import annotations
 

@@ -14,6 +14,7 @@ from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.system.nftables import NftablesTable, removal
 from smeg.edges.wireguard.netlink import GET, Netlink, text_attribute
+from smeg.edges.wireguard.netlink_errors import explained
 from smeg.host.nft_text import changed_elements, contents, table_name
 from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN, TABLE
 from smeg.host.rules_filter import closed_filter, pausing_filter
@@ -135,10 +136,13 @@ def keeps_in() -> bool:
 
 
 def remove_exit_chains() -> str:
-    """Let traffic leave directly, and leave the rest of the packet path as it is."""
-    named = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if _has_chain(TABLE, name)]
+    """Let traffic leave directly, and leave the rest of the packet path as it is. Raises `LocalError` if the kernel
+    does not say which chains there are."""
+    with explained("read the tables of nftables", "the kernel"):
+        named = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if _has_chain(TABLE, name)]
+        has_earlier_table = _has_chain(_EXIT_OF_RELEASE_3, "last")
     commands = [f"{verb} {each}\n" for verb in ("flush", "delete") for each in named]
-    if _has_chain(_EXIT_OF_RELEASE_3, "last"):
+    if has_earlier_table:
         commands.append(removal("inet", _EXIT_OF_RELEASE_3))
     return run(["nft", "-f", "-"], "".join(commands)).error if commands else ""
 
