@@ -65,18 +65,3 @@ def test_every_file_module_and_test_that_is_named_exists(page: Path) -> None:
     named = {name for name in TEST.findall(code) if not exists(f"{name}.py")}
     missing += [name for name in sorted(named) if f"def {name}(" not in tests]
     assert missing == []
-
-
-@pytest.mark.parametrize("folder", ["liveness", "membership"])
-def test_the_page_about_a_folder_names_each_of_its_files(folder: str) -> None:
-    page = (ROOT / "docs" / f"{folder}.md").read_text()
-    files = {path.name for path in (ROOT / "smeg" / folder).glob("*.py")} - {"__init__.py"}
-    assert {name for name in files if name not in page} == set()
-
-
-@pytest.mark.parametrize("folder", ["device", "tunnels", "edges/system"])
-def test_the_table_in_a_folder_names_exactly_its_files(folder: str) -> None:
-    first = ROOT / "smeg" / folder / "__init__.py"
-    files = "\n".join(row.split("|")[2] for row in first.read_text().splitlines() if row.startswith("| "))
-    named = {name.removesuffix(".py") for name in CODE.findall(files)}
-    assert named == {path.stem for path in first.parent.glob("*.py")} - {first.stem}

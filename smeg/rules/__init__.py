@@ -10,19 +10,4 @@ Gossip takes the setting to all members, like any signed document. On each of th
 3. `actors/rules.py` parses the text again, and `access.targets` computes which addresses may reach which ports here.
 4. `smeg/host/rules_filter.py` writes that for nftables. On the member `db`, the rule
    `{from: ada, to: db, ports: ssh}` becomes a jump for TCP port 22 to a chain that accepts the addresses of `ada`.
-
-The files here:
-
-    reading         the YAML text, and its mistakes
-    hints           advice for names and files that are not understood
-    services        protocols and ports
-    entities        the members, phones and networks that rules can name
-    signed_rules    the text together with the ids of its names
-    based_on        whether a text may replace the present version
-    access          who reaches what
-    verdicts        whether one connection gets through, for `why` and the tests in a file
-    expectations    runs these tests
-    network_index   finds entities by their addresses
-    senders         what the phones of this node reach over IPv4
-    differences     describes a change of the rules in words
 """
