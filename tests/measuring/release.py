@@ -1,0 +1,39 @@
+"""Gives the bench the programs of release 3, so that a figure can be shown as a ratio from one run."""
+
+from __future__ import annotations
+
+import compileall
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from smeg.errors import LocalError
+from tests.released.programs import SOURCES, Environment, install
+
+RELEASE = 3
+NAME = f"release {RELEASE}"
+
+
+@contextmanager
+def released() -> Iterator[Environment]:
+    """The environment variables with which a host finds `smeg-node`, `smeg-cli` and `python` of the release.
+
+    Both the release and today's code are compiled, as in an installation. Raises `LocalError` without git's history.
+    """
+    with TemporaryDirectory(prefix="smeg-release-") as name:
+        try:
+            environment = install(RELEASE, Path(name))
+        except pytest.skip.Exception as reason:
+            raise LocalError("no-release", str(reason), "measure in a full clone of the repository") from None
+        for folder in (Path(name) / "source", SOURCES / "smeg", SOURCES / "actors"):
+            compileall.compile_dir(folder, quiet=1)
+        yield environment
+
+
+def compared(today: float, before: float, form: str) -> str:
+    """Both figures and their ratio. `form` shows one figure, like `{:.2f} s`."""
+    ratio = f"{today / before:.2f}" if before else "none"
+    return f"{form.format(today)}; {NAME}: {form.format(before)}; ratio {ratio}"
