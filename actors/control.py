@@ -36,11 +36,11 @@ from smeg.requests import Command
 from smeg.schedule import Schedule
 
 REQUEST_TIMEOUT = 60.0
-"""seconds that another actor has to answer a request."""
+"""Seconds that another actor has to answer a request."""
 MAX_WAITING = 256
-"""requests that may wait for an answer."""
+"""Requests that may wait for an answer."""
 LOADING_TIMEOUT = 5.0
-"""seconds that a request waits for the first snapshots of a mesh."""
+"""Seconds that a request waits for the first snapshots of a mesh."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -62,16 +62,16 @@ LEFT_BY_SIGNAL = {
 }
 """SIGTERM may mean an end or a restart, so the tunnels stay for a while."""
 HANDSHAKE_INTERVAL = 5.0
-"""seconds between two polls of WireGuard."""
+"""Seconds between two polls of WireGuard."""
 REMOVE_AFTER = 10
-"""seconds from the end of a daemon until the tunnels that it left are removed."""
+"""Seconds from the end of a daemon until the tunnels that it left are removed."""
 LOCK_TIMEOUT = 2.0
-"""seconds that an earlier daemon has to end and release the state folder."""
+"""Seconds that an earlier daemon has to end and release the state folder."""
 _DELAY_SCRIPT = """trap 'kill $!' TERM; sleep "$0" & wait $!; exec "$@\""""
 """A shell script that waits before it removes the interfaces. SIGTERM ends the wait, so that a machine that shuts down
 has them removed at once."""
 END_TIMEOUT = sum(timeout for _, timeout in STAGES) + 2.0
-"""seconds that an orderly end may take in all."""
+"""Seconds that an orderly end may take in all."""
 
 
 def production(config: Config, runtime: Runtime, read_config: Callable[[], Config] | None = None) -> ActorEnvironment:

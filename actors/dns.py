@@ -28,15 +28,15 @@ from smeg.names.zone import SHORT, Zone, reverse_zone
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
-"""seconds between two attempts to listen at an address. An address of a mesh exists only while its interface does."""
+"""Seconds between two attempts to listen at an address. An address of a mesh exists only while its interface does."""
 REPORT_INTERVAL = 10.0
-"""seconds between two reports of how many queries there were."""
+"""Seconds between two reports of how many queries there were."""
 EXPIRY_INTERVAL = 30.0
-"""seconds between two checks whether a static client has expired."""
+"""Seconds between two checks whether a static client has expired."""
 SHORT_NAMES_INTERVAL = 5.0
-"""seconds between two checks of which short names have another meaning on this host."""
+"""Seconds between two checks of which short names have another meaning on this host."""
 SHORT_NAMES_DELAY = 0.5
-"""seconds from a change of the zone until such a check."""
+"""Seconds from a change of the zone until such a check."""
 
 
 class DnsActor(Actor):

@@ -53,7 +53,7 @@ class ActorEnvironment:
     device: type[DeviceActor] = DeviceActor
     optional: Mapping[ActorKind, OptionalActor] = field(default_factory=dict)
     handshake_interval: float = 0.0
-    """seconds between two polls of WireGuard. 0 for a backend without handshakes."""
+    """Seconds between two polls of WireGuard. 0 for a backend without handshakes."""
     fast_detection: bool = True
     """Whether members watch each other by heartbeats. This is only off in simulations, and then for all nodes."""
     routed: Callable[[], Collection[IPv4Network]] = tuple

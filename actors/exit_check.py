@@ -30,7 +30,7 @@ from smeg.rules.reading import INTERNET
 
 COMMAND = "exit-check"
 MAX_PROBES = 8
-"""probes at the same time."""
+"""Probes at the same time."""
 _NO_EXIT = Problem(NO_ANSWER, "no exit is reachable", "`smeg-cli status` may show why")
 _NOT_TESTED = Problem(
     "exit-ipv6-only",

@@ -36,15 +36,15 @@ from smeg.names.zone import Zone
 from smeg.schedule import Schedule
 
 CHECK_INTERVAL = 2.0
-"""seconds between two checks whether this actor listens at each interface."""
+"""Seconds between two checks whether this actor listens at each interface."""
 RATE, BURST = 2000.0, 4000.0
-"""queries per second that are answered, and in a row after a pause."""
+"""Queries per second that are answered, and in a row after a pause."""
 RATE_OF_USER, BURST_OF_USER = 500.0, 1000.0
 """The same for one address."""
 MAX_PENDING, MAX_PENDING_OF_USER = 512, 192
-"""queries that wait for a resolver: in all, and from one address. Any more get no answer."""
+"""Queries that wait for a resolver: in all, and from one address. Any more get no answer."""
 _MAX_USERS = 4096
-"""addresses whose rate is remembered."""
+"""Addresses whose rate is remembered."""
 
 
 @dataclass(slots=True)

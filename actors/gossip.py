@@ -47,16 +47,16 @@ from smeg.membership.switchboard import Switchboard
 from smeg.schedule import Schedule
 
 COUNT_EVERY = 2.0
-"""seconds between two reports of the counters."""
+"""Seconds between two reports of the counters."""
 MEASURE_EVERY = 1.0
-"""seconds between two measurements of the round-trip times of all connections. An upload makes a line slow at once, and
+"""Seconds between two measurements of the round-trip times of all connections. An upload makes a line slow at once, and
 the other actors have to know that before they give up its tunnel."""
 MAX_TIMER_DELAY = 0.05
-"""seconds for which waiting messages may delay `act`."""
+"""Seconds for which waiting messages may delay `act`."""
 MAX_HOSTS = 1024
-"""addresses of other nodes that are remembered for each mesh."""
+"""Addresses of other nodes that are remembered for each mesh."""
 BATCHES = 8
-"""batches that are read in one go before other messages get their turn."""
+"""Batches that are read in one go before other messages get their turn."""
 LIMITS = Limits()
 CLIENT_LIMITS = replace(LIMITS, keepalive=1.0, unacknowledged=2.0)
 """The limits of a client. If its NAT has silently forgotten the connections, the kernel notices within 2 s. The client

@@ -39,19 +39,19 @@ from smeg.model.shared_here import read_network
 from smeg.schedule import Schedule
 
 STARTUP = 10.0
-"""seconds after the start in which the meshes and their exits are still being found."""
+"""Seconds after the start in which the meshes and their exits are still being found."""
 ROUTE_TIMEOUT = 2.0
-"""seconds for which `exit use` and `share` wait for the routing table."""
+"""Seconds for which `exit use` and `share` wait for the routing table."""
 OFFER_TIMEOUT = 7.0
-"""seconds for which `exit offer` waits until the offer is checked."""
+"""Seconds for which `exit offer` waits until the offer is checked."""
 CHECK_EVERY = 30.0
 RETRY_AFTER = 5.0
-"""seconds until the next check, if something could not be set up."""
+"""Seconds until the next check, if something could not be set up."""
 PAUSE_FACTOR = 20.0
 """The pause after a check for the changes of other programs, as a multiple of the time that it took. They may change
 the host all the time."""
 LONGEST_PAUSE = 1.0
-"""seconds. The pause is longer only if a check takes more than a quarter of this."""
+"""In seconds. The pause is longer only if a check takes more than a quarter of this."""
 _STILL_BUSY = Problem(
     NOT_SET_UP, "the setting is saved, but this host is not set up for it yet", "see `smeg-cli status`"
 )

@@ -22,13 +22,12 @@ from smeg.names.zone import Zone
 from smeg.schedule import Schedule
 
 FIRST_WRITE_DELAY = 10.0
-"""seconds after which the names that a dead daemon has left are removed, if there is still no mesh."""
+"""Seconds after which the names that a dead daemon has left are removed, if there is still no mesh."""
 WRITE_DELAY = 0.2
-"""seconds for which changes are collected before the file is written."""
-MIN_WRITE_INTERVAL = 2.0
-"""seconds."""
+"""Seconds for which changes are collected before the file is written."""
+MIN_WRITE_INTERVAL_SECONDS = 2.0
 CHECK_INTERVAL = 5.0
-"""seconds between two checks: whether the file still has the names, whether the resolver gives other answers, and
+"""Seconds between two checks: whether the file still has the names, whether the resolver gives other answers, and
 whether static clients have expired."""
 
 
@@ -84,7 +83,7 @@ class HostsActor(Actor):
         self._has_waited_for_resolver = False
         self._written_version = self._zone.version
         self._write_at = now + CHECK_INTERVAL
-        self._earliest_write = now + MIN_WRITE_INTERVAL
+        self._earliest_write = now + MIN_WRITE_INTERVAL_SECONDS
         had_failed = self._has_failed
         try:
             is_written = self._write_names(decision, now)

@@ -34,9 +34,9 @@ from smeg.schedule import Schedule
 MAX_MESHES = 64
 PORTS_TRIED = 16
 LOAD_RETRY = 5.0
-"""seconds until a mesh that could not be read is read again."""
+"""Seconds until a mesh that could not be read is read again."""
 END_SHOWN_FOR = 7 * DAY
-"""seconds for which `status` shows that a mesh has ended, if the node is in other meshes. If it is in none, this is
+"""Seconds for which `status` shows that a mesh has ended, if the node is in other meshes. If it is in none, this is
 shown until it enters one."""
 
 

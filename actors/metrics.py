@@ -18,9 +18,9 @@ from smeg.errors import LocalError
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
-"""seconds between two attempts to listen. An address of a mesh exists only while its interface does."""
+"""Seconds between two attempts to listen. An address of a mesh exists only while its interface does."""
 PAGE_TIMEOUT = 5.0
-"""seconds after which a request is answered without a page."""
+"""Seconds after which a request is answered without a page."""
 
 
 class MetricsActor(Actor):

@@ -43,7 +43,7 @@ from smeg.paths.evictions import COMMAND as EVICTED
 from smeg.schedule import Schedule
 
 STORE_FAILURE_SHOWN_FOR = 10.0
-"""seconds. Writes are tried again every 5 s, so by then another one would have failed."""
+"""In seconds. Writes are tried again every 5 s, so by then another one would have failed."""
 ANSWERED_BY = {EVICTED: ActorKind.PATHS, HISTORY: ActorKind.MEMBERSHIP}
 """The actor that answers a command about a mesh, where it is not `Mesh`."""
 MESH_COMMANDS = frozenset({*LOCAL_COMMANDS, *ANSWERED_BY})

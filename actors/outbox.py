@@ -16,11 +16,11 @@ from smeg.membership.switchboard import ConnectionTarget, Switchboard
 from smeg.schedule import Schedule
 
 HELD_FOR = 5.0
-"""seconds for which messages wait for a connection."""
+"""Seconds for which messages wait for a connection."""
 MAX_HELD_MESSAGES = 64
-"""for each receiver."""
+"""The limit for each receiver."""
 MAX_HELD_BYTES = 512 * 1024
-"""for each receiver."""
+"""The limit for each receiver."""
 MAX_HELD_RECEIVERS = 1024
 
 Outgoing = m.SendMember | m.SendStranger

@@ -13,9 +13,9 @@ from smeg.local.discovery import Discovery
 from smeg.membership.switchboard import Switchboard
 
 REFRESH_EVERY = 30.0
-"""seconds between two readings of this host's own addresses."""
+"""Seconds between two readings of this host's own addresses."""
 REFRESH_SOON = 0.3
-"""seconds from a change that the kernel reports until the next reading. Often several addresses change together."""
+"""Seconds from a change that the kernel reports until the next reading. Often several addresses change together."""
 
 
 class OwnAddresses:

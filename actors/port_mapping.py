@@ -24,10 +24,10 @@ from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
 
 FIRST_RETRY = 15.0
-"""seconds until a router that did not open the ports is asked again. The time doubles with each failure."""
+"""Seconds until a router that did not open the ports is asked again. The time doubles with each failure."""
 LONGEST_RETRY = 300.0
 REQUEST_DELAY = 0.5
-"""seconds before the router is asked. More meshes may start meanwhile, and routers repeat their announcements."""
+"""Seconds before the router is asked. More meshes may start meanwhile, and routers repeat their announcements."""
 
 
 @dataclass(frozen=True, slots=True)

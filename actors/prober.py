@@ -21,7 +21,7 @@ from smeg.routing.probing import EVERY, TIMEOUT, OfferedNetworks, Probing
 from smeg.schedule import Schedule
 
 POLL_EVERY = 0.1
-"""seconds between two polls of a running probe."""
+"""Seconds between two polls of a running probe."""
 PAUSE_FACTOR = 50.0
 """The pause between two readings of the host's routes, as a multiple of the time that one takes. A router may have a
 million routes."""

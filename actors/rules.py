@@ -42,7 +42,7 @@ from smeg.rules.signed_rules import SignedRules, rules_of
 from smeg.schedule import Schedule
 
 EXPIRY_EVERY = 30.0
-"""seconds between two updates without a cause, because phones expire by the wall clock."""
+"""Seconds between two updates without a cause, because phones expire by the wall clock."""
 PAUSE_AFTER_UPDATE = 5.0
 """The least time until the next update for changed members, as a multiple of the time that the last one took. Changes
 that admins have signed do not wait."""

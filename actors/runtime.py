@@ -14,7 +14,7 @@ from actors.wiring import Directory
 from smeg.messages import Readable, Release, Stop, Tick
 
 MAX_INBOX_MESSAGES = 20_000
-"""messages that may wait for an actor. Any more are dropped and counted, unless they are `NEVER_DROPPED`."""
+"""Messages that may wait for an actor. Any more are dropped and counted, unless they are `NEVER_DROPPED`."""
 NEVER_DROPPED = (Stop, Directory, Release, Readable, Tick)
 """Messages that are never dropped. Without them an actor would never end, would go on sending to actors that were
 replaced, or would not read its sockets again."""

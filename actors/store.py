@@ -29,7 +29,7 @@ from smeg.model.stored import Ended, StoredMesh
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
-"""seconds from a failed write until the next attempt."""
+"""Seconds from a failed write until the next attempt."""
 
 
 class Disk(Protocol):

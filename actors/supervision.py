@@ -23,10 +23,10 @@ from smeg.schedule import Schedule
 
 DAY = 86400.0
 STOP_TIMEOUT = 8.0
-"""seconds that an actor may take to stop while the daemon keeps running."""
+"""Seconds that an actor may take to stop while the daemon keeps running."""
 MAX_PROBLEMS = 20
 MAX_TICKETS = 256
-"""requests that are remembered for each actor. Control lets no more than this wait."""
+"""Requests that are remembered for each actor. Control lets no more than this wait."""
 
 
 @dataclass(slots=True)

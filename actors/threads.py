@@ -23,7 +23,7 @@ from smeg.errors import LocalError
 from smeg.messages import Readable, Tick
 
 MAX_WAIT = 3600.0
-"""seconds that the poller waits if no actor has a deadline."""
+"""Seconds that the poller waits if no actor has a deadline."""
 ONE_SHOT = select.EPOLLIN | select.EPOLLONESHOT
 
 

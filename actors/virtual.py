@@ -28,7 +28,7 @@ WALL_START = 1_800_000_000
 
 
 MAX_EVENTS_AT_ONCE = 1_000_000
-"""events at one instant after which a run is given up. The limit is high, because ten thousand nodes may start at
+"""Events at one instant after which a run is given up. The limit is high, because ten thousand nodes may start at
 once."""
 
 

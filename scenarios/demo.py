@@ -22,9 +22,9 @@ from smeg.errors import LocalError
 NAMES = ("alice", "bob", "carol")
 MESH = "demo"
 STEP_TIMEOUT = 60.0
-"""seconds that a single step may take before the demonstration gives up."""
+"""Seconds that a single step may take before the demonstration gives up."""
 LOG_LINES = 15
-"""lines of a daemon's log that are shown when something fails."""
+"""Lines of a daemon's log that are shown when something fails."""
 
 CONFIG = """\
 stateDir: /run/home/state

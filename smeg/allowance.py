@@ -44,7 +44,7 @@ class TokenBucket:
         self._tokens -= tokens
 
     def seconds_until_token(self) -> float:
-        """seconds until the bucket has a token, counted from its last use."""
+        """Seconds until the bucket has a token, counted from its last use."""
         return max(0.0, (1.0 - self._tokens) / self._rate)
 
     def is_full(self, now: float) -> bool:

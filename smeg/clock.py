@@ -7,9 +7,9 @@ from datetime import UTC, datetime
 from smeg.errors import LocalError
 
 EARLIEST = 1_704_067_200
-"""seconds since 1970: the beginning of 2024. smegmesh did not exist yet."""
+"""In seconds since 1970: the beginning of 2024. smegmesh did not exist yet."""
 TOLERATED_SKEW = 60
-"""seconds by which a clock may be wrong before anybody is told."""
+"""Seconds by which a clock may be wrong before anybody is told."""
 NTP_ADVICE = "a service such as chrony or systemd-timesyncd keeps it right"
 
 

@@ -43,7 +43,7 @@ _OTHER_BASE = re.compile(r"[-+]?0(?:x[0-9a-f_]+|b[01_]+)", re.IGNORECASE)
 _NUMBER = re.compile(r"[-+]?(?:[0-9][0-9_]*(?:\.[0-9_]*)?|\.[0-9][0-9_]*)(?:e[-+]?[0-9]{1,3})?", re.IGNORECASE)
 _GROUPED = re.compile(r"[0-9]{1,3}(?:[., '\u2019][0-9]{3})+")
 _LONGEST = 400
-"""characters of a number. Python refuses numbers with thousands of digits."""
+"""Characters of a number. Python refuses numbers with thousands of digits."""
 _TRUTH = {"true": True, "yes": True, "y": True, "on": True, "false": False, "no": False, "n": False, "off": False}
 BOOLEAN_PATTERN = "|".join(sorted({form(word) for word in _TRUTH for form in (str.lower, str.upper, str.capitalize)}))
 _ALMOST_TRUTH = {"1": "true", "enabled": "true", "enable": "true", "0": "false", "disabled": "false"}

@@ -32,7 +32,7 @@ SENIORITY_SINCE = 7
 """Nodes with a lower version give an IPv4 address that two members have published to the lower key."""
 MAX_VERSION = 65_535
 MAX_PAYLOAD = 60_000
-"""bytes. Together with its headers, this fits into a frame of 64 KiB."""
+"""In bytes. Together with its headers, this fits into a frame of 64 KiB."""
 MAX_ITEMS = 4096
 _LENGTH = struct.Struct(">H")
 

@@ -41,7 +41,7 @@ from smeg.model.members import Members
 from smeg.wire import END_TO_END_SINCE
 
 WALL = 1_800_000_000
-"""seconds since 1970: the current time in tests."""
+"""In seconds since 1970: the current time in tests."""
 DAY = 24 * 3600
 QUICK = settings(suppress_health_check=[HealthCheck.too_slow])
 """For property tests whose examples take a while to make."""

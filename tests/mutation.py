@@ -40,9 +40,9 @@ TESTS = {
 ALL = ("membership/admins", "membership/ledger", "membership/checks", "membership/membership", "membership/gossip")
 """Test files that run after those of the module, for every module."""
 TARGET = 85
-"""percent of the mutants that the tests should notice."""
+"""Percent of the mutants that the tests should notice."""
 PATIENCE = 120.0
-"""seconds after which a mutant that does not end counts as noticed."""
+"""Seconds after which a mutant that does not end counts as noticed."""
 HYPOTHESIS = ("-p", "_hypothesis_pytestplugin")
 KEPT = ROOT / "build" / "mutation.json"
 

@@ -29,7 +29,7 @@ PATIENCE = float(os.environ.get("SMEG_PATIENCE", "1"))
 BUSY = 3
 """Everything may take this many times as long as usual, because the machine also runs other tests."""
 GENEROUS = 60.0 * PATIENCE
-"""seconds that a test waits for something that usually takes a moment. Only a fault lets such a limit run out."""
+"""Seconds that a test waits for something that usually takes a moment. Only a fault lets such a limit run out."""
 
 
 def wait_for(what: str, holds: Callable[[], bool], seconds: float) -> float:

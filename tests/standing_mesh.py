@@ -12,7 +12,7 @@ from smeg.documents.records import OwnRecord, seal_record
 from smeg.membership.core import Membership
 
 QUIET = 12.0
-"""seconds until all nodes have heard each other after their start."""
+"""Seconds until all nodes have heard each other after their start."""
 
 
 class StandingMesh(World):

@@ -18,9 +18,9 @@ from scenarios.script.model import Script
 from scenarios.script.verb import News
 
 MOST_PAIRS = 100
-"""pairs of hosts between which packets are checked."""
+"""Pairs of hosts between which packets are checked."""
 NAMED = 3
-"""hosts or pairs that a verdict names."""
+"""Hosts or pairs that a verdict names."""
 NOBODY = "no host matches at this moment"
 NO_OBSERVER = "no host is up that could know it"
 """A host does not count if its link is cut, or if it was paused a moment ago."""

@@ -27,15 +27,15 @@ from scenarios.script.verb import LastingFault
 from smeg.errors import LocalError
 
 STEP = 0.1
-"""seconds between two polls of the checks under `after` and `eventually`."""
+"""Seconds between two polls of the checks under `after` and `eventually`."""
 CHECK_INTERVAL = 1.0
-"""seconds between two polls of the checks under `always`."""
+"""Seconds between two polls of the checks under `always`."""
 CONDITION_TIMEOUT = 300.0
-"""seconds that an event waits at most for its `after`."""
+"""Seconds that an event waits at most for its `after`."""
 FINAL_GRACE = 3.0
-"""seconds that a check still has at the end, because messages may be in flight."""
+"""Seconds that a check still has at the end, because messages may be in flight."""
 PROGRESS = 10.0
-"""seconds between two lines of progress when nothing happens."""
+"""Seconds between two lines of progress when nothing happens."""
 Progress = Callable[[float, str], None]
 """Gets the time and a line of text."""
 

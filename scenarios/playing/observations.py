@@ -9,7 +9,7 @@ from scenarios.playing.stage import Stage
 from scenarios.playing.truth import GroundTruth
 
 MOST_CHANGES = 200_000
-"""names in the record of changes. Later ones are only counted."""
+"""Names in the record of changes. Later ones are only counted."""
 MOST_NOTES = 1000
 
 

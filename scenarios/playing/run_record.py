@@ -22,8 +22,7 @@ from smeg import __version__
 from smeg.errors import LocalError
 
 FORM = 2
-MAX_RECORD = 256 * 1024 * 1024
-"""bytes."""
+MAX_RECORD_BYTES = 256 * 1024 * 1024
 MOST_SEED = 2**63 - 1
 """The largest number that a record can hold."""
 WORLDS = ("simulated", "real")
@@ -154,8 +153,8 @@ def check_writable(path: Path) -> None:
 def read(path: Path) -> Recorded:
     """Read the record of a run. Raises `LocalError` if the file is not one."""
     try:
-        if path.stat().st_size > MAX_RECORD:
-            raise LocalError("bad-record", f"{path} is larger than {MAX_RECORD} bytes", "see `run --report`")
+        if path.stat().st_size > MAX_RECORD_BYTES:
+            raise LocalError("bad-record", f"{path} is larger than {MAX_RECORD_BYTES} bytes", "see `run --report`")
         fields = orjson.loads(path.read_bytes())
     except OSError as error:
         raise LocalError("record-unreadable", f"cannot read {path}: {error}", "name a file that exists") from error

@@ -11,9 +11,9 @@ from scenarios.playing.truth import GroundTruth, HostState
 from scenarios.script import actions as a
 
 MOST_SAMPLES = 1200
-"""samples of a run. If there are more, every second one is removed, and from then on they are taken half as often."""
+"""Samples of a run. If there are more, every second one is removed, and from then on they are taken half as often."""
 MAX_CHANGES = 100_000
-"""changes of hosts that are kept, and actions that are kept. Later ones are left out."""
+"""Changes of hosts that are kept, and actions that are kept. Later ones are left out."""
 OUTSIDE = "outside"
 """The state of a host whose daemon is up, but in no mesh."""
 
@@ -36,7 +36,7 @@ class Sample(NamedTuple):
     volume: int
     """The messages and bytes since the previous sample."""
     busiest: int
-    """bytes per second of the host that sent most."""
+    """Bytes per second of the host that sent most."""
     meshes: list[MeshSample]
 
 

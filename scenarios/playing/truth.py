@@ -16,11 +16,11 @@ from scenarios.script.model import Begins, Script
 from scenarios.script.verb import LastingFault, Verb
 
 SETTLES = 5.0
-"""seconds after a host or its link came back for which others may still think the host dead."""
+"""Seconds after a host or its link came back for which others may still think the host dead."""
 CLIENT_FAILOVER = 5.0
-"""additional seconds for a client. The peers that it used may be gone, and it tries others only then."""
+"""Additional seconds for a client. The peers that it used may be gone, and it tries others only then."""
 WAKE_GRACE = 10.0
-"""seconds after a pause for which the view of the host does not count."""
+"""Seconds after a pause for which the view of the host does not count."""
 
 
 class HostState(Enum):

@@ -22,7 +22,7 @@ Answered = Callable[[Answer], None]
 SILENT = "no-answer"
 """The code of the problem that stands for no answer."""
 MAX_WAITING = 256
-"""requests that wait. Further requests are answered with `SILENT` at once."""
+"""Requests that wait. Further requests are answered with `SILENT` at once."""
 
 
 class Console:

@@ -19,9 +19,9 @@ from scenarios.real.reactor import Reactor
 
 HOPS = 64
 FORGET = 60.0
-"""seconds after which an echo is forgotten."""
+"""Seconds after which an echo is forgotten."""
 MOST_SENT = 20_000
-"""echoes of one host that are waited for. If there are more, the oldest are forgotten."""
+"""Echoes of one host that are waited for. If there are more, the oldest are forgotten."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from scenarios.script.model import Script
 from smeg.errors import LocalError, Problem
 
 AT_A_TIME = 3
-"""daemons that start or join a mesh at the same time. More would only wait for each other."""
+"""Daemons that start or join a mesh at the same time. More would only wait for each other."""
 Wait = Callable[[str, Callable[[], bool]], None]
 """Waits until a condition is true. The text describes it. Raises `LocalError` if that takes too long."""
 

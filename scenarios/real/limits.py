@@ -18,7 +18,7 @@ from scenarios.script.verb import LinkFeature
 
 NO_NETEM = "this kernel has no netem, nor packet sockets: as root, modprobe sch_netem, or play it on another machine"
 FARTHEST = 0.4
-"""seconds in one direction. The handshake of a connection takes three and a half round trips, and may take 3 s at
+"""Seconds in one direction. The handshake of a connection takes three and a half round trips, and may take 3 s at
 most."""
 TOO_FAR = f"daemons cannot dial hosts that are more than {FARTHEST:g} s away: a handshake has to end within 3 s"
 BY_PROGRAM = "this kernel has no netem: a program delays each frame instead, and takes processor time for it"

@@ -16,7 +16,7 @@ from smeg.errors import LocalError
 HOME = "/run/home"
 """The state folder of every host, as seen inside it."""
 START_TIMEOUT = 20.0
-"""seconds; for one namespace to be made, on a slow machine."""
+"""In seconds; for one namespace to be made, on a slow machine."""
 
 _FORBIDDEN = {
     "/proc/sys/kernel/unprivileged_userns_clone": "0",

@@ -13,7 +13,7 @@ from scenarios.real.real_host import RealHost
 
 MOST_HOPS = 12
 TRIES = 2
-"""packets that are sent for a hop without an answer."""
+"""Packets that are sent for a hop without an answer."""
 ANSWERS = {"reply": "arrived", "unreachable": "no way on", "exceeded": "its hop limit is reached"}
 
 

@@ -21,7 +21,7 @@ from smeg.errors import LocalError
 from smeg.model.load_sharing import DEFAULT
 
 RESTART_POLL = 0.1
-"""seconds between two checks whether a daemon that is to be restarted has ended."""
+"""Seconds between two checks whether a daemon that is to be restarted has ended."""
 CLOCK = f"{HOME}/clock"
 FAKE_CLOCK = f"{HOME}/fake_clock"
 STATE = f"{HOME}/state"

@@ -2,7 +2,7 @@
 
 Each port leads to a host, and its far end leads to the switch. This program passes frames on between the two. After a
 line `PORT DELAY STRAGGLE`, all frames of a link take `DELAY` seconds in each direction. A share `STRAGGLE` of the
-frames to the host takes up to `LATE` seconds more, so that others overtake them. The program needs only the standard
+frames to the host takes up to `LATE_SECONDS` more, so that others overtake them. The program needs only the standard
 library.
 """
 
@@ -18,13 +18,12 @@ import time
 from dataclasses import dataclass
 from itertools import count
 
-LATE = 0.04
-"""seconds."""
+LATE_SECONDS = 0.04
 MOST_FRAMES = 50_000
-"""frames that are in flight. Further frames are lost."""
+"""Frames that are in flight. Further frames are lost."""
 BATCH = 64
 LARGEST = 1 << 17
-"""bytes of a frame that the kernel has not cut into segments yet."""
+"""Bytes of a frame that the kernel has not cut into segments yet."""
 _ALL = 0x0003
 _SOL_PACKET, _VNET_HDR = 263, 15
 _OUTGOING = 4
@@ -37,7 +36,7 @@ class LinkDelay:
 
     def towards_host(self) -> float:
         """The seconds that one frame takes."""
-        return self.delay + (random.uniform(0, LATE) if random.random() < self.reordered else 0.0)
+        return self.delay + (random.uniform(0, LATE_SECONDS) if random.random() < self.reordered else 0.0)
 
 
 def open_port(name: str) -> socket.socket:

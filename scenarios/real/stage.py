@@ -41,16 +41,16 @@ INTERNET_ADDRESS = IPv6Address("2001:db8::1")
 """The destination of packets that leave a mesh by its default route. The first address of `::/0` would be the sender's
 own."""
 TIMEOUT = 60.0
-"""seconds that each step of the set-up may take."""
+"""Seconds that each step of the set-up may take."""
 SETTLED = 3.0
-"""seconds for which everything has to be idle. Twice as long with several meshes, or if a host advertises a
+"""Seconds for which everything has to be idle. Twice as long with several meshes, or if a host advertises a
 network."""
 LOOP_PROBE_INTERVAL = 0.5
-"""seconds between two packets of a pair that are sent to find loops."""
+"""Seconds between two packets of a pair that are sent to find loops."""
 MAX_LOOP_PROBES = 200
-"""pairs between which such packets are sent."""
+"""Pairs between which such packets are sent."""
 LINES = 3
-"""lines from the log of a daemon that ended."""
+"""Lines from the log of a daemon that ended."""
 _log = logging.getLogger(__name__)
 
 

@@ -26,9 +26,9 @@ from smeg.errors import LocalError
 PARTS = 10_000
 """Shares are rounded to one part in so many."""
 STRAGGLE = 0.02
-"""seconds by which an overtaken message is late."""
+"""Seconds by which an overtaken message is late."""
 MOST_QUEUED = "10000"
-"""packets that wait at one end of a link."""
+"""Packets that wait at one end of a link."""
 
 
 @dataclass(slots=True)

@@ -20,11 +20,11 @@ from scenarios.real.real_host import RealHost
 from smeg.errors import Problem
 
 POLL_INTERVAL = 0.5
-"""seconds between two rounds of requests to a daemon."""
+"""Seconds between two rounds of requests to a daemon."""
 STALE = 4.0
-"""seconds after which a view is too old."""
+"""Seconds after which a view is too old."""
 REFRESH_AFTER = 5.0
-"""seconds after which members are asked for even if nothing seems to have changed."""
+"""Seconds after which members are asked for even if nothing seems to have changed."""
 Rows = Mapping[str, Mapping[str, Any]]
 
 

@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 
 POLL_INTERVAL = 0.05
-"""seconds between two reads of the file."""
+"""Seconds between two reads of the file."""
 SITECUSTOMIZE = "from scenarios.real.wrong_clocks import install\n\ninstall({path!r})\n"
 
 

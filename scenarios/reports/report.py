@@ -26,7 +26,7 @@ from scenarios.script.files import LIBRARY, again, legible
 
 PAGE = Path(__file__).parent / "page"
 MOST_FACTS = 600
-"""samples that the script of the page gets at most."""
+"""Samples that the script of the page gets at most."""
 EVENT_LEGEND = {"k-fault": "a fault", "k-mend": "undoes one, or adds somebody", "k-else": "anything else"}
 RASTER_LEGEND = {
     "k-alive": "up, and known to be",

@@ -36,7 +36,7 @@ FOUNDER = Selection(())
 NO_JUMP = Offset(0.0)
 NO_DRIFT = Factor(1.0)
 SHORTEST = 0.05
-"""seconds. The shortest interval at which something may be repeated."""
+"""In seconds. The shortest interval at which something may be repeated."""
 
 
 @dataclass(frozen=True, slots=True)

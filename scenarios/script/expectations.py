@@ -15,7 +15,7 @@ from scenarios.script.values import FIRST, Count, EventName, Factor, Mebibytes, 
 PathKind = Literal["direct", "relay", "tcp"]
 LAST = EventName("")
 RATE_WINDOW = 10.0
-"""seconds. The message rate of a host is measured over at least this time."""
+"""In seconds. The message rate of a host is measured over at least this time."""
 QUEUE, MEMORY, ANY_RATE = Count(10_000), Mebibytes(100), Count(0)
 
 

@@ -27,15 +27,15 @@ from smeg.decoding import decode
 from smeg.errors import LocalError
 
 MAX_TEXT = 64 * 1024
-"""characters of a script."""
+"""Characters of a script."""
 MAX_GROUPS = 100
 MAX_MESHES = 200
 MAX_EVENTS = 500
 MAX_EXPECTED = 200
 MAX_LIST = 100
-"""entries of a list that is a value."""
+"""Entries of a list that is a value."""
 SUGGESTIONS = 50
-"""similar names that are suggested for one text. The search for a similar name is slow."""
+"""Similar names that are suggested for one text. The search for a similar name is slow."""
 _SYNTAX = 'YAML; text that holds [ ] { } * & # or ends in : needs "quotes" around it'
 NODES = 50
 

@@ -23,7 +23,7 @@ Share = NewType("Share", float)
 """A share from 0 to 1. It is written as a percentage."""
 Factor = NewType("Factor", float)
 Offset = NewType("Offset", float)
-"""seconds, negative to go back."""
+"""In seconds, negative to go back."""
 Count = NewType("Count", int)
 Mebibytes = NewType("Mebibytes", int)
 MeshName = NewType("MeshName", str)
@@ -38,7 +38,7 @@ Sides = NewType("Sides", tuple[Selection, ...])
 """The sides of a partition, each with its hosts."""
 
 LONGEST = 30 * 24 * 3600.0
-"""seconds. The longest duration that a script can contain."""
+"""In seconds. The longest duration that a script can contain."""
 MIB = 1024 * 1024
 MOST = 100_000
 """The highest number that a script can contain, for example of hosts or messages."""

@@ -53,7 +53,7 @@ class RandomFault:
     """How often it is drawn, compared with the others."""
     target: Target
     lasts: tuple[float, ...]
-    """seconds, one of which is drawn."""
+    """In seconds, one of which is drawn."""
     events: tuple[str, ...]
     """The events that begin and end it. HOSTS stands for its hosts, MESH for their mesh, SECONDS for its length, and
     NAME for its first event."""

@@ -22,7 +22,7 @@ MENDED = "mended"
 WITH_PACKET_CHECKS = 0.5
 """The share of the scripts with one mesh and without exits that also check packets. These checks cost the most."""
 RECOVERY_TIME = 25.0
-"""seconds that the meshes have for their recovery after the end of all faults, in addition to five heartbeat
+"""Seconds that the meshes have for their recovery after the end of all faults, in addition to five heartbeat
 intervals."""
 DEFAULT_INTERVAL = Seconds(5.0)
 BEHIND = IPv6Network("2001:db8:1::/48")

@@ -46,14 +46,14 @@ FAULTS = (
 CATASTROPHES = 0.1
 """The share of the scripts in which most hosts may be away for a while."""
 GAPS = (0, 0, 1, 2, 3, 5, 8, 15, 30, 60)
-"""seconds between two faults."""
+"""Seconds between two faults."""
 REST = 10.0
-"""seconds after a fault in which its hosts have no other one."""
+"""Seconds after a fault in which its hosts have no other one."""
 KNOWN_WITHIN = 15.0
-"""seconds within which all members know who is gone if nothing else is wrong, in addition to five heartbeat
+"""Seconds within which all members know who is gone if nothing else is wrong, in addition to five heartbeat
 intervals."""
 MOVED_WITHIN = 12.0
-"""seconds within which all members know who has joined or left."""
+"""Seconds within which all members know who has joined or left."""
 ALL = "all"
 """Stands for all hosts, where it is not known by name which of them have a fault."""
 

@@ -20,7 +20,7 @@ from scenarios.searching.attempt import IMPOSSIBLE_EVENT, Outcome
 from smeg.errors import LocalError
 
 OTHER_SEEDS = 8
-"""other seeds with which a smaller number of hosts is tried. With another number of hosts, the random choices are
+"""Other seeds with which a smaller number of hosts is tried. With another number of hosts, the random choices are
 different."""
 Attempt = Callable[[Run, Collection[str]], Outcome]
 """Plays a run to its end, or until one of these checks has failed."""

@@ -32,11 +32,11 @@ from smeg.errors import LocalError
 FORM = 1
 ACCOUNT = "soak.json"
 MOST_KEPT = 100
-"""failures that are kept. Later ones are only counted."""
+"""Failures that are kept. Later ones are only counted."""
 AHEAD = 2
-"""scripts that wait for each process."""
+"""Scripts that wait for each process."""
 PROGRESS = 20.0
-"""seconds between two lines of progress."""
+"""Seconds between two lines of progress."""
 
 
 @dataclass(slots=True)
@@ -83,7 +83,7 @@ class SoakLimits:
     """The limit of virtual time for the whole account. 0 means no limit."""
     jobs: int
     tries: int
-    """runs that may be used to shrink one failure."""
+    """Runs that may be used to shrink one failure."""
 
 
 def play_drawn(seed: int) -> Outcome:

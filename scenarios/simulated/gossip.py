@@ -22,15 +22,15 @@ from smeg.model.round_trip import RoundTrip
 from smeg.wire import PayloadKind, pack
 
 SILENT_AFTER = 2.0
-"""seconds after which no answer is expected any more from a host that was dialled."""
+"""Seconds after which no answer is expected any more from a host that was dialled."""
 DIAL_AGAIN = (1.0, 2.0)
-"""seconds between two attempts to dial a host whose daemon is down."""
+"""Seconds between two attempts to dial a host whose daemon is down."""
 UNKNOWN_FIELDS: Mapping[str, str] = {"later": "what nobody knows"}
 """Fields in the record of a later version."""
 UNKNOWN_WORD = b"~\x00\x05later"
 UNKNOWN_DOCUMENT = bytes(64) + b'{"kind":"later","mesh":"any"}'
 UNKNOWN_EVERY = 20
-"""messages of a later version, the last of which is followed by an unknown one."""
+"""Messages of a later version, the last of which is followed by an unknown one."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,7 @@ from smeg.tunnels.relaying import INITIATION, RESPONSE, RESPONSE_BYTES
 from smeg.tunnels.underlay import WireGuardPort
 
 MAPPING_TIMEOUT = 120.0
-"""seconds without a packet after which a mapping is forgotten (nf_conntrack_udp_timeout_stream)."""
+"""Seconds without a packet after which a mapping is forgotten (nf_conntrack_udp_timeout_stream)."""
 UDP_TEST_PORT = 61000
 """The port from which hosts are asked whether UDP gets through, if it is not WireGuard's."""
 FIRST_RANDOM_PORT = 32768

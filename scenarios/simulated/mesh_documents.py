@@ -23,7 +23,7 @@ from smeg.model.record_settings import MeshSettings, RoleSetting
 GOSSIP_PORT = 51800
 WIREGUARD_PORT = 51820
 AGE = 24 * 3600
-"""seconds since the mesh was made."""
+"""Seconds since the mesh was made."""
 LIFETIME = 300 * 24 * 3600
 
 

@@ -35,12 +35,12 @@ MEDIAN_LATENCY = 0.040
 SIGMA = 0.5
 """One-way latency is lognormal: its median in seconds, and the standard deviation of its logarithm."""
 OVERHEAD = 80
-"""bytes of TCP, IP, CURVE and ZMTP that a message needs in addition to its payload."""
+"""Bytes of TCP, IP, CURVE and ZMTP that a message needs in addition to its payload."""
 BEAT = PayloadKind.BEAT.value
 DATAGRAM = 28 + len(seal(bytes(NUMBER), bytes(KEY), 0, [(name_of(""), BEAT + bytes(BEAT_BYTES - 1))]))
-"""bytes of a heartbeat with the headers of IP and UDP. Like every message here, it is not sent again if it is lost."""
+"""Bytes of a heartbeat with the headers of IP and UDP. Like every message here, it is not sent again if it is lost."""
 HANDSHAKE = 4.0
-"""one-way trips until messages leave on a new connection, for the handshakes of TCP and CURVE."""
+"""One-way trips until messages leave on a new connection, for the handshakes of TCP and CURVE."""
 STRAGGLE = 20.0
 """The factor by which a late message takes longer at most."""
 _DRAWS = 1 << 14

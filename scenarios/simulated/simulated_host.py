@@ -30,7 +30,7 @@ from smeg.model.members import Members
 from smeg.rules.services import ICMP
 
 RECONNECT_DELAY = 2.0
-"""seconds until a client has noticed that a connection was lost, and has made another (see `docs/roles.md`)."""
+"""Seconds until a client has noticed that a connection was lost, and has made another (see `docs/roles.md`)."""
 
 
 @dataclass(slots=True)

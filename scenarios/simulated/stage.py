@@ -38,10 +38,10 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 
 WARM_UP = 12.0
-"""seconds that hosts need at least after their start until they are idle."""
+"""Seconds that hosts need at least after their start until they are idle."""
 IDLE_TIMEOUT = 60.0
 HANDSHAKE_INTERVAL = 5.0
-"""seconds, as in the daemon."""
+"""In seconds, as in the daemon."""
 NEEDS_INTERFACES = (e.Reachable, e.Unreachable, e.NoLoop, e.SharesWithin, e.LeadsThrough, e.NoInterfaceLeft, a.Traffic)
 
 

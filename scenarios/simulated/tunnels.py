@@ -18,7 +18,7 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.model.device import Operation, RemovePeer, SetPeer, WgPeer
 
 REKEY_TIMEOUT = 5.0
-"""seconds, with WireGuard's name."""
+"""In seconds, with WireGuard's name."""
 
 
 class SimulatedInterface(DryRunBackend):

@@ -21,9 +21,9 @@ from smeg.model.device import DeviceState, InterfaceSpec, Operation, PeerStats, 
 REKEY_AFTER = 120.0
 REKEY_ATTEMPT = 90.0
 KEEPALIVE_TIMEOUT = 10.0
-"""seconds, with WireGuard's names."""
+"""In seconds, with WireGuard's names."""
 INITIATION, RESPONSE, EMPTY, FULL = 148, 92, 32, 128
-"""bytes of packets. A full one is a ping."""
+"""Bytes of packets. A full one is a ping."""
 
 
 @dataclass(slots=True)

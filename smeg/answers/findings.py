@@ -116,7 +116,7 @@ class Facts:
     synchronised: bool | None = None
     """Whether the kernel's clock is synchronised."""
     wall: float = 0.0
-    """seconds since 1970."""
+    """In seconds since 1970."""
     slow_program: tuple[str, bool] = ("", False)
     """The version of the wireguard-go that is in use here, or would be, if it is a slow one, and whether this host also
     has a fast one."""

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from smeg.answers.graph import Graph, Kind, Link, Node
 
 MAX_LABEL = 100
-"""characters of a label that are shown."""
+"""Characters of a label that are shown."""
 
 _GREEN, _ORANGE, _RED, _GREY, _BLUE, _SKY = "#009E73", "#E69F00", "#D55E00", "#999999", "#0072B2", "#56B4E9"
 _BY_STATE: Mapping[str, str] = {

@@ -34,7 +34,7 @@ from smeg.model.static_clients import StaticClient, static_clients
 
 V = TypeVar("V")
 SHORT_ID_LENGTH = 12
-"""characters of an id that are shown if there is no name."""
+"""Characters of an id that are shown if there is no name."""
 
 
 @dataclass(slots=True)

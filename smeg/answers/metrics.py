@@ -38,9 +38,9 @@ ALARMS = (
 )  # fmt: skip
 """The codes of alarms. Their counters start at 0."""
 MAX_LABEL_VALUES = 64
-"""values of a label that other nodes can influence. Further ones are counted as `other`."""
+"""Values of a label that other nodes can influence. Further ones are counted as `other`."""
 RECENT_HANDSHAKE = 180.0
-"""seconds for which a handshake counts as recent. WireGuard makes new keys after 120 s if anything is sent (section 6.1
+"""Seconds for which a handshake counts as recent. WireGuard makes new keys after 120 s if anything is sent (section 6.1
 of its paper)."""
 DROPPED = (
     "bad-channel", "bad-hello", "bad-mesh-id", "claimed-id", "datagram", "evicted", "guest-channel", "guest-rate",
@@ -57,9 +57,9 @@ class Process:
     """The resources that the process of the daemon uses, as reported by the operating system."""
 
     memory: int = 0
-    """bytes in RAM."""
+    """Bytes in RAM."""
     cpu: float = 0.0
-    """seconds of processor time."""
+    """Seconds of processor time."""
 
 
 @dataclass(frozen=True, slots=True)

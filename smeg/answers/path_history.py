@@ -14,7 +14,7 @@ from smeg.documents.keys import NodeKey
 K = TypeVar("K")
 MAX_MEMBERS = 1024
 MAX_ENDPOINTS = 16
-"""per member."""
+"""The limit for each member."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +33,7 @@ class Attempt:
     """The last failed attempt at an endpoint."""
 
     at: int
-    """seconds since 1970."""
+    """In seconds since 1970."""
     result: str
 
 

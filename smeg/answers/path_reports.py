@@ -24,7 +24,7 @@ from smeg.model.device import PeerStats
 
 KINDS = ("direct", "relay", "tcp", "none")
 STARTING_FOR = 10
-"""seconds after a start in which a missing handshake is no sign of a fault. Other hosts may be booting, too."""
+"""Seconds after a start in which a missing handshake is no sign of a fault. Other hosts may be booting, too."""
 
 
 class PathReport:

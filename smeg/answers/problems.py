@@ -23,7 +23,7 @@ from smeg.routing.problems import networks_lost
 ROUTE_ALARMS = frozenset({"route-refused", "bridged-around", "name-doubled", "advertise-refused"})
 """Codes of alarms that are ignored here, because `RouteProblems` reports the same problems while they last."""
 UNREACHABLE_AFTER = 10.0
-"""seconds without an answer after which a member is a problem. Until then, another endpoint or a relay may work."""
+"""Seconds without an answer after which a member is a problem. Until then, another endpoint or a relay may work."""
 _UPLINK_LOST = Problem(
     "uplink-lost",
     "no target of exitProbe accepts a connection, so this node does not advertise what is behind it",

@@ -23,9 +23,9 @@ from smeg.rules.reading import INTERNET
 class Query:
     arguments: Mapping[str, Any]
     now: float
-    """monotonic seconds."""
+    """In monotonic seconds."""
     wall: int
-    """seconds since 1970."""
+    """In seconds since 1970."""
 
     def get(self, name: str) -> object:
         return self.arguments.get(name)

@@ -29,7 +29,7 @@ class RouteReports:
     """By mesh id."""
     forecast: Forecast
     wall: int
-    """seconds since 1970."""
+    """In seconds since 1970."""
     _routes_by_prefix: dict[str, dict[IPv6Network, list[Route]]] = field(default_factory=dict)
     """The routes that lead to each advertised prefix, by mesh id and prefix."""
 

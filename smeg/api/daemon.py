@@ -53,7 +53,7 @@ def status_of(problem: Problem) -> int:
 class Daemon:
     socket: Path
     timeout: float = 10.0
-    """seconds to wait for an answer."""
+    """Seconds to wait for an answer."""
 
     def ask(self, command: str, arguments: Mapping[str, Any] | None = None, timeout: float = 0.0) -> dict[str, Any]:
         """Send a command, and return its result. Waits for `timeout` seconds, or for the usual time if that is longer.

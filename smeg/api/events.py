@@ -30,10 +30,9 @@ from smeg.errors import SmegError
 router = APIRouter()
 
 MAX_STREAMS = 16
-POLL_INTERVAL = 0.5
-"""seconds."""
+POLL_INTERVAL_SECONDS = 0.5
 KEEPALIVE_INTERVAL = 10.0
-"""seconds without an event after which a comment is sent, so that both sides notice a broken connection."""
+"""Seconds without an event after which a comment is sent, so that both sides notice a broken connection."""
 _PERMITS = BoundedSemaphore(MAX_STREAMS)
 
 Last = Annotated[int, Query(ge=0, le=MAX_EVENTS, description="The number of past events to begin with.")]
@@ -106,8 +105,8 @@ async def _event_stream(daemon: Daemon, mesh: str | None, answer: Mapping[str, A
                 yield _message(str(event.get("kind")), event, f"{answer.get('run')}:{event.get('number')}")
                 quiet_seconds = 0.0
             cursor = {"mesh": mesh, "run": answer.get("run"), "since": answer.get("next")}
-            await anyio.sleep(POLL_INTERVAL)
-            quiet_seconds += POLL_INTERVAL
+            await anyio.sleep(POLL_INTERVAL_SECONDS)
+            quiet_seconds += POLL_INTERVAL_SECONDS
             if quiet_seconds >= KEEPALIVE_INTERVAL:
                 yield b": still there\n\n"
                 quiet_seconds = 0.0

@@ -26,7 +26,7 @@ from smeg.errors import Problem
 MAX_BODY = 512 * 1024
 """The most bytes of a body. A request to the daemon has room for them."""
 BODY_TIMEOUT = 10.0
-"""seconds to wait for the whole body."""
+"""Seconds to wait for the whole body."""
 RATE = 50.0
 """Accepted requests per second."""
 BURST = 200

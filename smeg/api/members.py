@@ -19,7 +19,7 @@ from smeg.api.notations import (
 from smeg.api.profile import Card
 from smeg.api.query import evaluate
 from smeg.api.responses import json
-from smeg.cli.queries import MAX_EXPRESSION
+from smeg.cli.queries import MAX_EXPRESSION_CHARACTERS
 from smeg.cli.settings import only_set
 from smeg.model.new_keys import MAX_OVERLAP
 
@@ -116,7 +116,8 @@ def query(
     daemon: DaemonParam,
     mesh: MeshInPath,
     expression: Annotated[
-        str, Query(min_length=1, max_length=MAX_EXPRESSION, description="JMESPath.", examples=["[?leader].name"])
+        str,
+        Query(min_length=1, max_length=MAX_EXPRESSION_CHARACTERS, description="JMESPath.", examples=["[?leader].name"]),
     ],
 ) -> Response:
     """Evaluate a JMESPath expression over the members."""

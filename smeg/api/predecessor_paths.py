@@ -23,7 +23,7 @@ from smeg.errors import LocalError, SmegError
 
 Row = Mapping[str, Any]
 _SECOND = 1_000_000_000
-"""nanoseconds, the predecessor's unit of the keep-alive interval."""
+"""In nanoseconds, the predecessor's unit of the keep-alive interval."""
 
 
 class OldError(BaseModel):

@@ -17,7 +17,7 @@ from smeg.api.notations import (
 from smeg.api.notations import Alias as AliasText
 from smeg.api.responses import json
 from smeg.cli.settings import only_set
-from smeg.documents.profile import MAX_DESCRIPTION, MAX_TEXT, MAX_TEXTS
+from smeg.documents.profile import MAX_DESCRIPTION_BYTES, MAX_TEXT, MAX_TEXTS
 
 router = APIRouter()
 ServiceName = Annotated[
@@ -31,7 +31,7 @@ class Alias(Body):
 
 class Description(Body):
     description: str = Field(
-        max_length=MAX_DESCRIPTION, description="One line; empty removes it.", examples=["the shop's front end"]
+        max_length=MAX_DESCRIPTION_BYTES, description="One line; empty removes it.", examples=["the shop's front end"]
     )
 
 

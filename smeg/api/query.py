@@ -16,8 +16,7 @@ import orjson
 from smeg.cli.queries import search
 from smeg.errors import LocalError
 
-TIMEOUT = 5
-"""seconds."""
+TIMEOUT_SECONDS = 5
 MEMORY = 1024 * 1024 * 1024
 """The limit of the process's address space in bytes."""
 MAX_RESULT = 16 * 1024 * 1024
@@ -29,9 +28,9 @@ def evaluate(expression: str, members: list[Any]) -> Any:
     request = orjson.dumps({"expression": expression, "members": members})
     command = [sys.executable, "-m", "smeg.api.query"]
     try:
-        done = subprocess.run(command, input=request, capture_output=True, timeout=TIMEOUT, check=False)
+        done = subprocess.run(command, input=request, capture_output=True, timeout=TIMEOUT_SECONDS, check=False)
     except subprocess.TimeoutExpired:
-        raise LocalError("bad-query", f"the query took longer than {TIMEOUT} s", "ask for less") from None
+        raise LocalError("bad-query", f"the query took longer than {TIMEOUT_SECONDS} s", "ask for less") from None
     if done.returncode != 0 or len(done.stdout) > MAX_RESULT:
         raise LocalError("bad-query", "the result of the query is too large", "ask for less")
     answer = orjson.loads(done.stdout)
@@ -42,7 +41,7 @@ def evaluate(expression: str, members: list[Any]) -> Any:
 
 def _main() -> None:
     resource.setrlimit(resource.RLIMIT_AS, (MEMORY, MEMORY))
-    resource.setrlimit(resource.RLIMIT_CPU, (TIMEOUT, TIMEOUT))
+    resource.setrlimit(resource.RLIMIT_CPU, (TIMEOUT_SECONDS, TIMEOUT_SECONDS))
     request = orjson.loads(sys.stdin.buffer.read())
     try:
         answer = {"found": search(request["expression"], request["members"])}

@@ -18,7 +18,7 @@ from smeg.api.notations import (
     Truth,
 )
 from smeg.api.responses import json
-from smeg.local.mesh_rules import LONGEST_TRIAL
+from smeg.local.mesh_rules import LONGEST_TRIAL_SECONDS
 from smeg.rules.reading import MAX_TEXT as MAX_TEXT_OF_RULES
 
 router = APIRouter()
@@ -36,7 +36,7 @@ class NewRules(RulesText):
         None, description="The version that these rules change; by default the one that the text names.", examples=[1]
     )
     replace: Truth = Field(False, description="Whether to replace newer ones by another admin.", examples=[False])
-    trial: Annotated[int, Field(ge=1, le=LONGEST_TRIAL), DURATION] | None = Field(
+    trial: Annotated[int, Field(ge=1, le=LONGEST_TRIAL_SECONDS), DURATION] | None = Field(
         None,
         alias="confirm_within",
         description="Unless they are confirmed, the former rules come back after this time.",

@@ -18,9 +18,9 @@ CLOSE_IDLE_ABOVE = 56
 MAX_HEAD = 16 * 1024
 """The most bytes of a request's first line and headers."""
 IDLE_SECONDS = 10
-"""seconds between two checks whether a connection is idle. It is closed if it was idle from one check to the next."""
+"""Seconds between two checks whether a connection is idle. It is closed if it was idle from one check to the next."""
 SHUTDOWN_TIMEOUT = 3
-"""seconds for unfinished responses when the service stops."""
+"""Seconds for unfinished responses when the service stops."""
 
 
 class Connection(H11Protocol):

@@ -18,14 +18,13 @@ from smeg.api.notations import (
 )
 from smeg.api.responses import json
 from smeg.cli.configuring import checked, default_config
-from smeg.cli.connectivity import CONVERGE_INTERVAL, ConvergenceCheck
+from smeg.cli.connectivity import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
 from smeg.cli.doctor import checkup
 from smeg.config.writing import commented
 from smeg.edges.serving.known_meshes import known_meshes
 
 router = APIRouter()
-MAX_WAIT = 60.0
-"""seconds."""
+MAX_WAIT_SECONDS = 60.0
 
 
 class Status(Answer):
@@ -78,7 +77,10 @@ async def convergence(
     daemon: DaemonParam,
     mesh: MeshInPath,
     wait: Annotated[
-        float, Field(ge=0, le=MAX_WAIT), SECONDS, Query(description="How long to wait until all agree: 5 or 5s.")
+        float,
+        Field(ge=0, le=MAX_WAIT_SECONDS),
+        SECONDS,
+        Query(description="How long to wait until all agree: 5 or 5s."),
     ] = 0.0,
 ) -> Response:
     """Whether the other members have everything that this node knows of a mesh, including its last change."""
@@ -88,7 +90,7 @@ async def convergence(
         answer: dict[str, Any] = await anyio.to_thread.run_sync(daemon.ask, "converge", {"mesh": mesh})
         if check.is_stable(answer) or anyio.current_time() >= deadline:
             return json(answer)
-        await anyio.sleep(CONVERGE_INTERVAL)
+        await anyio.sleep(CONVERGE_INTERVAL_SECONDS)
 
 
 class ConfigurationText(Body):

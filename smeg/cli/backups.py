@@ -30,9 +30,8 @@ from smeg.edges.disk.store import Store
 from smeg.errors import LocalError
 
 _BACKUP_TIMEOUT = 60.0
-"""seconds for the daemon to copy its state."""
-_MAX_PASSPHRASE = 4096
-"""bytes."""
+"""Seconds for the daemon to copy its state."""
+_MAX_PASSPHRASE_BYTES = 4096
 _MAX_ATTEMPTS = 3
 """How often a passphrase can be typed."""
 
@@ -169,15 +168,15 @@ def read_passphrase(passphrase_file: str | None, confirm: bool) -> Secret:
         return Secret(str(typed).encode("utf-8", "surrogateescape"))
     try:
         if passphrase_file == "-":
-            data = sys.stdin.buffer.read(_MAX_PASSPHRASE + 1)
+            data = sys.stdin.buffer.read(_MAX_PASSPHRASE_BYTES + 1)
         else:
             with open(passphrase_file, "rb") as file:
-                data = file.read(_MAX_PASSPHRASE + 1)
+                data = file.read(_MAX_PASSPHRASE_BYTES + 1)
     except OSError as error:
         message = f"cannot read a passphrase from {passphrase_file}: {error.strerror}"
         raise LocalError("passphrase-unreadable", message, "give the file that contains it") from None
     line = decode(data).rstrip("\r\n")
-    if not line or len(data) > _MAX_PASSPHRASE:
+    if not line or len(data) > _MAX_PASSPHRASE_BYTES:
         message = f"the passphrase in {passphrase_file} is {'too long' if line else 'empty'}"
         raise LocalError("passphrase-unreadable", message, "give one line of text")
     return Secret(line.encode("utf-8", "surrogateescape"))

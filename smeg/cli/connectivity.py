@@ -20,8 +20,7 @@ from smeg.cli.tables import names_of, rows_of
 from smeg.edges.system.pings import echoes
 from smeg.errors import LocalError
 
-CONVERGE_INTERVAL = 0.25
-"""seconds."""
+CONVERGE_INTERVAL_SECONDS = 0.25
 STABLE_ANSWERS = 4
 """The number of equal results in a row that are required. A change that was just made may not show in the first one."""
 MAX_PINGED = 8
@@ -121,7 +120,7 @@ def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
     """
     timeout = settings.timeout_or(60.0)
     check = ConvergenceCheck()
-    for _ in poll_for(timeout, CONVERGE_INTERVAL):
+    for _ in poll_for(timeout, CONVERGE_INTERVAL_SECONDS):
         answer = settings.ask("converge", {"mesh": mesh})
         if check.is_stable(answer) or not wait:
             break

@@ -18,8 +18,7 @@ from smeg.errors import LocalError
 from smeg.folders import control_socket, default_folders
 
 NOT_AT_BOOT = "smeg-node will not start at boot on this machine: run this command again after every boot"
-_START_TIMEOUT = 30.0
-"""seconds."""
+_START_TIMEOUT_SECONDS = 30.0
 
 
 def daemon_answers(settings: CliSettings) -> bool:
@@ -85,7 +84,7 @@ def node_service() -> Service:
 
 
 def _await_daemon(ask: Ask, manager: Service) -> None:
-    for _ in poll_for(_START_TIMEOUT):
+    for _ in poll_for(_START_TIMEOUT_SECONDS):
         try:
             # The daemon may answer before it finds that its port is taken, and ends.
             if object_of(ask("status", {}), "gossip").get("port") != 0:
@@ -95,4 +94,6 @@ def _await_daemon(ask: Ask, manager: Service) -> None:
                 raise
         if problem := manager.ended():
             raise LocalError(problem.code, problem.message, problem.hint)
-    raise LocalError("start-failed", f"smeg-node did not answer within {_START_TIMEOUT:g} s", f"see `{manager.log}`")
+    raise LocalError(
+        "start-failed", f"smeg-node did not answer within {_START_TIMEOUT_SECONDS:g} s", f"see `{manager.log}`"
+    )

@@ -18,8 +18,7 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings, only_set
 from smeg.cli.tables import names_of, rows_of, short_id
 
-APPLY_TIMEOUT = 30.0
-"""seconds."""
+APPLY_TIMEOUT_SECONDS = 30.0
 _NOT_APPLIED = {
     "waiting": "not yet",
     "unreached": "not reached; they will learn of it when they are back",
@@ -37,7 +36,8 @@ _NOT_APPLIED = {
 @click.option(
     "--wait",
     is_flag=True,
-    help=f"Wait until all members that are alive have applied it, for at most --timeout (default: {APPLY_TIMEOUT:g}s).",
+    help="Wait until all members that are alive have applied it, for at most --timeout "
+    f"(default: {APPLY_TIMEOUT_SECONDS:g}s).",
 )
 @yes_option
 @with_settings
@@ -60,7 +60,7 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
 def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], start: float) -> dict[str, Any]:
     """Wait until all members have removed their tunnels to these WireGuard keys. Returns the last answer of `evicted`,
     with the seconds since `start`."""
-    deadline = start + settings.timeout_or(APPLY_TIMEOUT)
+    deadline = start + settings.timeout_or(APPLY_TIMEOUT_SECONDS)
     answer: dict[str, Any] = {}
     for tunnel in tunnels:
         for _ in poll_until(deadline):

@@ -22,7 +22,7 @@ from smeg.errors import LocalError, Problem
 from smeg.notation import duration_text
 
 CHECK_FOR = 20.0
-"""seconds that `exit use` waits for the exit to answer."""
+"""Seconds that `exit use` waits for the exit to answer."""
 _NOT_IN_TIME = Problem("exit-no-answer", "the test of the exit did not end in time", "allow more time with --timeout")
 
 

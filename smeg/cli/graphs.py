@@ -20,8 +20,7 @@ from smeg.errors import LocalError
 
 TEXTS = ("dot", "mermaid")
 PICTURES = ("svg", "png")
-_GRAPHVIZ_TIMEOUT = 300.0
-"""seconds."""
+_GRAPHVIZ_TIMEOUT_SECONDS = 300.0
 _RADIAL_LAYOUT = ("-Ksfdp", "-Goverlap=prism", "-Gsplines=line")
 """The options of Graphviz for large graphs. 3,000 nodes take five seconds."""
 MAX_LAYERED_NODES = 60
@@ -104,10 +103,14 @@ def draw(text: str, kind: str, nodes: int) -> bytes:
     layout = _RADIAL_LAYOUT if nodes > MAX_LAYERED_NODES else ("-Kdot",)
     command = [program, f"-T{kind}", *layout]
     try:
-        done = subprocess.run(command, input=text.encode(), capture_output=True, timeout=_GRAPHVIZ_TIMEOUT, check=False)
+        done = subprocess.run(
+            command, input=text.encode(), capture_output=True, timeout=_GRAPHVIZ_TIMEOUT_SECONDS, check=False
+        )
     except subprocess.TimeoutExpired:
         hint = "draw fewer meshes, or write --format dot and draw that with another layout"
-        raise LocalError("graphviz-failed", f"Graphviz was not finished after {_GRAPHVIZ_TIMEOUT:g} s", hint) from None
+        raise LocalError(
+            "graphviz-failed", f"Graphviz was not finished after {_GRAPHVIZ_TIMEOUT_SECONDS:g} s", hint
+        ) from None
     if done.returncode != 0 or not done.stdout:
         reason = done.stderr.decode(errors="replace").strip()[:500] or f"exit status {done.returncode}"
         raise LocalError("graphviz-failed", f"Graphviz failed: {reason}", "write --format dot and draw that yourself")

@@ -28,9 +28,9 @@ from smeg.local.codes import Code, easiest_endpoint, lan_endpoint
 from smeg.requests import TOKEN_HOURS
 
 CODE_SECONDS = 600
-"""seconds for which a code is valid."""
+"""Seconds for which a code is valid."""
 _CODE_TOKEN_SECONDS = 3600
-"""seconds for which the token behind a code is valid. This is longer, because the clocks of two machines may differ by
+"""Seconds for which the token behind a code is valid. This is longer, because the clocks of two machines may differ by
 minutes."""
 _CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --uses, --expires and --output"
 

@@ -30,20 +30,20 @@ from smeg.errors import LocalError
 from smeg.local.codes import Code, is_code, parse_code
 
 JOIN_TIMEOUT = 60.0
-"""seconds. The daemon gives up earlier, and reports the reason."""
+"""In seconds. The daemon gives up earlier, and reports the reason."""
 MAX_TOKEN = 32 * 1024
 """The most characters of a token. A request to the daemon has room for them."""
 MAX_PASTED = 4 * MAX_TOKEN
 """The most bytes that are read. A token may be in UTF-16, and have other text around it."""
 NEXT_LINE_TIMEOUT = 2.0
-"""seconds to wait for the next line of pasted text."""
+"""Seconds to wait for the next line of pasted text."""
 LEFTOVER_TIMEOUT = 0.1
-"""seconds without input after which the pasted text is complete."""
+"""Seconds without input after which the pasted text is complete."""
 _LOOKS_LIKE_TOKEN = re.compile(r"smeg\d+\..*|[A-Za-z0-9_=-]{100,}", re.DOTALL)
 _CONTROL_D = b"\x04"
-"""ends the input."""
+"""Ends the input."""
 _CONTROL_U = b"\x15"
-"""deletes the input."""
+"""Deletes the input."""
 _LOCAL_MODES = 3
 """The index of `lflag` in the attributes of a terminal."""
 

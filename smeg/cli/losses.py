@@ -17,7 +17,7 @@ from smeg.errors import LocalError
 _F = TypeVar("_F", bound=Callable[..., Any])
 
 PAUSE = 5.0
-"""seconds in which the user can stop the command."""
+"""Seconds in which the user can stop the command."""
 
 yes_option: Callable[[_F], _F] = click.option(
     "--yes", is_flag=True, help="Do not pause, even if the mesh would lose its last admin or its root key."

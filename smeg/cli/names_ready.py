@@ -19,9 +19,9 @@ from smeg.errors import LocalError
 from smeg.names.zone import SHORT
 
 _LONG_NAMES_TIMEOUT = 5.0
-"""seconds to wait until the long names of members resolve."""
+"""Seconds to wait until the long names of members resolve."""
 _SHORT_NAMES_TIMEOUT = 20.0
-"""seconds to wait for the short names. The daemon first asks the host's resolver, which may take 10 s to give up."""
+"""Seconds to wait for the short names. The daemon first asks the host's resolver, which may take 10 s to give up."""
 _LOOKUP_TIMEOUT = 1.0
 
 

@@ -25,8 +25,7 @@ from smeg.model.restored import REPLACED
 _F = TypeVar("_F", bound=Callable[..., Any])
 _T = TypeVar("_T")
 FILE = click.Path(path_type=Path)
-_COMPLETION_TIMEOUT = 1.0
-"""seconds."""
+_COMPLETION_TIMEOUT_SECONDS = 1.0
 _MAX_COMPLETIONS = 200
 
 
@@ -140,7 +139,9 @@ def _member_names(context: click.Context) -> list[str]:
 
 def _names(context: click.Context, command: str, arguments: dict[str, str], rows: str) -> list[str]:
     settings = context.find_object(CliSettings) or CliSettings()
-    return [str(row.get("name")) for row in rows_of(settings.ask(command, arguments, _COMPLETION_TIMEOUT), rows)]
+    return [
+        str(row.get("name")) for row in rows_of(settings.ask(command, arguments, _COMPLETION_TIMEOUT_SECONDS), rows)
+    ]
 
 
 MESH = KnownName(_mesh_names)

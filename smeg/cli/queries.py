@@ -21,8 +21,7 @@ from smeg.cli.settings import TABLE, CliSettings, write_json
 from smeg.cli.tables import Row, clean, rows_of, show_table
 from smeg.errors import LocalError
 
-MAX_EXPRESSION = 4096
-"""characters."""
+MAX_EXPRESSION_CHARACTERS = 4096
 _HINT = "see jmespath.org; `smeg-cli members MESH --json` shows the fields, e.g. [?state=='alive'].[name,address]"
 
 OLD_FIELDS: Mapping[str, Callable[[Row], Any]] = {
@@ -37,8 +36,8 @@ name."""
 
 def search(expression: str, members: list[Any]) -> Any:
     """Evaluate a JMESPath expression over the members. Returns JSON values. Raises `LocalError` (`bad-query`)."""
-    if len(expression) > MAX_EXPRESSION:
-        raise LocalError("bad-query", f"the expression has more than {MAX_EXPRESSION} characters", _HINT)
+    if len(expression) > MAX_EXPRESSION_CHARACTERS:
+        raise LocalError("bad-query", f"the expression has more than {MAX_EXPRESSION_CHARACTERS} characters", _HINT)
     old = [name for name in OLD_FIELDS if re.search(rf"\b{name}\b(?!\s*\()", expression)]
     rows = [{**{name: OLD_FIELDS[name](row) for name in old}, **row} for row in members if isinstance(row, dict)]
     try:

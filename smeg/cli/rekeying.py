@@ -17,9 +17,8 @@ from smeg.cli.tables import local_time, rows_of
 from smeg.errors import LocalError
 
 _TIMEOUT = 60.0
-"""seconds for the whole command."""
-_PING_TIMEOUT = 1.0
-"""seconds."""
+"""Seconds for the whole command."""
+_PING_TIMEOUT_SECONDS = 1.0
 
 
 @click.command("rotate-key")
@@ -78,7 +77,7 @@ def _ping_members(settings: CliSettings, mesh: str, source: str, deadline: float
     silent = {str(row.get("name")): str(row.get("address")) for row in others[:MAX_PINGED]}
     reached: list[str] = []
     for _ in poll_until(deadline):
-        reached += ping_all(silent, _PING_TIMEOUT, source)
+        reached += ping_all(silent, _PING_TIMEOUT_SECONDS, source)
         silent = {name: address for name, address in silent.items() if name not in reached}
         if not silent:
             break

@@ -12,9 +12,9 @@ from smeg.cli.tables import rows_of
 from smeg.errors import Problem
 
 PATIENCE = 20.0
-"""seconds. In a mesh of thousands, a member reports its table only after some seconds."""
+"""In seconds. In a mesh of thousands, a member reports its table only after some seconds."""
 RECOVERY = 2.0
-"""seconds for which the report of a failure may still be about earlier rules."""
+"""Seconds for which the report of a failure may still be about earlier rules."""
 _CODES = ("rules-open", "rules-closed", "rules-outdated")
 _NOT_YET = Problem(
     "rules-not-loaded", f"this host has not loaded the rules after {PATIENCE:g} s", "see `smeg-cli rules status`"

@@ -21,8 +21,7 @@ MACHINES = ("json", "yaml")
 FORMATS = (TABLE, *MACHINES)
 DAEMON_ABSENT = frozenset({"daemon-not-running", "daemon-stopped", "daemon-stopping", "not-ready", "timeout"})
 """The codes of errors which mean that the daemon does not run, or is still starting."""
-_DEFAULT_TIMEOUT = 10.0
-"""seconds."""
+_DEFAULT_TIMEOUT_SECONDS = 10.0
 
 
 @dataclass(slots=True)
@@ -35,7 +34,7 @@ class CliSettings:
     format: str | None = None
     """One of `FORMATS`, or one of the command's own formats. None is the command's default."""
     timeout: float | None = None
-    """seconds."""
+    """The value of `--timeout`, in seconds."""
 
     def timeout_or(self, default: float) -> float:
         return default if self.timeout is None else self.timeout
@@ -47,7 +46,9 @@ class CliSettings:
             return "json"
         return self.format if self.format in MACHINES else None
 
-    def ask(self, command: str, arguments: Mapping[str, Any], timeout: float = _DEFAULT_TIMEOUT) -> dict[str, Any]:
+    def ask(
+        self, command: str, arguments: Mapping[str, Any], timeout: float = _DEFAULT_TIMEOUT_SECONDS
+    ) -> dict[str, Any]:
         """Send a command to the daemon, and return its result. Waits for --timeout, or else `timeout` seconds. Raises
         `SmegError`."""
         path = self.socket or default_socket()

@@ -23,9 +23,9 @@ from smeg.edges.system.underlay import source_address
 from smeg.errors import LocalError, Problem
 
 PUBLISH_TIMEOUT = 10.0
-"""seconds to wait until a new share is published."""
+"""Seconds to wait until a new share is published."""
 WITHHELD_TIMEOUT = 2.0
-"""seconds to wait while a share is withheld. The reason may be from before the command."""
+"""Seconds to wait while a share is withheld. The reason may be from before the command."""
 _ANY_PORT = 9
 
 

@@ -26,7 +26,7 @@ from smeg.dns_labels import readable
 ID_SHOWN = 12
 """The characters of an id that are shown. The daemon accepts any unique prefix of an id."""
 _GAP = 2
-"""blanks between two columns."""
+"""Blanks between two columns."""
 UNBROKEN_COLUMN = "ADDRESS"
 """The column whose cells are never broken, because people copy them. Others are wrapped instead."""
 _MAX_WRAPPED_ROWS = 200

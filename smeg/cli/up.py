@@ -45,11 +45,11 @@ from smeg.public_addresses import is_public
 _DEFAULT_MESH = "home"
 """The default name of a new mesh."""
 _TIMEOUT = 30.0
-"""seconds to wait for the mesh to start, and again for the first answer to a ping."""
+"""Seconds to wait for the mesh to start, and again for the first answer to a ping."""
 _OTHERS_TIMEOUT = 5.0
-"""seconds to wait for the other members after the first one has answered."""
+"""Seconds to wait for the other members after the first one has answered."""
 _FIRST_PING_TIMEOUT = 1.0
-"""seconds to wait for an echo reply. Each further round waits twice as long, because the connection may be slow."""
+"""Seconds to wait for an echo reply. Each further round waits twice as long, because the connection may be slow."""
 _MAX_PING_TIMEOUT = 4.0
 _HEADLINES = {"made": "This machine has created", "joined": "This machine has joined"}
 

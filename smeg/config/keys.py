@@ -51,7 +51,7 @@ from smeg.model.route_policy import PrefixRule
 from smeg.notation import duration_text, size
 
 MAX_TEXT = 64 * 1024
-"""characters of a configuration file."""
+"""Characters of a configuration file."""
 DEFAULT_GOSSIP_PORT = 51800
 DEFAULT_WIREGUARD_PORT = 51820
 MIN_MTU = 1280

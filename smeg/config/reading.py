@@ -15,7 +15,7 @@ from smeg.config.yaml_nodes import is_empty, line_of, shown_key
 from smeg.config.yaml_reader import YamlReader, read_as_meant
 
 _MAX_SUGGESTIONS = 50
-"""unknown keys that get a "did you mean", because the search for a similar key is slow."""
+"""Unknown keys that get a "did you mean", because the search for a similar key is slow."""
 _EXPECTED_SYNTAX = 'YAML; a value that contains [ ] * & # or ends in : needs "quotes"'
 _EXPECTED_MESHES = "a mapping: a mesh's name or id, then its own keys"
 

@@ -24,7 +24,7 @@ from smeg.notation import short_repr
 
 _Number = TypeVar("_Number", int, float)
 MAX_SOCKET_PATH = 107
-"""bytes. This is the length of Linux's `sun_path` without the terminating zero, see unix(7)."""
+"""In bytes. This is the length of Linux's `sun_path` without the terminating zero, see unix(7)."""
 _EMPTY = "is empty (leave the line out to keep the default)"
 _UNIQUE_LOCAL = IPv6Network("fc00::/7")
 _GROUP = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]{0,31}")

@@ -14,7 +14,7 @@ from smeg.notation import short_repr
 
 ONE_A_LINE = "one `key: value` per line"
 _MAX_DEPTH = 100
-"""brackets that may be open. The time that the parser takes grows with the square of their number."""
+"""Brackets that may be open. The time that the parser takes grows with the square of their number."""
 ReportMistake = Callable[[int, str, str], None]
 """Takes the line, the mistake, and what was expected instead. The last is empty if valid YAML was expected."""
 _SCALARS = frozenset(

@@ -21,7 +21,7 @@ MESH_ID = re.compile(r"[a-z2-7]{32}\Z")
 """The form of a mesh id: 160 bits in base32, a DNS label."""
 MAX_COLLISION = 255
 NODE_ID = 52
-"""characters of a node's id."""
+"""Characters of a node's id."""
 
 
 def mesh_id(root: bytes) -> str:

@@ -17,10 +17,9 @@ from smeg.documents.records import MAX_COUNTER
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import LocalError, RemoteError
 
-MAX_LABEL = 160
-"""bytes."""
+MAX_LABEL_BYTES = 160
 MAX_ANNEXES = 1024
-"""labels of one node, withdrawn ones included."""
+"""Labels of one node, withdrawn ones included."""
 MAX_AHEAD = 2**31
 """The counter of an annex may be at most this much above that of the known record. So the node can still write a record
 above the annex without a step that is too large."""
@@ -52,9 +51,9 @@ class Annex:
 
 def seal_annex(mesh: str, node: NodeKey, label: str, counter: int, body: bytes, seed: Secret) -> Document:
     """Sign an annex. Raises `LocalError` (`annex-label`, `annex-too-large`) if no node would accept it."""
-    if not label or len(label.encode()) > MAX_LABEL or not label.isprintable():
+    if not label or len(label.encode()) > MAX_LABEL_BYTES or not label.isprintable():
         raise LocalError(
-            "annex-label", f"{label[:60]!r} cannot be a label", f"1 to {MAX_LABEL} bytes of printable text"
+            "annex-label", f"{label[:60]!r} cannot be a label", f"1 to {MAX_LABEL_BYTES} bytes of printable text"
         )
     fields = {"node": encode(node), "label": label, "counter": counter, "body": encode(body)}
     document = seal(Kind.ANNEX, mesh, fields, seed)
@@ -67,7 +66,7 @@ def seal_annex(mesh: str, node: NodeKey, label: str, counter: int, body: bytes, 
 def read_annex(document: Document, fields: Fields | None = None) -> Annex:
     """Parse an annex. `fields` are those of the document, if they were parsed already. Raises `RemoteError`."""
     fields = fields or document.fields()
-    label = fields.text("label", MAX_LABEL)
+    label = fields.text("label", MAX_LABEL_BYTES)
     if not label:
         raise RemoteError("malformed", "the annex has no label")
     return Annex(

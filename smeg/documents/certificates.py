@@ -20,10 +20,10 @@ from smeg.errors import RemoteError
 
 MAX_SERIAL = 2**53 - 1
 MAX_TIME = 2**40
-"""seconds since 1970. This is a limit for input, and far in the future."""
+"""In seconds since 1970. This is a limit for input, and far in the future."""
 MAX_USES = 100_000
 TERM = 365 * 24 * 3600
-"""seconds for which a node's certificate is valid. An admin's daemon renews it after half of this time."""
+"""Seconds for which a node's certificate is valid. An admin's daemon renews it after half of this time."""
 EVERYWHERE = (IPv6Network("::/0"),)
 
 
@@ -47,7 +47,7 @@ class Grant:
     exit: bool
     """Whether it may advertise a default route."""
     expires: int
-    """seconds since 1970."""
+    """In seconds since 1970."""
 
     def check_within(self, issuer: Grant) -> None:
         """Raise `RemoteError` (`too-broad`) if this grant allows more than that of the issuer."""
@@ -104,7 +104,7 @@ class InviteCertificate:
     uses: int
     grant: Grant
     term: int = 0
-    """seconds for which a certificate from this invite should be valid, because an admin will renew it. 0 if no admin
+    """Seconds for which a certificate from this invite should be valid, because an admin will renew it. 0 if no admin
     will, as in release 1."""
 
 
@@ -117,7 +117,7 @@ class FormerKey:
     port: int
     """The UDP port on which the node listens with this key; 0 if it is not known."""
     until: int
-    """seconds since 1970."""
+    """In seconds since 1970."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +170,7 @@ class Countersignature:
     by: bytes
     """Hash of the countersigner's own credential."""
     at: int
-    """seconds since 1970."""
+    """In seconds since 1970."""
 
 
 Certificate = AdminCertificate | InviteCertificate | NodeCertificate | Countersignature

@@ -15,7 +15,7 @@ from smeg.documents.signing import Fields, Kind, encode
 from smeg.errors import RemoteError
 
 MAX_LISTED = 64
-"""entries in each list of a lineage."""
+"""Entries in each list of a lineage."""
 ChangeId = tuple[bytes, int]
 """The hash of an admin's certificate, and the number of a version that was signed under it."""
 Seen = Mapping[bytes, int]

@@ -14,7 +14,7 @@ from smeg.decoding import with_straight_quotes
 
 HEAD = "smeg1."
 OVERHEAD = 8
-"""bytes before the content: its length and its checksum."""
+"""Bytes before the content: its length and its checksum."""
 _INVISIBLE = re.compile("\x1b\\[[0-9;?]*[A-Za-z~]|[\xad\u200b-\u200f\u2060\ufeff]")
 """Escape sequences that terminals put around pasted text, and characters without a width."""
 _DASHES = str.maketrans(dict.fromkeys("\u2010\u2011\u2012\u2212", "-") | dict.fromkeys("\u2013\u2014", "--"))

@@ -12,13 +12,12 @@ from dataclasses import dataclass, field
 from smeg.documents.keys import from_base64
 
 DAY = 24 * 3600
-"""seconds."""
 MAX_NAMED_UP = 4
-"""members in a report that are up."""
+"""Members in a report that are up."""
 MAX_NAMED = 12
-"""members in a report, including those that are off."""
+"""Members in a report, including those that are off."""
 KEY_PREFIX_BYTES = 8
-"""bytes of a node's key that stand for it."""
+"""Bytes of a node's key that stand for it."""
 MAX_DAY = 2**16 - 1
 """A day in the year 2149. Only a wrong clock shows a later one."""
 _DAYS = struct.Struct(">HH")

@@ -17,15 +17,14 @@ import orjson
 from smeg.decoding import is_visible, one_line_problem, without_shaping
 from smeg.dns_labels import LABEL_RULE, did_you_mean
 
-MAX_DESCRIPTION = 256
-"""bytes."""
+MAX_DESCRIPTION_BYTES = 256
 MAX_SERVICES = 16
 MAX_TEXTS = 16
-"""attributes of one service."""
+"""Attributes of one service."""
 MAX_TEXT = 255
-"""bytes: the longest string of a TXT record (RFC 1035, 3.3.14)."""
+"""In bytes: the longest string of a TXT record (RFC 1035, 3.3.14)."""
 MAX_PROFILE = 1536
-"""bytes of the whole profile as JSON."""
+"""Bytes of the whole profile as JSON."""
 PROTOCOLS = ("tcp", "udp")
 FIELDS = ("alias", "description", "services", "text")
 """The fields of a record that make up the profile. If some releases would refuse the description, `text` has all of it,
@@ -98,8 +97,8 @@ class NodeProfile:
         if self.alias and not LABEL.fullmatch(self.alias):
             raise ValueError(f"alias {self.alias[:80]!r} is not {LABEL_RULE}{did_you_mean(self.alias)}")
         size = len(self.description.encode())
-        if size > MAX_DESCRIPTION:
-            raise ValueError(f"the description has {size} bytes; the limit is {MAX_DESCRIPTION}")
+        if size > MAX_DESCRIPTION_BYTES:
+            raise ValueError(f"the description has {size} bytes; the limit is {MAX_DESCRIPTION_BYTES}")
         if not is_visible(self.description):
             raise ValueError(f"the description {one_line_problem(without_shaping(self.description))}")
         keys = [service.name_and_protocol for service in self.services]

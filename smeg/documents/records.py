@@ -26,20 +26,19 @@ from smeg.wire import MAX_VERSION, VERSION
 MAX_COUNTER = 2**53 - 1
 MAX_STEP = 2**32
 """The largest step of a counter in one update. No honest node makes a larger one."""
-MAX_RECORD = 4096
-"""bytes."""
+MAX_RECORD_BYTES = 4096
 MAX_VIA = 40
-"""peers in `Record.via`."""
+"""Peers in `Record.via`."""
 MAX_NAMESAKES = 8
-"""members in `Record.earlier_holders`."""
+"""Members in `Record.earlier_holders`."""
 MAX_ADMITTED = 4000
 """The most nodes that one eviction can list as staying. The other lists that admins sign have the same limit."""
 MAX_CLIENT_REASON = 16
-"""bytes of `Record.client`."""
+"""Bytes of `Record.client`."""
 MAX_PARTS = 16
-"""lists of confirmed members that an admin keeps, and documents of one admin change."""
+"""Lists of confirmed members that an admin keeps, and documents of one admin change."""
 PREFIX_BYTES = 8
-"""bytes of a node's key that stand for it in a list that an admin signs."""
+"""Bytes of a node's key that stand for it in a list that an admin signs."""
 NOBODY = NodeKey(b"")
 
 
@@ -59,7 +58,7 @@ class Record:
     gossip: tuple[Endpoint, ...]
     wireguard: tuple[Endpoint, ...]
     keepalive: int
-    """seconds. Other nodes only show this value."""
+    """In seconds. Other nodes only show this value."""
     via: tuple[NodeKey, ...] = ()
     """For clients: first the relay, which is the peer through which the client is reached, then the peers with which
     the client keeps direct tunnels."""
@@ -239,7 +238,7 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
     fields.update(own.profile.fields())
     if own.presence_report:
         document = seal(Kind.RECORD, mesh, {**own.extra, **fields, "attendance": encode(own.presence_report)}, seed)
-        if len(document.raw) <= MAX_RECORD:
+        if len(document.raw) <= MAX_RECORD_BYTES:
             return document
         # If the report does not fit, it is left out. A record that an older version has filled to its limit has to
         # stay valid.
@@ -248,8 +247,8 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
 
 def read_record(document: Document, fields: Fields | None = None) -> Record:
     """Parse a record. `fields` are those of the document, if they were parsed already. Raises `RemoteError`."""
-    if len(document.raw) > MAX_RECORD:
-        raise RemoteError("malformed", f"the record has {len(document.raw)} bytes, and the limit is {MAX_RECORD}")
+    if len(document.raw) > MAX_RECORD_BYTES:
+        raise RemoteError("malformed", f"the record has {len(document.raw)} bytes, and the limit is {MAX_RECORD_BYTES}")
     fields = fields or document.fields()
     return Record(
         document,

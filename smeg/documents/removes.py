@@ -36,11 +36,11 @@ from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode,
 from smeg.errors import RemoteError
 
 MAX_SETTING = 120
-"""characters of a setting's name."""
+"""Characters of a setting's name."""
 MAX_EVICTION_REASON = 4096
-"""bytes. A longer reason is not shown, but the eviction still counts."""
+"""In bytes. A longer reason is not shown, but the eviction still counts."""
 HISTORY_LISTS = 16
-"""lists of history entries that an admin keeps. Each has at most `MAX_ADMITTED` entries."""
+"""Lists of history entries that an admin keeps. Each has at most `MAX_ADMITTED` entries."""
 
 
 class Action(StrEnum):

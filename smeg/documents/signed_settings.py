@@ -17,9 +17,9 @@ from smeg.documents.removes import AdminDocument, SettingPart, admin_fields, las
 from smeg.documents.signing import Document, Kind, encode, seal
 
 PART = 5400
-"""bytes of a value that fit into one document."""
+"""Bytes of a value that fit into one document."""
 LONGEST = PART * MAX_PARTS
-"""bytes of a value."""
+"""Bytes of a value."""
 
 
 @dataclass(frozen=True, slots=True)

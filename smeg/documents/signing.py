@@ -32,9 +32,9 @@ from smeg.documents.keys import (
 from smeg.errors import RemoteError
 
 MAX_DOCUMENT = 8192
-"""bytes, signature included."""
+"""In bytes, signature included."""
 MAX_REMOVE = 49152
-"""bytes of a remove. It may be larger than other documents, because an eviction lists the nodes that stay."""
+"""Bytes of a remove. It may be larger than other documents, because an eviction lists the nodes that stay."""
 HASH_BYTES = 32
 MAX_PREFIXES = 64
 

@@ -25,8 +25,7 @@ from smeg.documents.signing import Document, read
 from smeg.errors import LocalError, RemoteError
 
 CHECKSUM_BYTES = 6
-MAX_TOKEN = 16384
-"""characters."""
+MAX_TOKEN_CHARACTERS = 16384
 MAX_CONTACTS = 8
 MESH_NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z")
 """A mesh's name is a DNS label."""
@@ -146,7 +145,7 @@ def _content(text: str) -> bytes:
                 "token-newer", "this token is from another version of smegmesh", "upgrade smegmesh, then try again"
             )
         raise LocalError("token-damaged", f"this is not a token: a token begins with {HEAD!r}", "copy the whole line")
-    if len(text) > MAX_TOKEN:
+    if len(text) > MAX_TOKEN_CHARACTERS:
         raise LocalError(
             "token-damaged", f"this is too long to be a token ({len(text)} characters)", "copy only that one line"
         )

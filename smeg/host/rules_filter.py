@@ -31,7 +31,7 @@ from smeg.rules.senders import Senders
 from smeg.rules.services import ICMP, Service
 
 _BRANCHES = 6
-"""rules in one chain of a search tree, at most."""
+"""Rules in one chain of a search tree, at most."""
 _NO_SENDERS = Senders()
 _REQUEST, _ANSWER = "ct direction original", "ct direction reply"
 _UNTRACKED = "meta l4proto tcp ct state untracked accept"

@@ -21,13 +21,13 @@ from smeg.liveness.recipients import Recipients
 EMPTY_ROOT = bytes(8)
 """The digest of an empty replica."""
 REPAIR_AFTER = 0.9
-"""seconds for which a digest may differ before a repair, because news may be on its way."""
+"""Seconds for which a digest may differ before a repair, because news may be on its way."""
 REPAIR_INTERVAL = 5.0
-"""seconds between two repairs with one member."""
+"""Seconds between two repairs with one member."""
 LOST_CLIENT_INTERVAL = 0.5
-"""seconds between two repairs with a lost client."""
+"""Seconds between two repairs with a lost client."""
 MAX_UNWATCHED = 1024
-"""unwatched members whose last repair is remembered."""
+"""Unwatched members whose last repair is remembered."""
 
 
 class Mismatches:

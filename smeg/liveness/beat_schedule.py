@@ -13,11 +13,10 @@ from smeg.liveness.watched_member import STAGGER
 from smeg.schedule import Schedule
 
 TO_ALL_FOR = 2.5 * BEAT_EVERY
-"""seconds after a change for which all observers get heartbeats, so that they notice if they have missed it."""
+"""Seconds after a change for which all observers get heartbeats, so that they notice if they have missed it."""
 TO_ALL_EVERY = 120.0
-"""seconds without a change after which all observers get a heartbeat, because idle connections are closed."""
-STALL_REPORTED_FOR = 60.0
-"""seconds."""
+"""Seconds without a change after which all observers get a heartbeat, because idle connections are closed."""
+STALL_REPORTED_SECONDS = 60.0
 
 
 class BeatSchedule:
@@ -66,4 +65,4 @@ class BeatSchedule:
 
     def longest_stall(self, now: float) -> float:
         """In seconds. Heartbeats report it, so that observers use a longer timeout for this node."""
-        return self._stall if now <= self._stalled_at + STALL_REPORTED_FOR else 0.0
+        return self._stall if now <= self._stalled_at + STALL_REPORTED_SECONDS else 0.0

@@ -39,9 +39,9 @@ from smeg.wire import PayloadKind, pack, unpack
 __all__ = ["EMPTY_ROOT", "Heartbeat"]
 
 UPDATE_EVERY = 0.05
-"""seconds between two updates of the recipients. When many members die at once, their deaths arrive one by one."""
+"""Seconds between two updates of the recipients. When many members die at once, their deaths arrive one by one."""
 STALL = 1.4
-"""seconds that a timer may be late. If it is later, this node has stalled: it was stopped, suspended or overloaded."""
+"""Seconds that a timer may be late. If it is later, this node has stalled: it was stopped, suspended or overloaded."""
 
 
 class Heartbeat(Scheduled):

@@ -21,9 +21,9 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks
 
 FLOOD_EVERY = 0.05
-"""seconds for which updates are collected into one message. The first is sent at once."""
+"""Seconds for which updates are collected into one message. The first is sent at once."""
 RECENT_FOR = 2.0
-"""seconds for which an update is also sent to new neighbours."""
+"""Seconds for which an update is also sent to new neighbours."""
 PARTITION_DEATHS = 8
 """If more members than this are offline, the cause is probably a partition."""
 

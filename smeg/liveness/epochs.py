@@ -24,9 +24,9 @@ from smeg.liveness.refresh import FAN_OUT, Refresh, read
 from smeg.schedule import Schedule
 
 RECONNECT_EVERY = 2.0
-"""seconds between two attempts to reach an offline peer."""
+"""Seconds between two attempts to reach an offline peer."""
 RECONNECTING_NODES = 8
-"""nodes that try to reach each offline peer, on average. Otherwise thousands would dial a host that is switched off."""
+"""Nodes that try to reach each offline peer, on average. Otherwise thousands would dial a host that is switched off."""
 TO_CLIENTS_AFTER = 0.8
 """The share of the time for answers after which clients get them."""
 FETCH_AFTER = 0.4

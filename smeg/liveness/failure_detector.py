@@ -29,15 +29,15 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, expect, pack
 
 MIN_SUSPECTING = 2
-"""observers that have to suspect a member, at least."""
+"""Observers that have to suspect a member, at least."""
 QUORUM = 4
-"""of eight observers. Of fewer, half."""
+"""Of eight observers. Of fewer, half."""
 HOST_UP_FOR = 1.5
-"""seconds for which an answer of a member's host shows that the host is up."""
+"""Seconds for which an answer of a member's host shows that the host is up."""
 RESEND_EVERY = 1.0
-"""seconds after which this node sends its suspicion again, because it may have been lost."""
+"""Seconds after which this node sends its suspicion again, because it may have been lost."""
 SUSPICION_LIFETIME = 2.5
-"""seconds for which the suspicion of another observer counts."""
+"""Seconds for which the suspicion of another observer counts."""
 
 
 @dataclass(frozen=True, slots=True)

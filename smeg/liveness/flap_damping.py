@@ -18,7 +18,7 @@ FLAPS = 3
 FLAP_WINDOW = 3600.0
 """A member flaps if it has refuted `FLAPS` reports within `FLAP_WINDOW` seconds."""
 HOLD_TIME = 2.0
-"""seconds for which a report is held back. A live member refutes it in that time."""
+"""Seconds for which a report is held back. A live member refutes it in that time."""
 
 
 class FlapDamping:

@@ -21,7 +21,7 @@ SILENT_SHARE = 0.5
 SILENT_AFTER = 0.6
 """The share of its timeout after which a member counts as silent."""
 PING_EVERY = 1.0
-"""seconds between two rounds of pings."""
+"""Seconds between two rounds of pings."""
 PINGS = 64
 EAGER_ROUNDS = 30
 LATER_PINGS = 4
@@ -30,7 +30,7 @@ ENOUGH_CONTACTS = 12
 MAX_CONTACTS = 24
 """Includes the members that have found this node by their own pings."""
 CONTACTS_KEPT_FOR = 30.0
-"""seconds after the isolation has ended, because the contacts may still be isolated."""
+"""Seconds after the isolation has ended, because the contacts may still be isolated."""
 
 
 class Isolation:

@@ -21,9 +21,9 @@ from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
 from smeg.schedule import Schedule
 
 CALM_INTERVALS = 24
-"""intervals between two epochs in calm times."""
+"""Intervals between two epochs in calm times."""
 CALM_AFTER_INTERVALS = 6
-"""intervals without a change after which calm times begin."""
+"""Intervals without a change after which calm times begin."""
 ISOLATED_INTERVALS = (1.1, 1.3)
 """The range of random intervals without an epoch after which an isolated peer starts one."""
 

@@ -15,7 +15,7 @@ from smeg.membership.switchboard import Switchboard
 from smeg.model.round_trip import UNKNOWN, RoundTrip
 
 SLOW = 0.25
-"""seconds. Only round-trip times of at least this length are reported."""
+"""In seconds. Only round-trip times of at least this length are reported."""
 STEPS_PER_DOUBLING = 2
 """Times are rounded up, so that small changes are not reported."""
 REMEMBERED = 4096

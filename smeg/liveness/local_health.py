@@ -10,9 +10,9 @@ from math import inf
 
 WITNESSES = 2
 MAX_GAP = 1.0
-"""seconds without a pong after which the test starts again."""
+"""Seconds without a pong after which the test starts again."""
 MIN_DURATION = 1.0
-"""seconds for which pongs have to arrive. The missed member is pinged three times meanwhile."""
+"""Seconds for which pongs have to arrive. The missed member is pinged three times meanwhile."""
 
 
 class LocalHealth:

@@ -27,7 +27,7 @@ from smeg.errors import RemoteError
 from smeg.schedule import Schedule
 
 RECENT_DEATH = 30.0
-"""seconds for which a death counts as recent."""
+"""Seconds for which a death counts as recent."""
 MAX_INCARNATION = 2**62
 FIRST_INCARNATION = 2**40
 """The highest incarnation that is accepted in the first update about a member."""

@@ -19,14 +19,14 @@ from smeg.schedule import Schedule
 
 MAX_TIMEOUT = 12.0
 METERED_TIMEOUT = 4 * METERED_EVERY
-"""seconds, for a client on a metered line and for the peers that it watches."""
+"""In seconds, for a client on a metered line and for the peers that it watches."""
 STALL_FACTOR = 1.5
 """The timeout of a member, as a multiple of the longest stall that it reports."""
 NEWCOMER_GRACE = 10.0
-"""seconds before the timeout of a new or restarted member begins: it has to find out which nodes watch it. The same
+"""Seconds before the timeout of a new or restarted member begins: it has to find out which nodes watch it. The same
 holds for all members after this node's own start, and for its clients when it gets another address."""
 PING_INTERVAL = 0.35
-"""seconds. Four pings fit into the second half of the usual timeout, because a ping or its answer may be lost."""
+"""In seconds. Four pings fit into the second half of the usual timeout, because a ping or its answer may be lost."""
 TIMED_OUT_PING_INTERVAL = 1.0
 
 

@@ -19,7 +19,7 @@ from smeg.model.members import Members
 from smeg.model.rings import NOBODY
 
 CORRECT_EVERY = 1.0
-"""seconds between two replies to a member whose messages show that it is out of date."""
+"""Seconds between two replies to a member whose messages show that it is out of date."""
 CLIENT_CONTACTS = 4
 """A client whose own peers are silent sends heartbeats to this many of its contacts."""
 

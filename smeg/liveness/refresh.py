@@ -20,23 +20,23 @@ from smeg.wire import PayloadKind, expect, pack
 
 SILENT_EPOCHS = 3
 GRACE = 2.0
-"""seconds after an epoch was seen in which its answers may still come; at most two intervals."""
+"""Seconds after an epoch was seen in which its answers may still come; at most two intervals."""
 KEPT_EPOCHS = 6
 KEPT_LISTS = 4
-"""earlier lists of members whose bitmaps can still be read, because other nodes may be a few changes behind."""
+"""Earlier lists of members whose bitmaps can still be read, because other nodes may be a few changes behind."""
 BATCH_TIME = 0.25
-"""seconds for which answers are collected before they are passed on; at most an eighth of an interval."""
+"""Seconds for which answers are collected before they are passed on; at most an eighth of an interval."""
 FAN_OUT = 2
-"""peers to which each batch of answers is passed on."""
+"""Peers to which each batch of answers is passed on."""
 MAX_EPOCH = 2**62
 MAX_JUMP = 2**32
 """Epochs that one message may skip. No honest node skips so many, and a dishonest one cannot use up the numbers."""
 EPOCHS_AT_ONCE = 4
-"""epochs of other nodes that this node enters in a burst."""
+"""Epochs of other nodes that this node enters in a burst."""
 EPOCHS_AN_INTERVAL = 2
-"""epochs of other nodes that this node enters in each interval after a burst. An honest leader starts one."""
+"""Epochs of other nodes that this node enters in each interval after a burst. An honest leader starts one."""
 MAX_BACKLOG = 64
-"""epochs that may be entered at once after a stall."""
+"""Epochs that may be entered at once after a stall."""
 FIRST_EPOCH = 2**40
 """The highest number that is accepted for the first epoch that a node learns of."""
 _EPOCH = struct.Struct(">Q")
@@ -44,7 +44,7 @@ _HEAD = struct.Struct(">QB")
 _BITMAP, _PRESENT, _ABSENT = 0, 1, 2
 """Forms of a set of ranks: a bitmap, or the ranks that are in it, or those that are not; the shortest is sent."""
 _RANK = 3
-"""bytes of a rank in a list of them."""
+"""Bytes of a rank in a list of them."""
 
 
 class Refresh:

@@ -30,7 +30,7 @@ moment before it stops listening."""
 QUICK_RETRIES = 4
 """How many such attempts follow the end of one connection."""
 MAX_HISTORIES = 2048
-"""members whose last endpoint and last attempt are remembered."""
+"""Members whose last endpoint and last attempt are remembered."""
 
 
 class Outcome(Enum):

@@ -15,12 +15,12 @@ from math import inf
 
 PRIMARY_OBSERVERS = 2
 STAGGER = 0.5
-"""seconds by which half of the observers get each heartbeat later than the others. When a member dies, one half has
+"""Seconds by which half of the observers get each heartbeat later than the others. When a member dies, one half has
 already waited that long, so the death is found that much sooner."""
 MISSED_AFTER = 0.5
 """The share of the timeout after which a member is missed."""
 FIRST_PING_AHEAD = 0.25
-"""seconds before a member is missed."""
+"""Seconds before a member is missed."""
 
 
 class WatchedMember:

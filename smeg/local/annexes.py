@@ -26,9 +26,9 @@ from smeg.routing.advertisement_labels import bodies as bodies_of_advertisements
 from smeg.routing.received_advertisements import AFTER_START
 
 MIN_INTERVAL = 0.1
-"""seconds between two publications."""
+"""Seconds between two publications."""
 AFTER_CONFLICT = 1.0
-"""seconds to wait after other members turned out to know newer annexes of this node. There may be a second daemon with
+"""Seconds to wait after other members turned out to know newer annexes of this node. There may be a second daemon with
 a copy of the state, and the two must not race each other."""
 TOO_MANY = "too-many-offers"
 MAX_WITHDRAWN = 64

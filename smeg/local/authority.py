@@ -40,7 +40,7 @@ from smeg.model.stored import StoredMesh
 from smeg.requests import TOKEN_HOURS
 
 LIFETIME = 10 * 365 * 24 * 3600
-"""seconds for which a mesh's first admin certificate is valid, and the longest time for memberships under it."""
+"""Seconds for which a mesh's first admin certificate is valid, and the longest time for memberships under it."""
 _SEE_HELP = "see `smeg-cli invite --help`"
 ROOT_KEY_ATTEMPTS = 1000
 """Attempts to find a mesh id with a free IPv4 network. There are 256 networks."""

@@ -28,7 +28,7 @@ DEFAULT_PORT = 51820
 ATTEMPTS = 3
 """How many exchanges may be started for one code, whether they succeed or not."""
 MAX_CODES = 64
-"""codes that can be valid at a time."""
+"""Codes that can be valid at a time."""
 MAX_NUMBER = 999
 _CODE = re.compile(r"(?P<number>[0-9]{1,3})[-\s]+(?P<first>[a-z]+)[-\s]+(?P<second>[a-z]+)@(?P<addresses>\S+)")
 _LOOKS_LIKE_CODE = re.compile(r"[0-9]{1,3}([-\s]+[a-z]+)+\s*(@.*)?", re.DOTALL)

@@ -23,7 +23,7 @@ from smeg.schedule import Schedule
 
 ALARM = "token-overdrawn"
 CHECK_INTERVAL = 600.0
-"""seconds between two checks. A node is confirmed if it was a member at both."""
+"""Seconds between two checks. A node is confirmed if it was a member at both."""
 
 
 class Confirming(Behaviour):

@@ -25,11 +25,11 @@ from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
 REFRESH_DELAY = 5.0
-"""seconds between a change of the members and the refresh of the contacts, because more changes may follow."""
+"""Seconds between a change of the members and the refresh of the contacts, because more changes may follow."""
 MIN_REFRESH_INTERVAL = 60.0
 """The shortest time between two refreshes, in seconds."""
 INTRODUCTION_INTERVAL = 2.0
-"""seconds between two rounds of introductions."""
+"""Seconds between two rounds of introductions."""
 
 
 class StoredContacts(Behaviour):

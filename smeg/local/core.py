@@ -36,7 +36,7 @@ from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule, Scheduled
 
 MEMBERS_TIMEOUT = 3.0
-"""seconds after which a joiner becomes active even if no records of other members have arrived."""
+"""Seconds after which a joiner becomes active even if no records of other members have arrived."""
 
 
 class Mesh(Scheduled):

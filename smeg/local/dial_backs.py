@@ -38,18 +38,18 @@ If the node was reached at an address that it does not publish, the 4 or 16 byte
 release 2 ignore such a result."""
 
 ROUND_TIMEOUT = 5.0
-"""seconds to wait for the answers, or more if this node's line is slow."""
+"""Seconds to wait for the answers, or more if this node's line is slow."""
 ROUND_TRIPS = 6
-"""round trips until a tester can report a success: five for its handshake, one for the request."""
+"""Round trips until a tester can report a success: five for its handshake, one for the request."""
 
 RATE = 0.5
-"""tests per second for one member."""
+"""Tests per second for one member."""
 BURST = 4.0
 TOTAL_RATE = 5.0
-"""tests per second for all members together."""
+"""Tests per second for all members together."""
 TOTAL_BURST = 20.0
 MAX_ASKERS = 256
-"""members whose rates are remembered."""
+"""Members whose rates are remembered."""
 
 
 class Round:

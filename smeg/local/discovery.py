@@ -14,11 +14,11 @@ from collections.abc import Collection, Container
 from ipaddress import IPv4Address, IPv6Address
 
 MIN_AGREEING = 2
-"""members that have to report the same address."""
+"""Members that have to report the same address."""
 MAX_REPORTS = 64
-"""members whose reports are kept. The oldest report is dropped first."""
+"""Members whose reports are kept. The oldest report is dropped first."""
 MAX_EXTRA_DIALS = 4
-"""other members that are dialled because of an address on which there is no agreement. If each of them sees another
+"""Other members that are dialled because of an address on which there is no agreement. If each of them sees another
 address, dialling more does not help."""
 Address = IPv4Address | IPv6Address
 

@@ -28,8 +28,7 @@ from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 from smeg.local.static_client_host import evict_static_client, find_static_client
 
-MAX_REASON = 200
-"""bytes."""
+MAX_REASON_BYTES = 200
 
 
 def evict(context: MeshContext, arguments: Arguments) -> Change:
@@ -116,7 +115,7 @@ def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[b
     by, certified = admin.document, target.certified
     kept = key_prefixes(effects.kept)
     all_kept = key_prefixes(effects.kept | effects.same_invite)
-    reason = _printable(reason.encode()[:MAX_REASON].decode("utf-8", "ignore"))
+    reason = _printable(reason.encode()[:MAX_REASON_BYTES].decode("utf-8", "ignore"))
     document = seal_evict(mesh, target.key, certified.serial, by, seed, kept, reason, certified.joined_with, at=wall)
     # The eviction closes the node's invitation by listing all its users. If they are too many for the list, the
     # invitation stays open, and peers only refuse to admit more nodes with it.

@@ -15,8 +15,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.schedule import Schedule
 
-INTERVAL = 600.0
-"""seconds."""
+INTERVAL_SECONDS = 600.0
 
 
 class HistoryLists(Behaviour):
@@ -27,10 +26,10 @@ class HistoryLists(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         """Ask the Membership actor for the entries. It answers with `HistoryKnown`."""
         if self._ask_at is None:
-            self._ask_at = schedule.now + INTERVAL
+            self._ask_at = schedule.now + INTERVAL_SECONDS
         if not schedule.is_due(self._ask_at):
             return []
-        self._ask_at = schedule.now + INTERVAL
+        self._ask_at = schedule.now + INTERVAL_SECONDS
         return [m.HistoryAsked(self._context.mesh)] if self._context.authority.is_admin() else []
 
     def update(self, message: Message, now: float) -> None:

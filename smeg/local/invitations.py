@@ -33,11 +33,11 @@ from smeg.model import tags
 from smeg.schedule import Schedule
 
 ID_LENGTH = 12
-"""characters of a token's id."""
+"""Characters of a token's id."""
 EXPIRY_GRACE = 10
-"""seconds to wait after the end of a token, until the nodes are known that joined at the last moment."""
+"""Seconds to wait after the end of a token, until the nodes are known that joined at the last moment."""
 STARTUP_GRACE = 600.0
-"""seconds after a start in which an admin may not know yet which nodes have joined with its earlier tokens."""
+"""Seconds after a start in which an admin may not know yet which nodes have joined with its earlier tokens."""
 
 
 def invite(context: MeshContext, arguments: Arguments) -> Change:

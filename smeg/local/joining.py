@@ -42,23 +42,23 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 
 ASK_TIMEOUT = 4.0
-"""seconds that one contact has to answer, or more on a slow line."""
+"""Seconds that one contact has to answer, or more on a slow line."""
 ROUND_TRIPS = 6
 """Round trips from the start of a connection to the answer: four for the handshake, one for the hello, one for the
 question."""
 REPEAT_AFTER = 1.0
-"""seconds after which an unanswered question is repeated, because it may have been lost with a connection."""
+"""Seconds after which an unanswered question is repeated, because it may have been lost with a connection."""
 JOIN_GIVE_UP_AFTER = 20.0
-"""seconds until joining is given up."""
+"""Seconds until joining is given up."""
 LONGEST_JOIN = 50.0
-"""seconds. On a slow line a contact gets more time to answer, up to this limit."""
+"""In seconds. On a slow line a contact gets more time to answer, up to this limit."""
 TRY_ANOTHER_CONTACT = frozenset({"not-a-member", "no-authority"})
 """Refusals after which another contact has to be asked."""
 
 SERIAL_TOO_LOW = frozenset({"old-serial", "evicted"})
 """Refusals of a certificate that seems older than an earlier one of this node."""
 SERIAL_STEPS = (60, *(days * 24 * 3600 for days in (1, 40, 400, 4000, 40_000)))
-"""seconds by which the clock may have been ahead at the earlier certificate. They are tried in turn if the contact does
+"""Seconds by which the clock may have been ahead at the earlier certificate. They are tried in turn if the contact does
 not send the earlier serial. The first is for a node that joins twice within a second."""
 
 

@@ -20,7 +20,7 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks
 
 LINGER_AFTER_LEAVE = 1.0
-"""seconds in which the news of a leave can spread before the mesh is taken down."""
+"""Seconds in which the news of a leave can spread before the mesh is taken down."""
 EXTRA_RECIPIENTS = 4
 """How many peers get a leave in addition to the neighbours on the rings. The neighbours may stop at the same moment and
 never pass it on."""

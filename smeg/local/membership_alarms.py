@@ -14,11 +14,11 @@ from smeg.membership.roster import Verdict
 from smeg.schedule import Schedule
 
 WARNING_PERIOD = 30 * DAY
-"""seconds. The user is warned if the certificate ends within this time, because an admin should have renewed it."""
+"""In seconds. The user is warned if the certificate ends within this time, because an admin should have renewed it."""
 ENDING = "membership-ending"
 """The code of this warning."""
 CHECK_INTERVAL = 600.0
-"""seconds between two checks of the certificate."""
+"""Seconds between two checks of the certificate."""
 _JOIN_AGAIN = "ask an admin for a new token, then `smeg-cli leave-mesh {mesh}` and `smeg-cli join-mesh`"
 _PROBLEMS = {
     Verdict.EXPIRED: (

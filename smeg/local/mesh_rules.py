@@ -26,8 +26,7 @@ from smeg.rules.reading import read
 from smeg.rules.signed_rules import NO_RULES, Checked, SignedRules, check_proposal, pack, rules_of
 
 SHOWN_MISTAKES = 10
-LONGEST_TRIAL = 24 * 3600
-"""seconds."""
+LONGEST_TRIAL_SECONDS = 24 * 3600
 LAST_VERSION = 10**15 - 1
 """The highest version that a comment in rules can name."""
 
@@ -71,7 +70,7 @@ class MeshRules(Behaviour):
             based_on = integer_argument(arguments, "version", default=0, high=LAST_VERSION, command="rules apply")
         if arguments.get("replace") is not True:
             check_base(standing, based_on, self._directory.certificates_of(self._authority.admin()[0]))
-        trial = integer_argument(arguments, "trial", default=0, high=LONGEST_TRIAL, command="rules apply")
+        trial = integer_argument(arguments, "trial", default=0, high=LONGEST_TRIAL_SECONDS, command="rules apply")
         if not trial:
             return self._sign(standing, SignedRules(text, names))
         begins = self._signer.time()

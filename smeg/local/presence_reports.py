@@ -24,9 +24,9 @@ from smeg.membership.presence import MONTH
 from smeg.schedule import Schedule
 
 LONG_ABSENCE = 3 * MONTH
-"""days. If this node was off for longer, its uninterrupted presence begins again."""
+"""In days. If this node was off for longer, its uninterrupted presence begins again."""
 STARTUP_GRACE = 10.0
-"""seconds after a start in which a node may not know yet which members are off. Each new report is checked once more
+"""Seconds after a start in which a node may not know yet which members are off. Each new report is checked once more
 after the same time."""
 
 

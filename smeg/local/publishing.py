@@ -34,12 +34,12 @@ RECORD_INTERVAL = 1.0
 SECOND_DAEMON = "second-daemon"
 """The code of the alarm."""
 FIRST_PAUSE = 1.0
-"""seconds for which nothing is published after a conflict. The time doubles with each further conflict."""
+"""Seconds for which nothing is published after a conflict. The time doubles with each further conflict."""
 LONGEST_PAUSE = 32.0
 ALARM_LASTS = 600.0
-"""seconds without a conflict after which the alarm ends."""
+"""Seconds without a conflict after which the alarm ends."""
 STARTUP_GRACE = 60.0
-"""seconds after the start in which a conflict proves nothing: a node whose disk was lost or restored finds its own
+"""Seconds after the start in which a conflict proves nothing: a node whose disk was lost or restored finds its own
 earlier documents."""
 
 

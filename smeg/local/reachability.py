@@ -29,30 +29,30 @@ from smeg.schedule import Schedule
 
 TESTERS_PER_ROUND = 3
 FIRST_ROUND_AFTER = 0.5
-"""seconds from the moment when there is a peer to ask until the first round."""
+"""Seconds from the moment when there is a peer to ask until the first round."""
 NEW_ENDPOINTS_KNOWN_AFTER = 2.0
-"""seconds until the testers know this node's new endpoints."""
+"""Seconds until the testers know this node's new endpoints."""
 STAND_IN_AFTER = 60.0
-"""seconds without a living peer after which a client acts as a peer, because somebody has to let others in."""
+"""Seconds without a living peer after which a client acts as a peer, because somebody has to let others in."""
 ASKERS_PER_NEW_PEER = 8
 """How many nodes ask a new peer immediately, on average, if they have not had a tester outside their network yet."""
 
 ROUNDS_TO_CHANGE = 2
 CONFIRM_AFTER = 1.0
-"""seconds from a round that contradicts the accepted outcome to the next round."""
+"""Seconds from a round that contradicts the accepted outcome to the next round."""
 RETRIES = 4
 """How often an inconclusive round is repeated while a change is likely."""
 RETRY_AFTER = 5.0
 FIRST_INTERVAL = 30.0
-"""seconds between two rounds after a start, or after the endpoints have changed."""
+"""Seconds between two rounds after a start, or after the endpoints have changed."""
 INTERVAL_GROWTH = 4
 """The factor by which the interval grows after each round that changes nothing."""
 LONGEST_INTERVAL = 900.0
 FIRST_HOLD = 30.0
-"""seconds from one change until the next is allowed. The time doubles with each change."""
+"""Seconds from one change until the next is allowed. The time doubles with each change."""
 LONGEST_HOLD = 3600.0
 HOLD_RESET_AFTER = 4 * LONGEST_HOLD
-"""seconds without a change after which the next change counts as the first."""
+"""Seconds without a change after which the next change counts as the first."""
 
 
 class Outcome(Enum):

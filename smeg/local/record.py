@@ -13,7 +13,15 @@ from smeg.documents.addresses import MAX_COLLISION
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.profile import NodeProfile
-from smeg.documents.records import MAX_COUNTER, MAX_RECORD, CertifiedNode, OwnRecord, Record, read_record, seal_record
+from smeg.documents.records import (
+    MAX_COUNTER,
+    MAX_RECORD_BYTES,
+    CertifiedNode,
+    OwnRecord,
+    Record,
+    read_record,
+    seal_record,
+)
 from smeg.documents.removes import seal_leave
 from smeg.documents.signing import Document
 from smeg.errors import LocalError
@@ -187,8 +195,10 @@ class OwnRecordWriter:
         wanted = replace(self._wanted, profile=profile)
         certified = self.certified
         document = seal_record(self._mesh, wanted, MAX_COUNTER, certified.credential, self._identity, certified.node)
-        if len(document.raw) > MAX_RECORD:
-            message = f"this would make the node's record {len(document.raw)} bytes long; the limit is {MAX_RECORD}"
+        if len(document.raw) > MAX_RECORD_BYTES:
+            message = (
+                f"this would make the node's record {len(document.raw)} bytes long; the limit is {MAX_RECORD_BYTES}"
+            )
             raise LocalError("record-full", message, "shorten the text, or publish fewer endpoints")
         self._wanted = wanted
 

@@ -31,9 +31,9 @@ from smeg.schedule import Schedule
 
 DAY = 24 * 3600
 CHECK_INTERVAL = 30.0
-"""seconds between two checks whether the former key can be forgotten."""
+"""Seconds between two checks whether the former key can be forgotten."""
 KEEP_FORMER_KEY = 120
-"""seconds for which the former key stays on disk after its end, because its interface has to be removed first."""
+"""Seconds for which the former key stays on disk after its end, because its interface has to be removed first."""
 
 
 class Rekeying(Behaviour):

@@ -31,13 +31,13 @@ from smeg.wire import PayloadKind, pack, unpack
 LABEL = "renewed"
 """The label of the annex."""
 ANNEX_BYTES = 5600
-"""bytes of certificates in the annex, enough for six or seven."""
+"""Bytes of certificates in the annex, enough for six or seven."""
 MIN_INTERVAL, MAX_INTERVAL = 1.0, 600.0
-"""seconds between two checks. The minimum applies while a member that is up has not adopted its new certificate."""
+"""Seconds between two checks. The minimum applies while a member that is up has not adopted its new certificate."""
 CHECKS_BEFORE_EXPIRY = 20
 """The interval is short enough for so many checks before this admin's own certificate ends."""
 STARTUP_GRACE = 60.0
-"""seconds after a start in which an admin renews nothing. It may have been removed while it was off, and what it signs
+"""Seconds after a start in which an admin renews nothing. It may have been removed while it was off, and what it signs
 before it learns of that is void."""
 
 

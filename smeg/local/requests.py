@@ -54,7 +54,7 @@ NEED_ALL_DOCUMENTS = frozenset(
 """The commands that list members, or replace what admins have signed. With a part of the documents, they would lock out
 the members that are missing, or be based on a setting that is outdated."""
 MAX_WAITING = 256
-"""requests that wait while the mesh's files are being written."""
+"""Requests that wait while the mesh's files are being written."""
 
 
 class Requests:

@@ -26,9 +26,9 @@ from smeg.model.static_clients import read_body
 from smeg.schedule import Schedule
 
 WAIT_TIMEOUT = 10.0
-"""seconds to wait for documents that are newer than the backup."""
+"""Seconds to wait for documents that are newer than the backup."""
 WAIT_AFTER_NEWS = 1.0
-"""seconds to wait for more of them after the last one."""
+"""Seconds to wait for more of them after the last one."""
 INTRODUCE_TO = 2
 """How many contacts learn at once that this node was restored."""
 

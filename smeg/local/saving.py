@@ -29,7 +29,7 @@ from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
 RETRY_AFTER = 5.0
-"""seconds after which a change is sent to the store again."""
+"""Seconds after which a change is sent to the store again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

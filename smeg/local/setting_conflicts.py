@@ -11,7 +11,7 @@ from smeg.model import enforced_rules, ipv4, tags
 from smeg.model.standing import Rival, Standing
 
 MAX_NAMED = 5
-"""tags that a message names."""
+"""Tags that a message names."""
 
 
 def conflicts(directory: MemberDirectory, standings: Mapping[str, Standing]) -> list[Problem]:

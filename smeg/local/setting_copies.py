@@ -25,9 +25,9 @@ from smeg.model.standing import Standing
 from smeg.schedule import Schedule
 
 PAUSE = 1.0
-"""seconds that an admin waits for further documents before it signs a copy, and again after it has signed one."""
+"""Seconds that an admin waits for further documents before it signs a copy, and again after it has signed one."""
 TURN = 3.0
-"""seconds that an admin waits for each admin before it that is up. So usually only one of them signs."""
+"""Seconds that an admin waits for each admin before it that is up. So usually only one of them signs."""
 
 
 class SettingCopies(Behaviour):

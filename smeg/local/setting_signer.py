@@ -38,7 +38,7 @@ class SettingSigner:
         """The last number that was signed here, for the settings whose documents may still be on their way."""
 
     def time(self) -> int:
-        """seconds since 1970, by the clock that most members have."""
+        """In seconds since 1970, by the clock that most members have."""
         return max(0, self._wall() - self._directory.settings_clock.ahead)
 
     def change(

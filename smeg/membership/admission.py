@@ -32,7 +32,7 @@ from smeg.model.enforced_rules import SETTING
 from smeg.wire import PayloadKind, chunks, pack
 
 MAX_CLOCK_LAG = 600
-"""seconds by which a peer's clock may be behind the clock of an admin whose tokens it accepts."""
+"""Seconds by which a peer's clock may be behind the clock of an admin whose tokens it accepts."""
 _GET_NEW_TOKEN = "run `smeg-cli invite` on an admin's machine to get a new one"
 
 

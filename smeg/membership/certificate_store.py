@@ -27,7 +27,7 @@ from smeg.documents.removes import AdminDocument, Remove
 from smeg.documents.verifier import Verifier
 
 KEEP_EXPIRED_INVITES = 12 * 3600
-"""seconds for which an unused invitation is stored after its deadline, unless an admin has revoked it."""
+"""Seconds for which an unused invitation is stored after its deadline, unless an admin has revoked it."""
 
 
 class CertificateStore:

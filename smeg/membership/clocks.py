@@ -19,11 +19,10 @@ from smeg.wire import PayloadKind, expect, pack
 
 CODE = "clock-differs"
 MAX_SAMPLES = 16
-"""members whose clocks are compared."""
-SAMPLE_LIFETIME = 3600.0
-"""seconds."""
+"""Members whose clocks are compared."""
+SAMPLE_LIFETIME_SECONDS = 3600.0
 IGNORED_ERROR = 3
-"""seconds of a difference that rounding and a slow line can explain."""
+"""Seconds of a difference that rounding and a slow line can explain."""
 _BYTES = 8
 
 
@@ -36,12 +35,12 @@ def time_payload(wall: int) -> bytes:
 class _Sample:
     received_at: float
     ahead: int
-    """seconds by which this host's clock was ahead of the other member's."""
+    """Seconds by which this host's clock was ahead of the other member's."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClockError:
-    """seconds by which this host's clock is ahead of the median of all known clocks, its own included. An even number
+    """Seconds by which this host's clock is ahead of the median of all known clocks, its own included. An even number
     of clocks has two medians."""
 
     likely: int = 0
@@ -78,7 +77,7 @@ class Clocks:
         self._samples.pop(sender, None)
         self._samples[sender] = _Sample(now, wall - theirs)
         newest = list(self._samples.items())[-MAX_SAMPLES:]
-        self._samples = {node: sample for node, sample in newest if sample.received_at > now - SAMPLE_LIFETIME}
+        self._samples = {node: sample for node, sample in newest if sample.received_at > now - SAMPLE_LIFETIME_SECONDS}
         return self._update_alarm()
 
     def error(self, wall: int, now: float, others: int) -> ClockError:

@@ -48,16 +48,16 @@ from smeg.wire import PayloadKind, pack, unpack
 HISTORY = "history"
 """The only command that this core answers."""
 LOAD_BATCH = 512
-"""documents from disk that are parsed together. During that, they take several times as much memory as afterwards."""
+"""Documents from disk that are parsed together. During that, they take several times as much memory as afterwards."""
 ANSWER_RATE = 64 * 1024.0
-"""bytes a second that one node may get in answer to its repairs and introductions."""
+"""Bytes a second that one node may get in answer to its repairs and introductions."""
 ANSWER_BURST = 32 * 1024 * 1024.0
 MAX_ASKERS = 1024
-"""nodes whose rates are tracked."""
+"""Nodes whose rates are tracked."""
 FLOOD_ANSWER_INTERVAL = 5.0
-"""seconds between two answers to one member about a flooded invitation."""
+"""Seconds between two answers to one member about a flooded invitation."""
 ALARM_LASTS = 600.0
-"""seconds from the last `double-counter` until the alarm is over."""
+"""Seconds from the last `double-counter` until the alarm is over."""
 
 
 class Membership(Scheduled):
@@ -94,7 +94,7 @@ class Membership(Scheduled):
         self._offline: frozenset[NodeKey] = frozenset()
         """Members that are thought dead, or whose daemons are down."""
         self._day = wall() // DAY
-        """days since 1970, as of the last repair round."""
+        """In days since 1970, as of the last repair round."""
         self._alarm_over_at: float | None = None
         self._replies: list[m.Reply] = []
         """Answers to commands. They are sent after the snapshots that show the effects of these commands."""

@@ -25,17 +25,17 @@ from smeg.schedule import Schedule
 from smeg.wire import MAX_PAYLOAD, STATE_PARTS_SINCE, PayloadKind, expect, pack
 
 INTERRUPTED_AFTER = 5.0
-"""seconds without a payload."""
+"""Seconds without a payload."""
 OVERDUE_AFTER = 10.0
-"""seconds after the first interruption in which other members are asked."""
+"""Seconds after the first interruption in which other members are asked."""
 _PART = struct.Struct(f">{DIGEST_BYTES}sHHH")
 _MOST_PARTS = 0xFFFF
 _MOST_EARLY = 16_384
-"""documents that are kept because their part has overtaken the one with their certificates."""
+"""Documents that are kept because their part has overtaken the one with their certificates."""
 _MOST_NUMBERS = 25_000
 """IPv4 numbers that fit into a payload."""
 _FULL_PAYLOAD = MAX_PAYLOAD - 3 * MAX_DOCUMENT
-"""bytes. A smaller payload had room for another record with its certificates, so it is the last one."""
+"""In bytes. A smaller payload had room for another record with its certificates, so it is the last one."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -55,7 +55,7 @@ class HistoryEvent(StrEnum):
 @dataclass(frozen=True, slots=True)
 class HistoryEntry:
     at: int
-    """seconds since 1970, by the clock of the signer; 0 if the document does not say, as in release 1."""
+    """In seconds since 1970, by the clock of the signer; 0 if the document does not say, as in release 1."""
     what: HistoryEvent
     about: bytes
     """The key of the node or admin. For a token, the first 8 bytes of the invite's hash."""

@@ -44,18 +44,18 @@ from smeg.membership.replica import Outcome, Replica
 from smeg.membership.roster import Roster
 
 RECORDS_RATE = 2.0
-"""records a second that are accepted from one author. An honest author writes at most one."""
+"""Records a second that are accepted from one author. An honest author writes at most one."""
 RECORDS_BURST = 10.0
 ANNEXES_RATE = 64.0
-"""annexes a second that are accepted from one author."""
+"""Annexes a second that are accepted from one author."""
 ANNEXES_BURST = 1024.0
 """A node that lacks all annexes of one author can accept them all at once."""
 ANNEX_BYTES_RATE = 32 * 1024.0
-"""bytes of annexes a second from one author. A connection carries eight times as much, because each node passes them
+"""Bytes of annexes a second from one author. A connection carries eight times as much, because each node passes them
 on to several others."""
 ANNEX_BYTES_BURST = ANNEXES_BURST * MAX_DOCUMENT
 MAX_AUTHORS = 1024
-"""authors whose rates are tracked."""
+"""Authors whose rates are tracked."""
 RETRYABLE = frozenset({"missing-documents", "no-credential", "unknown-node"})
 """The error codes of documents that may be accepted once other documents have arrived."""
 DOUBLE_COUNTER = "double-counter"
@@ -91,7 +91,7 @@ class _Batch:
     """The documents of one message by kind, and their effects so far."""
 
     received_at: float | None
-    """monotonic seconds. None for documents from the disk or from this node."""
+    """In monotonic seconds. None for documents from the disk or from this node."""
     certificates: dict[bytes, Certificate] = field(default_factory=dict)
     """By hash."""
     records: list[Record] = field(default_factory=list)

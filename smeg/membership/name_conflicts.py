@@ -14,7 +14,7 @@ from smeg.model.members import Members
 from smeg.schedule import Schedule
 
 CHECK_DELAYS = (1.0, 5.0)
-"""seconds after which a node checks who else has its new name. The last check waits until a joining node knows all
+"""Seconds after which a node checks who else has its new name. The last check waits until a joining node knows all
 members."""
 
 

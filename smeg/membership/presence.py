@@ -26,13 +26,13 @@ from smeg.membership.certificate_store import CertificateStore
 from smeg.membership.replica import Replica
 
 YEAR = TERM // DAY
-"""days after which a member that nobody has seen is out."""
+"""Days after which a member that nobody has seen is out."""
 MONTH = 30
-"""days between two reports of a node."""
+"""Days between two reports of a node."""
 MAX_ABSENCE = 3 * YEAR
-"""days after which a member is out even if all others were off, too."""
+"""Days after which a member is out even if all others were off, too."""
 RENEWAL_GRACE = 2 * MONTH
-"""days. An admin that was up for so long after a certificate had expired counts as having refused to renew it."""
+"""In days. An admin that was up for so long after a certificate had expired counts as having refused to renew it."""
 MAX_REPORTED = 256
 """A node can report at most this many of the nodes after it as missing."""
 

@@ -23,9 +23,9 @@ DIGEST_BYTES = 8
 that hold one of them each would never notice."""
 FAN_OUT = 16
 LEAF = 16
-"""keys. A range of at most this many is listed, and not divided."""
+"""Keys. A range of at most this many is listed, and not divided."""
 MAX_DEPTH = 2 * KEY_BYTES
-"""hexadecimal digits of a whole key."""
+"""Hexadecimal digits of a whole key."""
 EMPTY = bytes(DIGEST_BYTES)
 """The digest of a range without keys."""
 V = TypeVar("V")

@@ -26,19 +26,19 @@ from smeg.membership.replica import Replica
 from smeg.wire import MAX_ITEMS, MAX_PAYLOAD, PayloadKind, expect, pack
 
 MAX_NODES = 64
-"""nodes that one message may ask for."""
+"""Nodes that one message may ask for."""
 MAX_RANGES = 16
-"""ranges that one message may describe."""
+"""Ranges that one message may describe."""
 MAX_LISTED = 4 * LEAF
 """The most nodes in a listing, and in the range with which it is compared."""
 _KEY_PREFIX = 8
-"""bytes at the beginning of a key that name its node."""
+"""Bytes at the beginning of a key that name its node."""
 _ENTRY = _KEY_PREFIX + DIGEST_BYTES
-"""bytes of a node in a listing."""
+"""Bytes of a node in a listing."""
 _ANNEX_ID = 8
-"""bytes of an annex's hash that identify it. If a node makes two annexes with the same id, it harms only itself."""
+"""Bytes of an annex's hash that identify it. If a node makes two annexes with the same id, it harms only itself."""
 _ITEM_OVERHEAD = 2
-"""bytes that a payload needs for each item, beside the item itself."""
+"""Bytes that a payload needs for each item, beside the item itself."""
 
 
 class Repair:

@@ -28,7 +28,7 @@ class _Timed:
     until: int
     """The end of a trial; 0 for other changes. Both are in seconds since 1970."""
     arrived: float
-    """monotonic seconds."""
+    """In monotonic seconds."""
     is_lapsed: bool = False
 
 

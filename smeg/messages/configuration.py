@@ -16,7 +16,7 @@ class Reconfigured:
 
     name: str
     keepalive: int
-    """seconds; only clients use it."""
+    """In seconds; only clients use it."""
     routes: RoutePolicy
 
 
@@ -35,7 +35,7 @@ class DeviceConfigured:
     mesh: str
     mtu: int
     keepalive: int
-    """seconds between two keepalive packets of a client."""
+    """Seconds between two keepalive packets of a client."""
     bridges: bool
     """Whether other members reach other meshes through this node."""
     hooks: Hooks

@@ -22,13 +22,13 @@ from smeg.errors import RemoteError
 from smeg.model.load_sharing import DEFAULT, MAX_WEIGHT, PARTS, WHOLE
 
 MAX_HOPS = 16
-"""hops of a route."""
+"""Hops of a route."""
 _HOP = struct.Struct(f">{MESH_ID_BYTES}s{KEY_BYTES}sBBBI")
 HOP_BYTES = _HOP.size + 2 + SIGNATURE_BYTES
-"""bytes of a hop without names."""
+"""Bytes of a hop without names."""
 MAX_NAME = 63
 MAX_ROUTE_BYTES = 5600
-"""bytes of all routes of one advertisement, which has to fit into a document. With short names this is enough for about
+"""Bytes of all routes of one advertisement, which has to fit into a document. With short names this is enough for about
 forty hops. Hops that several routes share count once."""
 _NO_MESH = bytes(MESH_ID_BYTES)
 _DOMAIN = b"smegmesh/1/hop\0"

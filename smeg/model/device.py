@@ -17,7 +17,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 
 MAX_INTERFACE_NAME = 15
-"""bytes: Linux's IFNAMSIZ without the terminating zero."""
+"""In bytes: Linux's IFNAMSIZ without the terminating zero."""
 DIRECT_MARK = 0x53 << 24
 """The mark (`fwmark`) on WireGuard's own packets. No route of any mesh applies to packets with this mark."""
 EXIT_MARK = DIRECT_MARK + 1
@@ -48,7 +48,7 @@ class WgPeer:
     """Sorted. No other peer has a prefix that overlaps these."""
     endpoint: Endpoint | None = None
     keepalive: int = 0
-    """seconds; 0 is off."""
+    """In seconds; 0 is off."""
     preshared: Secret | None = None
     """The preshared key, which both ends mix into their handshakes: 32 bytes."""
 
@@ -103,11 +103,11 @@ class PeerStats:
 
     endpoint: Endpoint | None
     age: float | None
-    """seconds since the last handshake; None if there was none."""
+    """Seconds since the last handshake; None if there was none."""
     received: int
-    """bytes."""
+    """The bytes that have been received."""
     sent: int
-    """bytes."""
+    """The bytes that have been sent."""
 
     def has_answered(self, received: int) -> bool:
         """Whether the peer has sent more than handshake initiations since the counter was at `received`. A peer that
@@ -124,11 +124,11 @@ class Quality:
     """The quality of the path to a member, measured with echo requests."""
 
     round_trip: float
-    """seconds: the median of the last echo requests."""
+    """In seconds: the median of the last echo requests."""
     lost: float
     """The share of the last echo requests that were not answered."""
     size: int
-    """bytes of the largest packet that gets through."""
+    """Bytes of the largest packet that gets through."""
 
 
 @dataclass(frozen=True, slots=True)

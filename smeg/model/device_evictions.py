@@ -23,7 +23,7 @@ from smeg.errors import RemoteError
 LABEL = "static-evicted"
 """The label of the annex."""
 MAX_EVICTED = 64
-"""keys in one annex."""
+"""Keys in one annex."""
 _SIGNED = b"smegmesh/1/static-evicted\0"
 NOBODY: frozenset[bytes] = frozenset()
 

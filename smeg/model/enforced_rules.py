@@ -14,8 +14,7 @@ SETTING = "rules"
 """The name of the setting with the rules that admins have signed: see `smeg.documents.signed_settings`."""
 LABEL = "rules"
 """The label of the annex."""
-MAX_PROBLEM = 200
-"""characters."""
+MAX_PROBLEM_CHARACTERS = 200
 Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
 
@@ -33,7 +32,7 @@ class Instead(Enum):
 def body(version: int, problem: str) -> bytes:
     """Empty if the mesh has no rules and the host has no problem."""
     if problem:
-        return orjson.dumps({"problem": problem[:MAX_PROBLEM]})
+        return orjson.dumps({"problem": problem[:MAX_PROBLEM_CHARACTERS]})
     return orjson.dumps({"version": version}) if version else b""
 
 

@@ -22,7 +22,7 @@ from smeg.documents.annexes import Annex
 LABEL = "exit-chain"
 """The label of the annex."""
 MAX_CHAIN = 16
-"""exits in a chain. An exit with a chain of this length may hide a loop, so no other exit uses it."""
+"""Exits in a chain. An exit with a chain of this length may hide a loop, so no other exit uses it."""
 _NODE_ID = re.compile(r"[a-z2-7]{52}")
 
 

@@ -16,7 +16,7 @@ DNS_PORT = 5383
 ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
 LONGEST_PAUSE = 24 * 3600
-"""seconds for which `exit off --for` can let traffic leave directly."""
+"""Seconds for which `exit off --for` can let traffic leave directly."""
 
 
 @dataclass(frozen=True, slots=True)

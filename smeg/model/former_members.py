@@ -11,9 +11,9 @@ from smeg.errors import LocalError
 from smeg.model.members import Members
 
 MAX_REMEMBERED = 256
-"""former members that are remembered."""
+"""Former members that are remembered."""
 MIN_ID_LENGTH = 4
-"""letters of an id that are enough to find a former member."""
+"""Letters of an id that are enough to find a former member."""
 _REASONS: Mapping[str, str] = {"leave": "has left", "evict": "was evicted from"}
 
 

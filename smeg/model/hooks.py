@@ -15,7 +15,7 @@ from enum import StrEnum
 from smeg.model.mesh_settings import of_mesh
 
 MAX_COMMANDS = 8
-"""commands of one hook."""
+"""Commands of one hook."""
 _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""", re.DOTALL)
 _SHELL_SYNTAX = re.compile(
     r"""(?<!\S) (?: [0-9&]?>>?(?:&[0-9]|[^\s>]*) | <<?(?=[\s/]|$) | \|\|?(?=\s|$) | &&?(?=\s|$) | ; )  # as a word
@@ -63,7 +63,7 @@ class Hooks:
 
     commands: Mapping[Hook, tuple[Command, ...]] = field(default_factory=dict)
     limit: float = 10.0
-    """seconds that the commands of one hook may take together."""
+    """Seconds that the commands of one hook may take together."""
     variables: Mapping[str, str] = field(default_factory=dict)
     """Environment variables, in addition to those for the hook, the interface and the addresses."""
 

@@ -42,7 +42,7 @@ MESH_LENGTH = 16
 """The prefix length of a mesh's network."""
 _NUMBERS = 1 << 15
 _DRAWS = 64
-"""numbers that a member draws before it searches all in order."""
+"""Numbers that a member draws before it searches all in order."""
 _STATIC_CLIENTS = (1 << 14) - 2
 """Addresses for static clients. The first and the last one of the network are left out."""
 

@@ -39,7 +39,7 @@ class KernelRoute:
     """The index of its link; 0 for an unreachable one."""
     metric: int
     mtu: int = 0
-    """bytes; 0 for that of the link."""
+    """In bytes; 0 for that of the link."""
     kind: RouteKind = "unicast"
 
 

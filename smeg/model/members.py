@@ -62,7 +62,7 @@ class Ranks:
         self.tag = tag
         """8 bytes that identify the list."""
         self.size = (len(keys) + 7) // 8
-        """bytes of a bitmap of the list."""
+        """Bytes of a bitmap of the list."""
         self.everybody = (1 << len(keys)) - 1
         """The bitmap with the bits of all keys."""
         self._moves: tuple[bytes, RankChanges] | None = None

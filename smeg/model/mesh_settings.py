@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import TypeVar
 
 SHORT_ID = 12
-"""characters of a mesh id that `smeg-cli list-meshes` shows. They are enough to name the mesh."""
+"""Characters of a mesh id that `smeg-cli list-meshes` shows. They are enough to name the mesh."""
 T = TypeVar("T")
 
 

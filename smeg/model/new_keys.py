@@ -19,7 +19,7 @@ from smeg.documents.records import CertifiedNode
 LABEL = "new-key"
 """The label of the annex."""
 MAX_OVERLAP = 30 * 24 * 3600
-"""seconds for which a former key may stay valid."""
+"""Seconds for which a former key may stay valid."""
 NEW_KEYS_VERSION = 5
 """The first gossip version in which admins sign for another key, and members can still be reached by the former one."""
 
@@ -30,7 +30,7 @@ class PlannedKey:
 
     secret: Secret = field(repr=False)
     overlap: int
-    """seconds for which the present key stays valid after that."""
+    """Seconds for which the present key stays valid after that."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ class KeptKey:
     port: int
     """UDP."""
     until: int
-    """seconds since 1970."""
+    """In seconds since 1970."""
 
     @property
     def public(self) -> bytes:
@@ -60,7 +60,7 @@ class KeyRequest:
     port: int
     """The UDP port of the interface with the present key."""
     overlap: int
-    """seconds for which the present key stays valid."""
+    """Seconds for which the present key stays valid."""
 
     def body(self) -> bytes:
         """The body of the annex."""

@@ -36,7 +36,7 @@ class MeshSettings:
     gossip: tuple[Endpoint, ...]
     """The endpoints at which others dial this host: literal addresses or DNS names."""
     keepalive: int = 0
-    """seconds; only clients use it."""
+    """In seconds; only clients use it."""
     provisional: bool = False
     """Whether `gossip` is a guess. Then the endpoints in an earlier record take precedence."""
 

@@ -34,7 +34,7 @@ FLOOD_RINGS = 3
 CLIENT_PEERS = 2
 PROBES = 24
 CACHED_FAVOURITES = 3
-"""peers for each client. It uses two, and the third replaces one that is dead."""
+"""Peers for each client. It uses two, and the third replaces one that is dead."""
 _POSITIONS = struct.Struct(f">{RINGS}Q")
 """One BLAKE2b hash as positions of 64 bits."""
 _RING_LENGTH = 2**64

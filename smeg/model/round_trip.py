@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 LEAST_TIMEOUT = 0.2
-"""seconds after which TCP sends a packet again, at least (Linux's TCP_RTO_MIN)."""
+"""Seconds after which TCP sends a packet again, at least (Linux's TCP_RTO_MIN)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,11 +20,11 @@ class RoundTrip:
 
     @property
     def answer_time(self) -> float:
-        """seconds within which an answer comes, if nothing is lost."""
+        """Seconds within which an answer comes, if nothing is lost."""
         return self.smoothed + 2 * self.variation
 
     def time_for(self, exchanges: int) -> float:
-        """seconds for so many round trips, one after the other, if one packet has to be sent again."""
+        """Seconds for so many round trips, one after the other, if one packet has to be sent again."""
         retransmission = max(LEAST_TIMEOUT, self.smoothed + 4 * self.variation)
         return exchanges * self.smoothed + retransmission
 

@@ -15,7 +15,7 @@ from smeg.documents.signed_settings import Setting
 from smeg.model.enforced_rules import SETTING
 
 MAX_UNPACKED = 2 * 1024 * 1024
-"""bytes: eight times the longest text."""
+"""In bytes: eight times the longest text."""
 _LAST_LINE = re.compile(r"\n# version: [0-9]+\n\Z")
 
 

@@ -30,7 +30,7 @@ from smeg.model.members import Members
 LABEL = "shares"
 """The label of the annex."""
 MAX_SHARES = 32
-"""shared networks of one member."""
+"""Shared networks of one member."""
 WIDEST = 8
 """The shortest prefix of a shared network."""
 WIDEST_WITH_RANGE = 24
@@ -55,7 +55,7 @@ class Share:
     both_ways: bool = False
     """Whether the machines in the network may begin connections into the mesh."""
     held_for: int = field(default=0, compare=False)
-    """seconds for which the member has had the range, if that decides a conflict (`seniority`)."""
+    """Seconds for which the member has had the range, if that decides a conflict (`seniority`)."""
 
     @property
     def location(self) -> Location:

@@ -37,10 +37,10 @@ class Slack(Generic[Key]):
         self._least = least
 
     def of(self, key: Key) -> float:
-        """seconds of additional time for the member with this key."""
+        """Seconds of additional time for the member with this key."""
         return self._slow.get(key, self._least).answer_time
 
     @property
     def least(self) -> float:
-        """seconds of additional time if any member may answer."""
+        """Seconds of additional time if any member may answer."""
         return self._least.answer_time

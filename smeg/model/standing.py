@@ -36,7 +36,7 @@ class SettingsClock:
     is_checked: bool = False
     """Whether enough other members have told their time that `in_future` can be signed."""
     ahead: int = 0
-    """seconds by which this host's clock is ahead of most other members' clocks."""
+    """Seconds by which this host's clock is ahead of most other members' clocks."""
 
 
 NO_CLOCK = SettingsClock()

@@ -35,11 +35,11 @@ from smeg.model.members import Members
 LABEL = "static"
 """The label of the annex."""
 MAX_STATIC = 64
-"""static clients of one peer."""
+"""Static clients of one peer."""
 LIFETIME = 365 * 24 * 3600
-"""seconds for which a static client is valid by default."""
+"""Seconds for which a static client is valid by default."""
 MAX_STATIC_LIFETIME = 10 * 365 * 24 * 3600
-"""seconds for which a static client can be valid."""
+"""Seconds for which a static client can be valid."""
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
@@ -50,7 +50,7 @@ class StaticClient:
     wireguard: bytes
     """Its WireGuard public key, 32 bytes."""
     expires: int
-    """seconds since 1970."""
+    """In seconds since 1970."""
 
     def __post_init__(self) -> None:
         """Raises `ValueError`."""

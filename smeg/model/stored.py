@@ -61,4 +61,4 @@ class Ended:
     problem: Problem
     """The reason, and what to do."""
     at: int
-    """seconds since 1970."""
+    """In seconds since 1970."""

@@ -18,7 +18,7 @@ from smeg.documents.lineage import ChangeId, Original, has_seen
 from smeg.model.standing import Rival
 
 MAX_TAKEN = 64
-"""tags that a version remembers as taken away."""
+"""Tags that a version remembers as taken away."""
 _INVITATION: ChangeId = (b"", 0)
 """Stands for the invitation, which everybody has seen."""
 Decisions = Mapping[str, frozenset[ChangeId]]

@@ -23,7 +23,7 @@ from smeg.model.tag_merging import Merged, merge, read_tags, write_tags
 
 _PREFIX = "tags:"
 MAX_TAGS = 32
-"""tags of one member."""
+"""Tags of one member."""
 NONE: frozenset[str] = frozenset()
 
 

@@ -22,9 +22,8 @@ from smeg.model.members import Members
 LABEL = "withheld"
 """The label of the annex."""
 MAX_OFFERS = 48
-"""offers in the annex. The exit is always among them."""
-MAX_REASON = 200
-"""characters."""
+"""Offers in the annex. The exit is always among them."""
+MAX_REASON_CHARACTERS = 200
 Withheld = Mapping[IPv6Network, str]
 """The reason for each offer, as a clause in which "it" is the member."""
 
@@ -54,7 +53,7 @@ def _entries(value: object) -> Iterator[tuple[IPv6Network, str]]:
 
 def _legible(reason: str) -> str:
     """A reason as one short line without control characters."""
-    line = " ".join("".join(each if each.isprintable() else " " for each in reason[:MAX_REASON]).split())
+    line = " ".join("".join(each if each.isprintable() else " " for each in reason[:MAX_REASON_CHARACTERS]).split())
     return line or "it has given no reason"
 
 

@@ -37,22 +37,22 @@ from smeg.names.zone import Data, LookupResult, Name, ServiceLocation, Target, T
 CONTACT: Name = ("nobody", "invalid")
 """The contact address of the zone, in its SOA record."""
 TTL = 5
-"""seconds for which answers may be cached, also negative ones. Short, because a member may die at any moment."""
+"""Seconds for which answers may be cached, also negative ones. Short, because a member may die at any moment."""
 MAX_UDP_SIZE = 1232
-"""bytes of an answer over UDP. This size passes every IPv6 link without being fragmented."""
+"""Bytes of an answer over UDP. This size passes every IPv6 link without being fragmented."""
 DEFAULT_UDP_SIZE = 512
-"""bytes of an answer over UDP if the client does not say how much it accepts (RFC 1035, 4.2.1)."""
+"""Bytes of an answer over UDP if the client does not say how much it accepts (RFC 1035, 4.2.1)."""
 MAX_TCP_SIZE = 65535
 RATE = 40_000.0
-"""queries per second that are answered, if all answers are cached."""
+"""Queries per second that are answered, if all answers are cached."""
 BURST = 40_000.0
-"""queries that are answered in a row after a pause."""
+"""Queries that are answered in a row after a pause."""
 UNCACHED_COST = 20.0
 """The number of cached answers that cost as much as making a new one."""
 MAX_CACHED = 8192
-"""answers in the cache."""
+"""Answers in the cache."""
 MAX_CACHED_QUERY = 300
-"""bytes of the longest query whose answer is cached."""
+"""Bytes of the longest query whose answer is cached."""
 
 _HEADER_SIZE = 12
 _IN = RdataClass.IN

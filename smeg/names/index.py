@@ -28,7 +28,7 @@ from smeg.model.members import Members
 from smeg.model.shares import held_range, holders, member_addresses, shares
 
 MAX_MEMBERS = 16
-"""members in an answer, if several share a name or offer a service. The members with the lowest keys are taken."""
+"""Members in an answer, if several share a name or offer a service. The members with the lowest keys are taken."""
 ServiceKey = tuple[str, str]
 """The name and the protocol of a service."""
 

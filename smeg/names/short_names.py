@@ -14,7 +14,7 @@ from enum import Enum, auto
 from smeg.messages import ShortNameClash, ShortNameOwner
 
 FORGET_AFTER = 60.0
-"""seconds after which the meaning of a name is forgotten if no member has the name. At a start, the meshes need a
+"""Seconds after which the meaning of a name is forgotten if no member has the name. At a start, the meshes need a
 moment to load their members."""
 RESOLVER = ""
 """The meaning of a name that the host's resolver knew. Every other meaning is the id of a mesh."""

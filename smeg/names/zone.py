@@ -46,11 +46,11 @@ SHORT = "_short"
 """The search domain that completes short names is `_short.smeg`."""
 _REVERSE: Name = ("ip6", "arpa")
 _ADDRESS_LABELS = 32
-"""labels of an address in `ip6.arpa`: one for each hexadecimal digit."""
+"""Labels of an address in `ip6.arpa`: one for each hexadecimal digit."""
 _PREFIX_LABELS = 16
-"""labels of a mesh's prefix."""
+"""Labels of a mesh's prefix."""
 _MAX_TXT_STRING = 255
-"""bytes of one string of a TXT record."""
+"""Bytes of one string of a TXT record."""
 
 
 @dataclass(frozen=True, slots=True)

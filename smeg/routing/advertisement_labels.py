@@ -27,7 +27,7 @@ from smeg.prefixes import read_prefix
 _ADVERTISEMENT = "offer:"
 _CERTIFICATE = "paper:"
 _HASH = 16
-"""bytes of a certificate's hash in its label. The label only has to differ from the other labels of the same node."""
+"""Bytes of a certificate's hash in its label. The label only has to differ from the other labels of the same node."""
 
 
 def bodies(

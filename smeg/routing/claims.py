@@ -22,13 +22,13 @@ from smeg.model import seniority
 from smeg.model.members import Members
 
 FRESH = 3.0
-"""seconds for which a claim is new. An earlier claim that was on its way has arrived by then."""
+"""Seconds for which a claim is new. An earlier claim that was on its way has arrived by then."""
 PATIENCE = 10.0
-"""seconds that a later rival has to give way."""
+"""Seconds that a later rival has to give way."""
 MARGIN = 5
-"""seconds by which the durations of two members may differ only because they were published at different times."""
+"""Seconds by which the durations of two members may differ only because they were published at different times."""
 LONG_AGO = 10**9
-"""seconds for a claim from before the start whose age is unknown."""
+"""Seconds for a claim from before the start whose age is unknown."""
 
 
 @dataclass(slots=True)

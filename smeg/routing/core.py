@@ -43,14 +43,14 @@ from smeg.routing.routed_mesh import RoutedMesh
 from smeg.schedule import Schedule, Scheduled
 
 GRACE = 3.0
-"""seconds after the start of a mesh in which nothing is advertised there while other meshes are still starting.
+"""Seconds after the start of a mesh in which nothing is advertised there while other meshes are still starting.
 Otherwise a restarted daemon would withdraw its advertisements and then make them again."""
 WITHDRAWN_WITHIN = max(GRACE, AFTER_START) + 0.2
-"""seconds after the start within which old advertisements are withdrawn."""
+"""Seconds after the start within which old advertisements are withdrawn."""
 MOST_PROBLEMS = 8
-"""problems of one mesh that are reported at a time."""
+"""Problems of one mesh that are reported at a time."""
 EXPIRY_EVERY = 60.0
-"""seconds between two checks whether certificates of other meshes have expired, by the wall clock."""
+"""Seconds between two checks whether certificates of other meshes have expired, by the wall clock."""
 
 
 class RoutingTable(Scheduled):

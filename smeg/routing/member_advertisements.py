@@ -31,11 +31,11 @@ WIDEST = 8
 """The length of the widest prefix that is allowed apart from the default route. Otherwise two halves of the address
 space could be a hidden default route."""
 CHECK_RATE = 128 * 1024.0
-"""bytes of one member's annexes that are verified per second."""
+"""Bytes of one member's annexes that are verified per second."""
 CHECK_BURST = 16 * 1024 * 1024.0
-"""bytes that are verified after a pause: twice as much as a member can publish."""
+"""Bytes that are verified after a pause: twice as much as a member can publish."""
 ANNEX_COST = 16
-"""bytes that count for each annex, even if it has not changed."""
+"""Bytes that count for each annex, even if it has not changed."""
 CERTIFICATE_SHARE = 4
 """Only a quarter of the size of certificates counts, because most of them were verified before."""
 OwnGrant = Callable[[str, NodeKey], Grant | None]

@@ -28,10 +28,10 @@ from smeg.routing import problems
 from smeg.routing.claims import Contest, OwnClaims
 
 TAKEOVER_DELAY = 3.0
-"""seconds for which a member's daemon may be down before another member takes over its shared networks. A restart is
+"""Seconds for which a member's daemon may be down before another member takes over its shared networks. A restart is
 quicker, and then no connection is reset."""
 REPORTED_FOR = 24 * 3600.0
-"""seconds for which `status` says that this node has lost its address or a range."""
+"""Seconds for which `status` says that this node has lost its address or a range."""
 Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
 

@@ -44,7 +44,7 @@ from smeg.model.load_sharing import (
 from smeg.schedule import Schedule
 
 HOLD = 1.0
-"""seconds without a route before a longer one is used. This is four times as long as a change takes to reach a mesh of
+"""Seconds without a route before a longer one is used. This is four times as long as a change takes to reach a mesh of
 thousands."""
 GLOBAL_UNICAST = IPv6Network("2000::/3")
 """The prefix that is split among exits instead of the default route. The rest of the address space carries no traffic

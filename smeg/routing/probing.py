@@ -10,13 +10,13 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 
 EVERY = 2.0
-"""seconds between two attempts."""
+"""Seconds between two attempts."""
 TIMEOUT = 1.5
-"""seconds that an attempt may take."""
+"""Seconds that an attempt may take."""
 LOST_AFTER = 2
-"""failed attempts in a row after which the network counts as lost."""
+"""Failed attempts in a row after which the network counts as lost."""
 FOUND_AFTER = 10.0
-"""seconds in which every attempt has to succeed before the network counts as reached again. The very first attempt
+"""Seconds in which every attempt has to succeed before the network counts as reached again. The very first attempt
 counts at once."""
 
 

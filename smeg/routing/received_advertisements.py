@@ -29,9 +29,9 @@ from smeg.routing.advertisement_labels import is_for_routes
 from smeg.routing.member_advertisements import MemberAdvertisements, OwnGrant
 
 AFTER_START = 3.0
-"""seconds after its start before a node updates the advertisements that it made earlier."""
+"""Seconds after its start before a node updates the advertisements that it made earlier."""
 AFTER_RETURN = AFTER_START + 1.0
-"""seconds before all routes of a node that has come back count again. It withdraws outdated ones after `AFTER_START`,
+"""Seconds before all routes of a node that has come back count again. It withdraws outdated ones after `AFTER_START`,
 and the news needs some time."""
 
 

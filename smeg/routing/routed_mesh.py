@@ -29,7 +29,7 @@ from smeg.routing.received_advertisements import ReceivedAdvertisements
 from smeg.schedule import Schedule
 
 ROUTES_INTERVAL = 0.1
-"""seconds between two changes of one interface's routes. The first change is sent at once. Changes that follow closely
+"""Seconds between two changes of one interface's routes. The first change is sent at once. Changes that follow closely
 are sent together."""
 Routes = dict[IPv6Network, tuple[Route, ...]]
 

@@ -23,9 +23,9 @@ from smeg.rules.network_index import NetworkIndex
 
 Network = IPv4Network | IPv6Network
 ID_LENGTH = 13
-"""characters of a node's id by which signed rules name it: 65 bits."""
+"""Characters of a node's id by which signed rules name it: 65 bits."""
 MAX_SHOWN = 4
-"""names in a list for people."""
+"""Names in a list for people."""
 
 
 class Kind(Enum):

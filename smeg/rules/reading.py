@@ -33,11 +33,11 @@ from smeg.rules.hints import NO_EXCEPTIONS, advice_for_name
 from smeg.rules.services import EVERYTHING, Service, Services, read_service, united
 
 MAX_TEXT = 256 * 1024
-"""characters of a file."""
+"""Characters of a file."""
 MAX_RULES = 2000
 MAX_GROUPS = 1000
 MAX_DEPTH = 16
-"""groups inside each other."""
+"""Groups inside each other."""
 ALL = "all"
 INTERNET = "internet"
 PREFIXES = "tag:", "site:", "mesh:"

@@ -32,12 +32,11 @@ from smeg.rules.hints import foreign_format, misleading_characters
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.reading import ALL, INTERNET, MAX_TEXT, PREFIXES, VERSION, Rules, read
 
-_MAX_UNPACKED = 8 * MAX_TEXT
-"""bytes."""
+_MAX_UNPACKED_BYTES = 8 * MAX_TEXT
 _RESERVE = 256
-"""characters of a text, and bytes of a value, that stay free for the version and the end of a trial."""
+"""Characters of a text, and bytes of a value, that stay free for the version and the end of a trial."""
 _MAX_GUESSES = 20
-"""names for which a similar one is searched. Each search compares a name with those of all members."""
+"""Names for which a similar one is searched. Each search compares a name with those of all members."""
 Remarks = list[tuple[int, str]]
 """Messages, each with its line."""
 
@@ -105,7 +104,7 @@ def unpack(value: bytes) -> SignedRules:
     if not value:
         return NO_RULES
     try:
-        match orjson.loads(zlib.decompressobj().decompress(value, _MAX_UNPACKED)):
+        match orjson.loads(zlib.decompressobj().decompress(value, _MAX_UNPACKED_BYTES)):
             case {"text": str(text), "names": dict(names), "until": int(until)}:
                 return SignedRules(text, {name: tuple(map(str, ids)) for name, ids in names.items()}, until)
     except (zlib.error, TypeError) as error:

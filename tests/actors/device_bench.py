@@ -42,7 +42,7 @@ FEW, MANY = 50, 6000
 CONFIGURED = m.DeviceConfigured(HOME.id, 1420, 25, False, Hooks())
 PLAIN = DeviceSettings((51820,), CONFIGURED, 0.0)
 SETTLED = 60.0
-"""seconds until all peers have been sent a keepalive."""
+"""Seconds until all peers have been sent a keepalive."""
 
 
 @cache

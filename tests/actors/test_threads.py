@@ -20,7 +20,7 @@ from smeg.core import Message
 from smeg.errors import LocalError
 
 TIMEOUT = 60.0
-"""seconds that a test waits at most for something that has to happen."""
+"""Seconds that a test waits at most for something that has to happen."""
 
 
 class Probe(Actor):

@@ -24,7 +24,7 @@ from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.exposition import Family, Histogram, exposition
 from smeg.answers.metrics import DROPPED, FAMILIES, Process, Queue, table
-from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST, MetricsServer
+from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST_BYTES, MetricsServer
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
 from tests.builders import QUICK
@@ -280,7 +280,7 @@ def made() -> Iterator[Bench]:
         ("GET /metrics HTTP/1.1\r\n\r\n", 403),
         ("GET /metrics\r\n\r\n", 400),
         ("\xff\x00\r\n\r\n", 400),
-        ("x" * (MAX_REQUEST + 1), 400),
+        ("x" * (MAX_REQUEST_BYTES + 1), 400),
     ],
 )
 def test_only_valid_requests_to_a_loopback_name_get_the_page(bench: Bench, request_: str, status: int) -> None:

@@ -19,7 +19,7 @@ from tests.canned_daemon import CannedDaemon
 ROOT = Path(__file__).parents[2]
 ALL_COMMANDS = subcommands(main)
 LONG = 60.0
-"""seconds. A test that passes never waits so long."""
+"""In seconds. A test that passes never waits so long."""
 STEP = {"mesh": "paris", "from": "here", "to": "bridge", "rule": "the only path"}
 WHY = {"destination": "fd00::7", "name": "", "reached": True, "steps": [STEP], "problem": ""}
 ROUTE = {

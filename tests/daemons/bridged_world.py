@@ -24,7 +24,7 @@ from smeg.model.advertised_routes import MAX_HOPS
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 
 ALL_PAIRS = 150
-"""addresses up to which every pair is checked."""
+"""Addresses up to which every pair is checked."""
 Membership = tuple[int, int]
 """The numbers of a host and of one of its meshes. Together they stand for an address."""
 
@@ -262,7 +262,7 @@ class BridgedWorld(World):
 
 
 SETTLING = 12.0
-"""seconds that a world has to notice a death and to become quiet."""
+"""Seconds that a world has to notice a death and to become quiet."""
 EVENTS = 4
 
 
@@ -273,7 +273,7 @@ class Settled:
     event: str
     failure: bool
     after: float
-    """seconds until the last node changed a route. They count from the moment at which each mesh had noticed a death,
+    """Seconds until the last node changed a route. They count from the moment at which each mesh had noticed a death,
     or from the start of a host."""
     wrong: tuple[str, ...]
 

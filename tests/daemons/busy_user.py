@@ -13,7 +13,7 @@ from threading import Thread
 
 STREAM_PORT, DISCARD_PORT, DNS_PORT = 19, 9, 53
 PAUSE = 0.005
-"""seconds between two packets of one kind."""
+"""Seconds between two packets of one kind."""
 
 
 def serve() -> None:

@@ -10,7 +10,7 @@ from scenarios.real.hosts import Host
 from tests.nodes import PATIENCE, wait_for
 
 LATE = 20.0 * PATIENCE
-"""seconds after which a ping without an answer counts as lost."""
+"""Seconds after which a ping without an answer counts as lost."""
 _numbers = count(1)
 
 

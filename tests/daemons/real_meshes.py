@@ -13,9 +13,9 @@ from tests.left_out import need
 from tests.nodes import PATIENCE, Node, all_at_once, wait_for, wait_for_value
 
 SOON = 5.0
-"""seconds from a failure until traffic goes another way."""
+"""Seconds from a failure until traffic goes another way."""
 SETTLES = 30.0
-"""seconds until all routes and paths are the best ones."""
+"""Seconds until all routes and paths are the best ones."""
 
 
 class Meshes:

@@ -19,7 +19,7 @@ from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 
 MESH = "home"
 MOVING = 80
-"""pings that may be lost while the hosts become clients, of ten a second. They do not change all at once, so one of
+"""Pings that may be lost while the hosts become clients, of ten a second. They do not change all at once, so one of
 them may use another as its relay for a moment. WireGuard repeats a lost handshake after five seconds."""
 FORWARD = """
 table ip nat {{

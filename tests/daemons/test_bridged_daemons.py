@@ -20,7 +20,7 @@ from tests.daemons.simulated import HB, core
 
 BRIDGE = RoutePolicy(general=MeshPolicy(bridge=True))
 SETTLES = 8.0
-"""seconds for a start, with the parts of it that wait for other nodes, and until some news has spread."""
+"""Seconds for a start, with the parts of it that wait for other nodes, and until some news has spread."""
 
 
 class Chain:

@@ -17,7 +17,7 @@ from tests.nodes import Node, make_world, wait_for, wait_for_value
 
 MOVED = "192.168.7.3"
 SOON = 5.0
-"""seconds from a failure until a client is reached again."""
+"""Seconds from a failure until a client is reached again."""
 
 
 @pytest.fixture(scope="module")

@@ -80,7 +80,7 @@ class Hosts:
         assert int(program.stdout.readline()) == (0 if wants.get("end") else -signal.SIGKILL)
 
     def sent(self) -> int:
-        """bytes that `near` has sent into its tunnel."""
+        """Bytes that `near` has sent into its tunnel."""
         lines = self.near.run(["wg", "show", "smeg-test", "transfer"]).stdout.split()
         return int(lines[2])
 

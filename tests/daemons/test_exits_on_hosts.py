@@ -21,7 +21,7 @@ from tests.nodes import make_world, wait_for, wait_for_value, wait_until_all_ali
 pytestmark = pytest.mark.long
 
 PACKET = 300
-"""bytes that a ping takes in a tunnel at most. If it took twice as much, it would have gone through the tunnel
+"""Bytes that a ping takes in a tunnel at most. If it took twice as much, it would have gone through the tunnel
 twice."""
 
 
@@ -74,7 +74,7 @@ def test_tunnel_packets_bypass_the_exit_and_cross_the_gateway_once(network: TwoU
 
 
 def sent(network: TwoUplinks) -> int:
-    """bytes that `near` has sent into its tunnels."""
+    """Bytes that `near` has sent into its tunnels."""
     lines = network.meshes.nodes[NEAR].host.run(["wg", "show", "all", "transfer"]).stdout.splitlines()
     return sum(int(line.split()[3]) for line in lines)
 

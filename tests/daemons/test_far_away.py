@@ -12,9 +12,9 @@ from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 
 MESH = "home"
 ONE_WAY = 0.75
-"""seconds, as to an aircraft."""
+"""In seconds, as to an aircraft."""
 QUEUED = 2.5
-"""seconds there and back, through the full queue of a modem."""
+"""Seconds there and back, through the full queue of a modem."""
 
 
 @pytest.mark.long

@@ -28,7 +28,7 @@ MESH = "paris"
 COMMANDS = 7
 ROUNDS = ceil(int(os.environ.get("SMEG_KILLS", "7")) / COMMANDS)
 LONGEST = 0.1 * PATIENCE
-"""seconds from a command to the kill, at most. Most commands are answered sooner."""
+"""Seconds from a command to the kill, at most. Most commands are answered sooner."""
 DIED = ("daemon-not-running", "daemon-stopped")
 """The error codes of a command whose daemon was killed."""
 Answer = dict[str, Any] | None

@@ -12,9 +12,9 @@ from tests.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
 SOON = 60.0
-"""seconds to agree on a key: it takes about ten."""
+"""Seconds to agree on a key: it takes about ten."""
 HANDSHAKE = 150.0
-"""seconds until the next handshake: WireGuard makes one after two minutes."""
+"""Seconds until the next handshake: WireGuard makes one after two minutes."""
 
 
 @pytest.fixture(scope="module")

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.alone
 
 MESH = "paris"
 GRACE = 60.0 * PATIENCE
-"""seconds; far more than a restart takes."""
+"""In seconds; far more than a restart takes."""
 
 
 @pytest.fixture(scope="module")

@@ -34,9 +34,9 @@ table inet filter {
 }
 """
 BEFORE_REGULAR_CHECK = 12.0
-"""seconds. The regular check of the daemon would take longer."""
+"""In seconds. The regular check of the daemon would take longer."""
 HELD = 1.0
-"""seconds for which a bridge has no route before it takes a longer one."""
+"""Seconds for which a bridge has no route before it takes a longer one."""
 
 
 @pytest.fixture(scope="module")

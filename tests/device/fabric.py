@@ -12,7 +12,7 @@ from smeg.model.device import DeviceState
 from smeg.model.members import Members
 
 FAR = 20
-"""hops after which a packet counts as looping."""
+"""Hops after which a packet counts as looping."""
 
 
 class Fabric:

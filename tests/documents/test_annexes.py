@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.annexes import MAX_LABEL, Annex
+from smeg.documents.annexes import MAX_LABEL_BYTES, Annex
 from smeg.documents.signing import Kind, encode, seal
 from smeg.errors import LocalError, RemoteError
 from tests.builders import QUICK, VERIFIER, MadeMesh
@@ -32,8 +32,8 @@ def test_a_sealed_annex_is_read_back(label: str, counter: int, body: bytes) -> N
     ("label", "body", "code"),
     [
         ("", b"", "annex-label"),
-        ("x" * (MAX_LABEL + 1), b"", "annex-label"),
-        ("é" * (MAX_LABEL // 2 + 1), b"", "annex-label"),
+        ("x" * (MAX_LABEL_BYTES + 1), b"", "annex-label"),
+        ("é" * (MAX_LABEL_BYTES // 2 + 1), b"", "annex-label"),
         ("line\nbreak", b"", "annex-label"),
         ("large", bytes(6000), "annex-too-large"),
     ],
@@ -49,7 +49,7 @@ def test_an_unreadable_annex_is_not_sealed(label: str, body: bytes, code: str) -
     "wrong",
     [
         {"label": ""},
-        {"label": "x" * (MAX_LABEL + 1)},
+        {"label": "x" * (MAX_LABEL_BYTES + 1)},
         {"label": "a\x1b[2J"},
         {"label": 7},
         {"body": "?"},

@@ -13,7 +13,15 @@ from hypothesis import strategies as st
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import SIGNATURE_BYTES, NodeKey, sign
 from smeg.documents.profile import MAX_PROFILE, NodeProfile, Service
-from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_RECORD, MAX_VIA, OwnRecord, read_record, seal_record
+from smeg.documents.records import (
+    MAX_ADMITTED,
+    MAX_COUNTER,
+    MAX_RECORD_BYTES,
+    MAX_VIA,
+    OwnRecord,
+    read_record,
+    seal_record,
+)
 from smeg.documents.removes import read_remove, seal_evict
 from smeg.documents.signing import MAX_DOCUMENT, MAX_REMOVE, Kind, encode, read, seal, signed_part
 from smeg.documents.verifier import Verifier
@@ -198,7 +206,7 @@ def test_the_largest_record_of_a_client_fits() -> None:
     profile = NodeProfile("a" * 63, "d" * 256, services)
     assert MAX_PROFILE - 48 < len(orjson.dumps(profile.fields())) <= MAX_PROFILE
     own = OwnRecord("n" * 63, keepalive=65535, collision=255, via=via, floor=MAX_COUNTER, profile=profile)
-    assert len(JOINED.record(MAX_COUNTER, own).raw) <= MAX_RECORD
+    assert len(JOINED.record(MAX_COUNTER, own).raw) <= MAX_RECORD_BYTES
 
 
 def sized(node: Node, room: int) -> bytes:
@@ -209,9 +217,9 @@ def sized(node: Node, room: int) -> bytes:
 
 def test_a_record_may_have_so_many_bytes_and_no_more() -> None:
     ledger = NodeLedger(MESH.id)
-    ledger.take([*FOUNDER.certificates, sized(FOUNDER, MAX_RECORD + 1)])
+    ledger.take([*FOUNDER.certificates, sized(FOUNDER, MAX_RECORD_BYTES + 1)])
     assert ledger.members == {}
-    ledger.take([sized(FOUNDER, MAX_RECORD)])
+    ledger.take([sized(FOUNDER, MAX_RECORD_BYTES)])
     assert FOUNDER.key in ledger.members
     with pytest.raises(RemoteError):
         VERIFIER.read(bytes(64) + orjson.dumps({"kind": "record", "mesh": "", "pad": "p" * MAX_DOCUMENT}))

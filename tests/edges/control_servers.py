@@ -11,7 +11,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 LONG = 60.0
-"""seconds. A test that passes never waits so long."""
+"""In seconds. A test that passes never waits so long."""
 
 SERVE = """
 import grp, os, sys

@@ -23,7 +23,7 @@ NAME = "smeg-test"
 GOSSIP_PORT = 51800
 PROGRAM = "wireguard-go"
 DEADLINE = 60.0
-"""seconds for something that usually takes an instant. This is enough on an emulated machine, too."""
+"""Seconds for something that usually takes an instant. This is enough on an emulated machine, too."""
 KEY = Secret(b"\x11" * 32)
 OTHER_KEY = Secret(b"\x22" * 32)
 SOCKET = Path("/var/run/wireguard", f"{NAME}.sock")

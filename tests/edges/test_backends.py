@@ -26,7 +26,7 @@ from tests.edges.devices import PROGRAM, kernel_refusal, spec
 
 ROOT = Path(__file__).parents[2]
 SECONDS = 600
-"""seconds for one check. This is ample even on an emulated machine."""
+"""Seconds for one check. This is ample even on an emulated machine."""
 APART = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private"]
 INSIDE = 'mount -t tmpfs tmpfs /run && ip link set lo up && exec "$@"'
 

@@ -25,8 +25,7 @@ from tests.edges.control_servers import LONG, daemon
 
 LONG_MS = 60_000
 SOON = LONG / 2
-"""seconds. A call that takes less has not waited for its timeout."""
-"""seconds. This is far below LONG, and far more than the calls need."""
+"""In seconds. A call that takes less has not waited for its timeout."""
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 
-from smeg.edges.serving.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUERY, DnsServer
+from smeg.edges.serving.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUERY_BYTES, DnsServer
 from smeg.edges.serving.tcp_server import MAX_UNSENT, Address
 from smeg.errors import LocalError
 from smeg.schedule import Schedule
@@ -138,7 +138,7 @@ def test_a_connection_that_is_done_is_closed_after_its_answer() -> None:
         assert made.act() is None
 
 
-@pytest.mark.parametrize("data", [framed(b"silence"), (MAX_QUERY + 1).to_bytes(2, "big")])
+@pytest.mark.parametrize("data", [framed(b"silence"), (MAX_QUERY_BYTES + 1).to_bytes(2, "big")])
 def test_a_malformed_query_ends_a_tcp_connection_and_gets_no_answer_by_udp(data: bytes) -> None:
     with bench() as made:
         tcp, udp = made.tcp(), made.udp()
@@ -206,7 +206,7 @@ def test_a_client_that_does_not_read_is_not_read_and_its_buffer_is_bounded() -> 
             made.serve()
             (connection,) = made.server.connections
             assert len(connection.unsent) <= MAX_UNSENT + 4096
-            assert len(connection.unread) <= 2 * MAX_QUERY
+            assert len(connection.unread) <= 2 * MAX_QUERY_BYTES
         assert not select.select([made.server.descriptor], [], [], 0)[0], "it is not woken in vain"
         answer = framed(b"tcp " + b"x" * 2000)
         got = made.receive(tcp)

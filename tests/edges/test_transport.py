@@ -14,7 +14,7 @@ import zmq
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import new_secret
 from smeg.edges.gossip.events import Connected
-from smeg.edges.gossip.frames import MAX_PAYLOAD
+from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Batch, Inbound, Transport
 from smeg.errors import LocalError
@@ -31,11 +31,11 @@ def test_members_talk_both_ways_over_one_connection_of_either_family(outside: Ou
     assert until(lambda: client.transport.reaches(server.key) and server.transport.reaches(client.key), server, client)
 
     assert client.transport.send(server.key, MESH, b"M", b"to the server")
-    assert server.transport.send(client.key, MESH, b"H", bytes(MAX_PAYLOAD))
+    assert server.transport.send(client.key, MESH, b"H", bytes(MAX_PAYLOAD_BYTES))
     assert until(lambda: server.messages and client.messages, server, client)
 
     assert server.messages == [Inbound(client.key, MESH, b"M", b"to the server")]
-    assert client.messages == [Inbound(server.key, MESH, b"H", bytes(MAX_PAYLOAD))]
+    assert client.messages == [Inbound(server.key, MESH, b"H", bytes(MAX_PAYLOAD_BYTES))]
     assert server.count("connections-in") == client.count("connections-out") == 1
 
 
@@ -43,7 +43,7 @@ def test_an_unsendable_message_is_refused_and_counted(outside: Outside) -> None:
     node = outside.node()
 
     assert not node.transport.send(bytes(32), MESH, b"M", b"x")
-    assert not node.transport.send(bytes(32), MESH, b"M", bytes(MAX_PAYLOAD + 1))
+    assert not node.transport.send(bytes(32), MESH, b"M", bytes(MAX_PAYLOAD_BYTES + 1))
     assert not node.transport.send(bytes(32), "", b"?", b"")
     assert node.count("dropped-no-connection") == node.count("dropped-unsendable-too-large") == 1
     assert node.count("dropped-unsendable-bad-channel") == 1
@@ -87,7 +87,7 @@ def test_malformed_messages_of_a_member_are_dropped_by_reason_and_the_next_is_re
     dealer = outside.member(server)
     for parts in ([b"abc"], [b"a", b"M", b"", b""], [b"A", b"M", b""], [b"a", b"MM", b""], [b"a", b"!", b""]):
         dealer.send_multipart(parts)
-    dealer.send_multipart([b"a", b"M", bytes(MAX_PAYLOAD + 1)])
+    dealer.send_multipart([b"a", b"M", bytes(MAX_PAYLOAD_BYTES + 1)])
     dealer.send_multipart([b"a", b"M", b"good"])
 
     assert until(lambda: server.messages, server)

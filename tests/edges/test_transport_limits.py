@@ -17,7 +17,7 @@ import zmq
 
 from smeg.edges.gossip.connections import Connections
 from smeg.edges.gossip.events import Connected
-from smeg.edges.gossip.frames import MAX_PAYLOAD
+from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.listener import SILENT_FLOOD_SHOWN_FOR
 from smeg.edges.gossip.routers import Limits
 from smeg.messages import Alarm, AlarmOver
@@ -167,7 +167,7 @@ def test_a_peer_that_stops_reading_costs_bounded_memory_and_harms_no_other(outsi
     assert until(lambda: server.messages, server)
 
     before = resident()
-    sent = [server.transport.send(deaf_key, MESH, b"M", bytes(MAX_PAYLOAD)) for _ in range(4000)].count(True)
+    sent = [server.transport.send(deaf_key, MESH, b"M", bytes(MAX_PAYLOAD_BYTES)) for _ in range(4000)].count(True)
     assert server.count("dropped-queue-full") + server.count("dropped-receiver-rate") == 4000 - sent
     assert server.count("dropped-queue-full")
     assert sent < 3000

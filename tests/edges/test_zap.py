@@ -172,7 +172,7 @@ def test_garbage_frames_raise_remote_errors_only(parts: list[bytes]) -> None:
         ([b"abc\n", b"M", b""], "bad-mesh-id"),
         ([b"", b"M", b""], "bad-mesh-id"),
         ([b"a" * 65, b"M", b""], "bad-mesh-id"),
-        ([b"abc", b"M", bytes(frames.MAX_PAYLOAD + 1)], "too-large"),
+        ([b"abc", b"M", bytes(frames.MAX_PAYLOAD_BYTES + 1)], "too-large"),
         ([b"abc", b"?", b""], "bad-hello"),
         ([b"", b"!", b"x"], "bad-hello"),
     ],

@@ -178,7 +178,7 @@ def free_port() -> int:
 
 
 def resident() -> int:
-    """bytes of memory that this process uses."""
+    """Bytes of memory that this process uses."""
     with open("/proc/self/statm") as statm:
         return int(statm.read().split()[1]) * resource.getpagesize()
 

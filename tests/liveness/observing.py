@@ -28,7 +28,7 @@ OTHERS = [key for key in KNOWN.rings.observers(SUBJECT) if key != OWN]
 """The seven other observers of `SUBJECT`."""
 UNWATCHED = next(key for key in KNOWN if key not in {OWN, *KNOWN.rings.subjects(OWN)})
 STEP = 0.25
-"""seconds between two heartbeats of a member."""
+"""Seconds between two heartbeats of a member."""
 
 
 class Observer(OneCore):

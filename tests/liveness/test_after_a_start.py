@@ -9,7 +9,7 @@ from smeg.answers.metrics import Process
 from tests.paths.random_networks import started_stage
 
 STEP = 0.2
-"""seconds between two pings."""
+"""Seconds between two pings."""
 
 
 def path_events(stage: SimulatedStage, host: str) -> list[str]:

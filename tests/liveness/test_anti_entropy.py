@@ -76,7 +76,7 @@ def test_a_replica_that_differs_for_longer_than_news_takes_is_repaired_every_fiv
 
 
 RARELY = 3600.0
-"""seconds between the routine repairs, which need no cause."""
+"""Seconds between the routine repairs, which need no cause."""
 
 
 def missed_is_repaired() -> bool:

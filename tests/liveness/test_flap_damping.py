@@ -14,9 +14,9 @@ from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import FIRST, HB, LAST, SECOND, THIRD, Bench, OneCore, members, received
 
 SAMPLE_EVERY = 0.07
-"""seconds between two checks of which members are thought dead."""
+"""Seconds between two checks of which members are thought dead."""
 CRASH = 4.5
-"""seconds within which all members know of a crash."""
+"""Seconds within which all members know of a crash."""
 
 
 class Lies:

@@ -19,9 +19,9 @@ from tests.local.worlds import UntracedWorld
 MESH = "demo"
 DAY = 24 * 3600
 MAX_HOSTS = 14
-"""machines in total."""
+"""Machines in total."""
 MAX_DAYS_OFF = 120
-"""days that a member may be off. Its certificate is not renewed meanwhile, but lasts for at least half a year more."""
+"""Days that a member may be off. Its certificate is not renewed meanwhile, but lasts for at least half a year more."""
 
 
 class Life:

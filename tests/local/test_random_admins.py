@@ -18,8 +18,7 @@ from tests.local.admins_world import EVERYTHING, AdminsWorld, Member, port_in
 from tests.local.worlds import DAY
 
 STEPS = 30
-TRIAL = 20
-"""seconds."""
+TRIAL_SECONDS = 20
 TAGS = ("a", "b", "c")
 RULES = "rules"
 
@@ -78,7 +77,7 @@ class Play:
         match what:
             case "apply" | "try":
                 deed.port, deed.is_trial = len(self.deeds[RULES]) + 1, what == "try"
-                admin.apply(deed.port, trial=TRIAL if deed.is_trial else 0)
+                admin.apply(deed.port, trial=TRIAL_SECONDS if deed.is_trial else 0)
             case "confirm":
                 deed.port = port_in(admin.rules()["text"])
                 trials = [each for each in deed.knew if each.is_trial and each.port == deed.port]
@@ -154,7 +153,7 @@ def test_the_last_thing_that_an_admin_did_stays_done(seed: int) -> None:
     play = Play(seed)
     for _ in range(STEPS):
         play.step()
-    play.world.run(TRIAL)
+    play.world.run(TRIAL_SECONDS)
     play.world.heal()
     play.check_rules()
     play.check_tags()

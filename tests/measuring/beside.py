@@ -21,20 +21,20 @@ from tests.measuring.processes import processor_seconds, resident_mib, speed
 from tests.measuring.programs import Nebula, Program, Serf, Smegmesh, Tinc
 
 SETTLE = 60.0
-"""seconds of rest before hosts count as idle."""
+"""Seconds of rest before hosts count as idle."""
 IDLE = 30.0
-"""seconds over which idle hosts are watched."""
+"""Seconds over which idle hosts are watched."""
 PATIENCE = 60.0
-"""seconds. If something has not happened by then, it counts as never happening."""
+"""In seconds. If something has not happened by then, it counts as never happening."""
 TRANSFER = 2
-"""seconds for which a host sends as much data as it can."""
+"""Seconds for which a host sends as much data as it can."""
 POLL_EVERY = 0.02
 PING_ALL = ["xargs", "-P20", "-n1", "ping", "-n", "-q", "-c1", "-i0.1", "-w1"]
 """Pings each address of its input ten times a second, until it answers."""
 MOST_TRIALS = 5
 """How many hosts join one after another, and how many are cut off. The median counts."""
 PAUSE = 3.3
-"""seconds between two trials. It is no whole number, so that they begin at different times between two heartbeats."""
+"""Seconds between two trials. It is no whole number, so that they begin at different times between two heartbeats."""
 
 Figures = Iterator[tuple[str, str]]
 

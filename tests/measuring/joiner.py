@@ -32,13 +32,13 @@ from tests.measuring.processes import processor_seconds, resident_mib
 
 MESH = "large"
 LIMIT = 120.0
-"""seconds that anything may take."""
+"""Seconds that anything may take."""
 REST = 45.0
-"""seconds after the join until the mesh is calm."""
+"""Seconds after the join until the mesh is calm."""
 IDLE = 120.0
-"""seconds for which the idle daemon is watched: from one epoch of a calm mesh to the next."""
+"""Seconds for which the idle daemon is watched: from one epoch of a calm mesh to the next."""
 RUNS = 10
-"""how often a command is typed. The median counts."""
+"""How often a command is typed. The median counts."""
 PROGRAMS = Path(sys.executable).parent
 
 

@@ -37,16 +37,16 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 
 INTERVAL = 5.0
-"""seconds: the default of `heartBeatInterval`."""
+"""In seconds: the default of `heartBeatInterval`."""
 REPAIR_EVERY = 10.0
 DIAL_EVERY = 0.5
 GATHERING = ((0.0, 0.01), (0.25, 0.3), (0.5, 0.8), (0.75, 0.97), (1.0, 1.0))
-"""seconds after the beginning of an epoch, and the share of all answers that are known by then."""
+"""Seconds after the beginning of an epoch, and the share of all answers that are known by then."""
 REPORTERS = 2
-"""neighbours that report the answers to a daemon at each of these moments. At the beginning of an epoch, all neighbours
+"""Neighbours that report the answers to a daemon at each of these moments. At the beginning of an epoch, all neighbours
 do."""
 NEIGHBOURS = 6
-"""neighbours of a peer to which news is flooded."""
+"""Neighbours of a peer to which news is flooded."""
 _EPOCH = struct.Struct(">Q")
 _BITMAP = struct.Struct(">QB")
 

@@ -42,12 +42,12 @@ table inet blocked {
 """
 MESH = "pairs"
 PATIENCE = 60.0
-"""seconds until a daemon answers, and until the first ping is answered."""
+"""Seconds until a daemon answers, and until the first ping is answered."""
 TRIES, STAYS = 15.0, 3.0
-"""seconds that the two hosts have to find a direct path after the first answer, and seconds for which they are watched
+"""Seconds that the two hosts have to find a direct path after the first answer, and seconds for which they are watched
 on it."""
 TRANSFER = 3
-"""seconds for which the second host sends."""
+"""Seconds for which the second host sends."""
 
 
 @dataclass(frozen=True, slots=True)

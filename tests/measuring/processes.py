@@ -12,7 +12,7 @@ from scenarios.real.hosts import Host
 
 IPERF = "iperf3"
 LIMIT = 30.0
-"""seconds that the server may take until it listens, and that the client may take in addition to its test."""
+"""Seconds that the server may take until it listens, and that the client may take in addition to its test."""
 
 
 def processor_seconds(pid: int) -> float:

@@ -21,10 +21,10 @@ from smeg.errors import LocalError
 MESH = "beside"
 OVERLAY_4 = IPv4Address("10.99.0.0")
 ANSWER = 30.0
-"""seconds that a daemon has for an answer."""
+"""Seconds that a daemon has for an answer."""
 DEAD = ("daemon-down", "pruned")
 LATEST = 64
-"""events of a host among which a death is searched for."""
+"""Events of a host among which a death is searched for."""
 
 
 class Program(ABC):

@@ -32,9 +32,9 @@ MESH = IPv6Network("fd53::/64")
 OWN = NodeKey(bytes(32))
 TRANSFERS, SECONDS = 11, 1
 REAL, VERSIONS = 20, 5
-"""real daemons, and the versions of rules that they get."""
+"""Real daemons, and the versions of rules that they get."""
 SETTLE, POLL, TIMEOUT = 5.0, 0.04, 60.0
-"""seconds until the daemons are idle, between two polls, and at most."""
+"""Seconds until the daemons are idle, between two polls, and at most."""
 WAIT_FOR_KERNEL = """
 import select, time
 from smeg.edges.system.host_watch import HostWatch

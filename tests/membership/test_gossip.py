@@ -20,7 +20,7 @@ from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, spread
 ROOT = PayloadKind.ROOT_DIGEST.value
 TWENTY = tuple(MESH.founder(f"member {number}") for number in range(20))
 MOST = 2000
-"""messages after which a `Gossip` stops, so that endless gossip is noticed."""
+"""Messages after which a `Gossip` stops, so that endless gossip is noticed."""
 
 
 class Gossip:

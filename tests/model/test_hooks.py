@@ -24,7 +24,7 @@ from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
 
 LONG = 60.0
-"""seconds. Nothing here takes so long."""
+"""In seconds. Nothing here takes so long."""
 
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
 

@@ -18,7 +18,7 @@ MESH = MadeMesh("home")
 NODES = sorted((MESH.founder(f"node-{number}") for number in range(6)), key=lambda node: node.key)
 KEYS = [node.key for node in NODES]
 DELAY = 0.02
-"""seconds that a message takes."""
+"""Seconds that a message takes."""
 
 
 def ledger_of(nodes: Iterable[Node]) -> NodeLedger:

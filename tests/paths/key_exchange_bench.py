@@ -19,11 +19,11 @@ MESH = MadeMesh("home")
 PEERS = sorted((MESH.founder(f"peer-{number}") for number in range(2)), key=lambda node: node.key)
 CLIENT = MESH.founder("client", given=grant(Role.CLIENT))
 POLL, PACKET, PACKET_BYTES = 2.0, 1.0, 288
-"""seconds between two polls of WireGuard, and between two packets, each with its answer."""
+"""Seconds between two polls of WireGuard, and between two packets, each with its answer."""
 REKEY, RETRY, REJECT = 120.0, 5.0, 180.0
-"""seconds after which WireGuard makes new session keys, repeats a handshake, and rejects packets of an old session."""
+"""Seconds after which WireGuard makes new session keys, repeats a handshake, and rejects packets of an old session."""
 SILENT = 2.0
-"""seconds without an answer after which a tunnel counts as silent."""
+"""Seconds without an answer after which a tunnel counts as silent."""
 
 
 class End:
@@ -123,7 +123,7 @@ class Couple:
         self.loss = self.repetition = 0.0
         """The probabilities that a message is lost, and that it arrives twice."""
         self.delay = 0.02
-        """seconds that a message takes at most."""
+        """Seconds that a message takes at most."""
         self.talks = True
         self.is_relayed = False
         """Whether the tunnel leads through a relay. Its silence is then reported in another way."""

@@ -17,9 +17,9 @@ from scenarios.simulated.stage import SimulatedStage
 from scenarios.simulated.wireguard import WireGuard
 
 TIMEOUT = 180.0
-"""seconds until all paths have to be right."""
+"""Seconds until all paths have to be right."""
 STABLE_FOR = 5.0
-"""seconds for which they have to stay so."""
+"""Seconds for which they have to stay so."""
 PEERS = {"open": {}, "old": {"families": "ipv4"}, "new": {"families": "ipv6"}}
 CLIENTS = {
     "home": {"nat": True},

@@ -11,7 +11,7 @@ from smeg.paths.preshared_keys import RENEW_AFTER
 from tests.paths.key_exchange_bench import REJECT, Couple
 
 SOON = 15.0
-"""seconds within which two members that exchange packets have agreed on a key."""
+"""Seconds within which two members that exchange packets have agreed on a key."""
 
 
 @pytest.mark.parametrize("client", [False, True])

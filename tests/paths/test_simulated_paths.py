@@ -22,7 +22,7 @@ from smeg.wire import END_TO_END_SINCE
 from tests.paths.random_networks import started_stage
 
 STEP = 0.2
-"""seconds between two pings."""
+"""Seconds between two pings."""
 
 
 def talk(stage, pairs: list[tuple[str, str]], seconds: float) -> list[tuple[str, str]]:

@@ -21,9 +21,9 @@ from tests.random_hosts.probes import CLOSED, DNS, OPEN, Probe
 _PROGRAM = Path(__file__).with_name("agent.py").read_text()
 _DNS_SERVERS = ("resolver", "web", "neighbour", "desktop", "printer")
 _QUIET = 0.05
-"""seconds without news after which a round ends, once all expected answers have come."""
+"""Seconds without news after which a round ends, once all expected answers have come."""
 _SHORTEST, _LONGEST = 0.2 * PATIENCE, 3.0 * PATIENCE
-"""seconds for which a round waits for expected answers."""
+"""Seconds for which a round waits for expected answers."""
 
 
 class Agents:

@@ -19,9 +19,9 @@ from smeg.routing.path_vector import PathVector
 from smeg.schedule import Schedule
 
 GOSSIP_DELAY = (0.03, 0.5)
-"""seconds that a change takes to reach a node."""
+"""Seconds that a change takes to reach a node."""
 DETECTION_DELAY = (2.6, 3.5)
-"""seconds until a death is noticed. After that, it reaches each node as fast as other news."""
+"""Seconds until a death is noticed. After that, it reaches each node as fast as other news."""
 
 
 def mesh(number: int) -> str:

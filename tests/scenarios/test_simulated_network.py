@@ -13,7 +13,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.messages import Channel
 
 MANY = 2000
-"""messages. This is enough that measured shares are close to the expected ones with every seed."""
+"""Messages. This is enough that measured shares are close to the expected ones with every seed."""
 
 
 class Inbox:

@@ -18,7 +18,7 @@ from tests.scenarios.playing import played_on_stage
 
 HOSTS = "hosts: {peers: {count: rest}, clients: {count: 1, role: client, nat: yes}}\n"
 KEEPALIVE = 25.0
-"""seconds between the keepalives of a daemon, unless it is configured otherwise."""
+"""Seconds between the keepalives of a daemon, unless it is configured otherwise."""
 
 
 def played(text: str) -> Play:
@@ -26,7 +26,7 @@ def played(text: str) -> Play:
 
 
 def found_after(done: Play, check: str = "reachable") -> float:
-    """seconds until the check held."""
+    """Seconds until the check held."""
     (verdict,) = (one for one in done.verdicts if one.about.startswith(f"eventually: {check}"))
     assert verdict.held, verdict.what
     return verdict.at - verdict.since

@@ -40,7 +40,7 @@ class Link:
         self.deadline: float | None = None
         self.sent = 0
         self.round_trip = 0.03
-        """seconds for a round trip."""
+        """Seconds for a round trip."""
         self.answers: list[tuple[float, Echo, float]] = []
         """The answers on their way: when each arrives, and how long it takes."""
 

@@ -23,7 +23,7 @@ from smeg.errors import LocalError, Problem
 DATABASE = "state.db"
 """The name of the database in a state folder."""
 MAX_DAMAGED = 5
-"""damaged databases that are kept."""
+"""Damaged databases that are kept."""
 RELEARN_HINT = "you need not do anything: the keys are intact, and other members send the documents again"
 
 _DAMAGED_DATABASE = re.compile(r"state\.db\.damaged-(\d+)")

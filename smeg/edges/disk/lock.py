@@ -18,9 +18,9 @@ from smeg.errors import LocalError
 
 _OPEN = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
 _ATTEMPTS = 100
-"""times that the file may vanish between opening and locking it. Each time another holder has come and gone."""
+"""Times that the file may vanish between opening and locking it. Each time another holder has come and gone."""
 _POLL_INTERVAL = 0.05
-"""seconds between two checks whether the lock is still held."""
+"""Seconds between two checks whether the lock is still held."""
 
 
 def wait_until_unlocked(folder: Path, seconds: float, while_removing: float = 0.0) -> None:

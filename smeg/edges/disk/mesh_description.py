@@ -27,9 +27,9 @@ from smeg.model.stored import StoredMesh
 FORMAT = 1
 """The `format` field of `mesh.json`."""
 MAX_DESCRIPTION = 1 << 20
-"""bytes of a `mesh.json`."""
+"""Bytes of a `mesh.json`."""
 MAX_ADMISSION = 4096
-"""certificates that prove this node's membership. They include those of the whole chain of countersigners."""
+"""Certificates that prove this node's membership. They include those of the whole chain of countersigners."""
 MAX_CONTACTS = 256
 MAX_ENDPOINTS = 32
 PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {

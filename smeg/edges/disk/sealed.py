@@ -25,7 +25,7 @@ BLOCKS = 8
 PARALLEL = 2
 """The three parameters of scrypt (RFC 7914). Each guess takes half a second and 64 MiB, which a small router has."""
 _MAX_MEMORY = 2**30
-"""bytes of memory that a file may ask for."""
+"""Bytes of memory that a file may ask for."""
 _DIGEST_BYTES = 32
 _SALT_BYTES = 16
 _NONCE_BYTES = 12

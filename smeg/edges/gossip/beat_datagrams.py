@@ -26,7 +26,7 @@ from dataclasses import dataclass, field
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.frames import count_traffic
 from smeg.edges.gossip.listener import ANY
-from smeg.edges.gossip.sealed_beats import KEY, LARGEST, MAX_BEATS, NUMBER, name_of, number_of, seal, unseal
+from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, MAX_DATAGRAM_BYTES, NUMBER, name_of, number_of, seal, unseal
 from smeg.edges.system.sockets import underlay_socket
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_EVERY
@@ -34,27 +34,27 @@ from smeg.messages import Channel
 from smeg.wire import PayloadKind, expect, pack
 
 MAX_SENDERS = 4096
-"""members that may send datagrams to this node. Above this number, those with the oldest offers go back to
+"""Members that may send datagrams to this node. Above this number, those with the oldest offers go back to
 connections."""
 MAX_ENDPOINTS = 4
-"""endpoints of a member that are tried."""
+"""Endpoints of a member that are tried."""
 MAX_TRIALS = 3 * MAX_ENDPOINTS
-"""datagrams that are sent before one of them is known to have arrived."""
+"""Datagrams that are sent before one of them is known to have arrived."""
 OFFER_FIRST_WAIT = 5.0
 OFFER_MAX_WAIT = 600.0
-"""seconds until the next offer to a member whose datagrams do not arrive. The wait begins with `OFFER_FIRST_WAIT` and
+"""Seconds until the next offer to a member whose datagrams do not arrive. The wait begins with `OFFER_FIRST_WAIT` and
 doubles each time, up to `OFFER_MAX_WAIT`."""
 PINGS_UNTIL_FALLBACK = 3
 PING_GAP = 2.5
 """If a member pings this node `PINGS_UNTIL_FALLBACK` times, each time at most `PING_GAP` seconds after the time before,
 datagrams do not reach it."""
 FULL_REPEATS = 3
-"""times that a heartbeat is sent in full before it is left out, because some datagrams may be lost. A member that pings
+"""Times that a heartbeat is sent in full before it is left out, because some datagrams may be lost. A member that pings
 this node may have got none of them, so the count starts again."""
 PIGGYBACK_TIME = 0.6 * BEAT_EVERY
-"""seconds for which a heartbeat is not sent again if it has already gone along with one of another mesh."""
+"""Seconds for which a heartbeat is not sent again if it has already gone along with one of another mesh."""
 BATCH = 64
-"""datagrams that are read before others get their turn."""
+"""Datagrams that are read before others get their turn."""
 
 
 @dataclass(slots=True)
@@ -65,7 +65,7 @@ class _Inbound:
     key: bytes
     offered_at: float
     wait: float
-    """seconds until the next offer."""
+    """Seconds until the next offer."""
     newest: int = 0
     """The highest counter received so far."""
     contents: bytes = b""
@@ -174,7 +174,7 @@ class BeatDatagrams:
         if self._socket is not None:
             with suppress(OSError):
                 for _ in range(BATCH):
-                    yield self._socket.recv(LARGEST + 1)
+                    yield self._socket.recv(MAX_DATAGRAM_BYTES + 1)
 
     # Outgoing.
 

@@ -17,17 +17,17 @@ from collections.abc import Collection, Container, Iterator
 from dataclasses import dataclass
 
 from smeg.edges.gossip.descriptors import end, measure, own_address, round_trip, source
-from smeg.edges.gossip.frames import MAX_PAYLOAD
+from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.routers import Limits
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
 SWEEP_STRANGERS_EVERY = 0.25
-"""seconds between two checks of the connections that have not proved a member's key, while there are any."""
+"""Seconds between two checks of the connections that have not proved a member's key, while there are any."""
 SWEEP_ALL_EVERY = 2.0
-"""seconds between two checks of all connections."""
+"""Seconds between two checks of all connections."""
 _PING_BYTES_RATE = 64.0
-"""bytes a second that may arrive without being delivered: the ZeroMQ pings and pongs of older versions never are."""
+"""Bytes a second that may arrive without being delivered: the ZeroMQ pings and pongs of older versions never are."""
 
 
 @dataclass(slots=True)
@@ -101,7 +101,7 @@ class Connections:
         """The open connections that have not proved a member's key."""
         self._silent = SilentConnections(limits.max_silent_per_address)
         self._max_open = limits.max_inbound
-        self._max_undelivered = limits.max_undelivered + limits.receive_queue * MAX_PAYLOAD
+        self._max_undelivered = limits.max_undelivered + limits.receive_queue * MAX_PAYLOAD_BYTES
         self._limits = limits
         self._strangers_swept_at = self._all_swept_at = -math.inf
         self.cuts = 0
@@ -219,7 +219,7 @@ class Connections:
                 self.cut(descriptor)
 
     def _stranger_timeout(self, connection: _Connection, line: RoundTrip) -> float:
-        """seconds that the connection of a stranger may stay. Before its first message, that is only as long as a
+        """Seconds that the connection of a stranger may stay. Before its first message, that is only as long as a
         handshake may take."""
         stay = self._limits.stranger_seconds
         return stay if connection.delivered else min(stay, self._limits.first_message_timeout(line))

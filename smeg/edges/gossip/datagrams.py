@@ -23,17 +23,17 @@ from smeg.schedule import Schedule
 from smeg.wire import MAX_PAYLOAD, PayloadKind, pack, unpack
 
 MAX_SOCKETS = 256
-"""members for which a daemon may have sockets at the same time."""
+"""Members for which a daemon may have sockets at the same time."""
 SERVED_FOR = 180.0
-"""seconds without a packet after which a socket is closed that was opened for another node. WireGuard's sessions last
+"""Seconds without a packet after which a socket is closed that was opened for another node. WireGuard's sessions last
 as long."""
 LINGER = 2.0
-"""seconds for which packets are still sent after a member no longer needs its socket. WireGuard gets the member's new
+"""Seconds for which packets are still sent after a member no longer needs its socket. WireGuard gets the member's new
 endpoint in that time."""
 BATCH = 32
-"""packets of one member that are read before others get their turn."""
+"""Packets of one member that are read before others get their turn."""
 MAX_PACKET = 16 * 1024
-"""bytes; a larger packet is dropped."""
+"""In bytes; a larger packet is dropped."""
 _HANDSHAKE = b"\x01\x00\x00\x00"
 """The first bytes of a packet that begins a WireGuard session."""
 _NUMBER = struct.Struct(">I")
@@ -73,7 +73,7 @@ class TunnelSockets:
         self._reported: dict[str, m.TcpTunnels] = {}
         self._changed = False
         self.dropped = 0
-        """packets."""
+        """The number of packets that were dropped."""
 
     @property
     def descriptor(self) -> int:

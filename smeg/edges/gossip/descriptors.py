@@ -32,7 +32,7 @@ class Measured:
 
     round_trip: RoundTrip = UNKNOWN
     received: int = 0
-    """bytes."""
+    """The bytes that have been received."""
 
 
 def measure(descriptor: int) -> Measured | None:

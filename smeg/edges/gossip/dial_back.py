@@ -27,18 +27,18 @@ from smeg.schedule import Schedule
 from smeg.tunnels.initiation import ENTROPY, answered, initiation
 
 MIN_TIMEOUT = 2.0
-"""seconds for an attempt. On a slow line it has as long as a handshake takes, up to `MAX_TIMEOUT`."""
+"""Seconds for an attempt. On a slow line it has as long as a handshake takes, up to `MAX_TIMEOUT`."""
 MAX_TIMEOUT = 25.0
 EXCHANGES = HANDSHAKE + 1
-"""round trips until the node at the other end has proved its key. One of them is for the TCP connection."""
+"""Round trips until the node at the other end has proved its key. One of them is for the TCP connection."""
 PROBE_EVERY = 0.4
-"""seconds between two packets to one endpoint."""
+"""Seconds between two packets to one endpoint."""
 POLL_EVERY = 0.05
-"""seconds between two checks for answers."""
+"""Seconds between two checks for answers."""
 MAX_DIAL_BACKS = 8
-"""attempts at the same time. Further requests get no answer."""
+"""Attempts at the same time. Further requests get no answer."""
 _MAX_ANSWER = 256
-"""bytes of a packet that are read."""
+"""Bytes of a packet that are read."""
 Resolve = Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]]
 """Returns the literal addresses that are known by now for some endpoints."""
 

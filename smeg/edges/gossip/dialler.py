@@ -34,7 +34,7 @@ from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
 _NEVER = 24 * 3600 * 1000
-"""milliseconds. libzmq adds a random time of up to the same length, and keeps the sum in 32 bits."""
+"""In milliseconds. libzmq adds a random time of up to the same length, and keeps the sum in 32 bits."""
 _MONITORED_EVENTS = (
     zmq.EVENT_CONNECT_DELAYED
     | zmq.EVENT_CONNECT_RETRIED

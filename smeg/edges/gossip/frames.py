@@ -16,13 +16,12 @@ from smeg.edges.system.sockets import parse_address
 from smeg.errors import RemoteError
 from smeg.messages import Channel
 
-MAX_PAYLOAD = 64 * 1024
-"""bytes."""
-MAX_FRAME = MAX_PAYLOAD + 64
-"""bytes; the largest frame that libzmq lets in. CURVE's envelope of 33 bytes fits around a full payload (RFC
+MAX_PAYLOAD_BYTES = 64 * 1024
+MAX_FRAME = MAX_PAYLOAD_BYTES + 64
+"""In bytes; the largest frame that libzmq lets in. CURVE's envelope of 33 bytes fits around a full payload (RFC
 26/CurveZMQ)."""
 MESSAGE_OVERHEAD = 3 * 48
-"""bytes that the three frames of a message take on the wire beside their contents, at least."""
+"""Bytes that the three frames of a message take on the wire beside their contents, at least."""
 
 HELLO = b"?"
 HELLO_ANSWER = b"!"
@@ -72,8 +71,8 @@ def parse(parts: Sequence[bytes]) -> Frames:
     mesh, channel, payload = parts
     if len(channel) != 1:
         raise RemoteError("bad-channel", f"a channel is one byte, not {len(channel)}")
-    if len(payload) > MAX_PAYLOAD:
-        raise RemoteError("too-large", f"the payload has {len(payload)} bytes, and the limit is {MAX_PAYLOAD}")
+    if len(payload) > MAX_PAYLOAD_BYTES:
+        raise RemoteError("too-large", f"the payload has {len(payload)} bytes, and the limit is {MAX_PAYLOAD_BYTES}")
     if channel in (HELLO, HELLO_ANSWER):
         if mesh or len(payload) not in ((0, 4, 16) if channel == HELLO_ANSWER else (0,)):
             raise RemoteError(

@@ -26,13 +26,13 @@ from smeg.schedule import Schedule
 
 ANY = "*"
 SEGMENT = 1220
-"""bytes of TCP data in one packet, in both directions. Such packets fit through every link that carries IPv6. Some
+"""Bytes of TCP data in one packet, in both directions. Such packets fit through every link that carries IPv6. Some
 links silently drop larger ones, and then a connection would stand still until each side thinks that the other is
 dead."""
 SILENT_FLOOD = "silent-connections"
 """The code of the alarm that one address holds too many silent connections."""
 SILENT_FLOOD_SHOWN_FOR = 60.0
-"""seconds for which the alarm lasts after the last such connection was cut."""
+"""Seconds for which the alarm lasts after the last such connection was cut."""
 _MONITORED_EVENTS = (
     zmq.EVENT_LISTENING
     | zmq.EVENT_ACCEPTED

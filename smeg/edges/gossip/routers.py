@@ -23,13 +23,13 @@ _BACKLOG = 256
 INBOUND_KEEPALIVE_FACTOR = 1.25
 _READABLE = int(zmq.POLLIN)
 UNMEASURED_TIMEOUT = 15.0
-"""seconds for which a connection may be silent before its round-trip time was measured."""
+"""Seconds for which a connection may be silent before its round-trip time was measured."""
 HANDSHAKE = 4
-"""round trips from a TCP connection until both sides know each other: two for ZeroMQ's greeting, two for CURVE."""
+"""Round trips from a TCP connection until both sides know each other: two for ZeroMQ's greeting, two for CURVE."""
 _OTHER_FILES = 192
-"""file descriptors that a daemon needs for everything but gossip."""
+"""File descriptors that a daemon needs for everything but gossip."""
 _FILES_PER_OUTBOUND = 2
-"""file descriptors that libzmq needs for each connection that it makes."""
+"""File descriptors that libzmq needs for each connection that it makes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,13 +105,13 @@ class Limits:
     """Time for which no connections are accepted after the file descriptors ran out."""
 
     def handshake_timeout(self, line: RoundTrip, handshake_done: bool) -> float:
-        """seconds that a connection made by this node has until its handshake is over or, after that, until its
+        """Seconds that a connection made by this node has until its handshake is over or, after that, until its
         hello is answered."""
         least = self.answer if handshake_done else self.handshake
         return max(least, min(self.longest_handshake, line.time_for(HANDSHAKE + handshake_done)))
 
     def first_message_timeout(self, line: RoundTrip) -> float:
-        """seconds that a connection made by others has until its first message."""
+        """Seconds that a connection made by others has until its first message."""
         return max(self.silent, min(self.longest_handshake, line.time_for(HANDSHAKE)))
 
     def within(self, files: int) -> Limits:

@@ -23,13 +23,12 @@ from smeg.wire import PayloadKind
 NUMBER = 4
 KEY = 16
 MAX_BEATS = 32
-"""heartbeats in one datagram."""
+"""Heartbeats in one datagram."""
 _HEAD = struct.Struct(f">{NUMBER}sI")
 _TAG = 8
 _NAME = 4
 _BEAT = BEAT_BYTES - 1
-LARGEST = _HEAD.size + _TAG + MAX_BEATS * (_NAME + _BEAT)
-"""bytes."""
+MAX_DATAGRAM_BYTES = _HEAD.size + _TAG + MAX_BEATS * (_NAME + _BEAT)
 
 
 @lru_cache(maxsize=1024)
@@ -55,7 +54,7 @@ def unseal(datagram: bytes, key: bytes, previous: bytes = b"") -> tuple[int, byt
     datagram before, which a brief one repeats. Raises `RemoteError`."""
     head, tag = datagram[: _HEAD.size], datagram[_HEAD.size : _HEAD.size + _TAG]
     body = datagram[_HEAD.size + _TAG :] or previous
-    if len(tag) != _TAG or not body or len(body) % (_NAME + _BEAT) or len(datagram) > LARGEST:
+    if len(tag) != _TAG or not body or len(body) % (_NAME + _BEAT) or len(datagram) > MAX_DATAGRAM_BYTES:
         raise RemoteError("datagram", f"a datagram of {len(datagram)} bytes")
     if not compare_digest(tag, _tag(key, head + body)):
         raise RemoteError("datagram", "a datagram whose tag is wrong")

@@ -11,7 +11,7 @@ from smeg.edges.gossip.routers import Limits
 from smeg.model.round_trip import UNKNOWN, RoundTrip
 
 RETRIED_WITHIN = 0.02
-"""seconds after a failure within which libzmq reports a retry. Without that report, the connection was refused."""
+"""Seconds after a failure within which libzmq reports a retry. Without that report, the connection was refused."""
 
 
 @dataclass(slots=True)
@@ -23,7 +23,7 @@ class Attempt:
     address: str
     started_at: float
     connect_timeout: float = 0.0
-    """seconds in which the host has to answer at all."""
+    """Seconds in which the host has to answer at all."""
     is_redial: bool = False
     """A redial is an extra attempt. It changes neither the order of the endpoints nor the backoff."""
     has_started: bool = False
@@ -81,7 +81,7 @@ class Target:
         return self.endpoints[self.position % len(self.endpoints)]
 
     def connect_timeout(self, limits: Limits) -> float:
-        """seconds in which a host has to answer at all. It has twice as long when all endpoints were tried, because the
+        """Seconds in which a host has to answer at all. It has twice as long when all endpoints were tried, because the
         line may be slow."""
         tried_all = self.failures >= len(self.endpoints)
         return max(limits.connect * (2 if tried_all else 1), self.line.time_for(1))

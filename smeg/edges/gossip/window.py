@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from math import inf
 
 MIN_WINDOW = 32 * 1024
-"""bytes that may be in flight, however long that takes."""
+"""Bytes that may be in flight, however long that takes."""
 MAX_DELAY = 0.1
-"""seconds by which gossip may be delayed."""
+"""Seconds by which gossip may be delayed."""
 ACK_TIMEOUT = 3.0
-"""seconds after which no acknowledgement is expected any more, because the connection has ended or was replaced."""
+"""Seconds after which no acknowledgement is expected any more, because the connection has ended or was replaced."""
 RTT_PERIOD = 10.0
-"""seconds after which the shortest round-trip time is measured again, because the path may have changed."""
+"""Seconds after which the shortest round-trip time is measured again, because the path may have changed."""
 _NUMBERS = 2**32
 
 

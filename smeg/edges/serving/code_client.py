@@ -14,7 +14,7 @@ from smeg.local.codes import Code
 
 _TIMEOUT = 10.0
 _OUTER_ADDRESS_TIMEOUT = 4.0
-"""seconds to connect to a router's address, if the code also names an inner one."""
+"""Seconds to connect to a router's address, if the code also names an inner one."""
 _NEW_CODE_HINT = "run `smeg-cli invite --code` on that machine for a new code"
 
 

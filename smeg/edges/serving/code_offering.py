@@ -18,7 +18,7 @@ from smeg.errors import LocalError
 
 _TIMEOUT = 10.0
 _ROUTER_TIMEOUT = 30.0
-"""seconds to wait for a router. It may have to be asked in several ways."""
+"""Seconds to wait for a router. It may have to be asked in several ways."""
 
 
 def local_address(port: int) -> str:

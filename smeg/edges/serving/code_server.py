@@ -42,14 +42,13 @@ LENGTH = struct.Struct(">H")
 ANSWERED = b"\0"
 UNKNOWN = b"\1"
 WRONG = b"\2"
-MAX_LOCAL_REQUEST = 64 * 1024
-"""bytes."""
+MAX_LOCAL_REQUEST_BYTES = 64 * 1024
 _EXCHANGE_TIMEOUT = 15.0
-"""seconds that one exchange may take."""
+"""Seconds that one exchange may take."""
 MAX_SILENT = 256
-"""connections on which nothing has arrived yet."""
+"""Connections on which nothing has arrived yet."""
 _LEASE = 600
-"""seconds after which a router closes the port that it has opened, in case this process is killed."""
+"""Seconds after which a router closes the port that it has opened, in case this process is killed."""
 _NOBODY = 65534
 
 
@@ -158,7 +157,9 @@ class CodeServer:
         # by now.
         while True:
             connection, _ = await asyncio.get_running_loop().sock_accept(local)
-            await self._serve_local(port, *await asyncio.open_unix_connection(sock=connection, limit=MAX_LOCAL_REQUEST))
+            await self._serve_local(
+                port, *await asyncio.open_unix_connection(sock=connection, limit=MAX_LOCAL_REQUEST_BYTES)
+            )
 
     async def _serve_local(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer one request of `smeg-cli`.

@@ -48,13 +48,13 @@ from smeg.requests import (
 )
 
 MAX_PATH = zmq.IPC_PATH_MAX_LEN
-"""bytes. A longer path does not fit into a socket address."""
+"""In bytes. A longer path does not fit into a socket address."""
 _LINGER = 250
-"""milliseconds that `close` may wait until answers have been delivered."""
+"""Milliseconds that `close` may wait until answers have been delivered."""
 _HANDSHAKE = 3000
-"""milliseconds after which a connection that sends nothing is closed."""
+"""Milliseconds after which a connection that sends nothing is closed."""
 _POLL_INTERVAL = 0.5
-"""seconds between two checks that the daemon still runs, while its answer is awaited."""
+"""Seconds between two checks that the daemon still runs, while its answer is awaited."""
 
 
 def _address(path: Path) -> str:

@@ -43,7 +43,7 @@ _WRITE = 2
 _SO_PEERGROUPS = 59
 """From Linux 4.13, see unix(7). Python has no name for it."""
 _MAX_OPTION_SIZE = 1024
-"""bytes that Python reads of a socket option. That is enough for 256 groups."""
+"""Bytes that Python reads of a socket option. That is enough for 256 groups."""
 
 
 class _Tag(IntEnum):

@@ -17,11 +17,10 @@ from smeg.errors import LocalError
 MAX_CONNECTIONS = 64
 """TCP connections. One more ends the one that has been quiet for the longest."""
 IDLE_TIMEOUT = 10.0
-"""seconds within which a complete query has to arrive on a connection."""
-MAX_QUERY = 4096
-"""bytes."""
+"""Seconds within which a complete query has to arrive on a connection."""
+MAX_QUERY_BYTES = 4096
 UDP_BATCH = 64
-"""queries that are answered in one call of `serve`."""
+"""Queries that are answered in one call of `serve`."""
 _PORT_ATTEMPTS = 8
 
 Answer = Callable[[bytes, bool, float], bytes | None]
@@ -61,7 +60,7 @@ class DnsServer(TcpServer):
     def _answer_udp(self, answer: Answer, is_allowed: Callable[[Address], bool], now: float) -> None:
         for _ in range(UDP_BATCH):
             try:
-                query, source = self._udp.recvfrom(MAX_QUERY)
+                query, source = self._udp.recvfrom(MAX_QUERY_BYTES)
                 response = answer(query, False, now) if is_allowed(source_address(source[0])) else None
                 if response is not None:
                     self._udp.sendto(response, source)
@@ -77,9 +76,9 @@ def _answer_tcp(connection: Connection, answer: Answer, now: float) -> None:
     unread = connection.unread
     while len(unread) >= 2:
         size = int.from_bytes(unread[:2], "big")
-        if size <= MAX_QUERY and len(unread) < 2 + size:
+        if size <= MAX_QUERY_BYTES and len(unread) < 2 + size:
             return
-        response = answer(bytes(unread[2 : 2 + size]), True, now) if size <= MAX_QUERY else None
+        response = answer(bytes(unread[2 : 2 + size]), True, now) if size <= MAX_QUERY_BYTES else None
         if response is None:
             # This is not a query, or the rate limit is exceeded. The connection ends, because with TCP the client
             # would wait for an answer.

@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from functools import partial
 from ipaddress import IPv6Address
 
-from smeg.edges.serving.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUERY, UDP_BATCH
+from smeg.edges.serving.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUERY_BYTES, UDP_BATCH
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, bind_to_interface, source_address
 
 _ANY = IPv6Address("::")
 _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
-"""bytes of a `struct in6_pktinfo` as ancillary data."""
+"""Bytes of a `struct in6_pktinfo` as ancillary data."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +60,7 @@ class ExitDnsListener(TcpServer):
         queries = []
         with suppress(BlockingIOError):
             for _ in range(UDP_BATCH):
-                raw, arrival, _, source = self._udp.recvmsg(MAX_QUERY, _PACKET_INFO_SIZE)
+                raw, arrival, _, source = self._udp.recvmsg(MAX_QUERY_BYTES, _PACKET_INFO_SIZE)
                 reply = partial(self._reply_udp, arrival, source)
                 queries.append(ReceivedQuery(raw, source_address(source[0]), False, reply))
         return queries
@@ -77,9 +77,9 @@ class ExitDnsListener(TcpServer):
         queries, unread = [], connection.unread
         while len(unread) >= 2:
             size = int.from_bytes(unread[:2])
-            if size > MAX_QUERY:
+            if size > MAX_QUERY_BYTES:
                 connection.ended = True
-            if size > MAX_QUERY or len(unread) < 2 + size:
+            if size > MAX_QUERY_BYTES or len(unread) < 2 + size:
                 break
             reply = partial(self._reply_tcp, connection)
             queries.append(ReceivedQuery(bytes(unread[2 : 2 + size]), connection.client, True, reply))

@@ -8,7 +8,7 @@ from smeg.edges.serving.control import call
 from smeg.errors import SmegError
 
 TIMEOUT = 1.0
-"""seconds for the daemon to answer."""
+"""Seconds for the daemon to answer."""
 
 
 def known_meshes(socket: Path) -> dict[str, str] | None:

@@ -18,9 +18,8 @@ from smeg.errors import LocalError
 MAX_CONNECTIONS = 16
 """One more connection ends the oldest."""
 CONNECTION_TIMEOUT = 10.0
-"""seconds that a connection may last in total."""
-MAX_REQUEST = 8 * 1024
-"""bytes."""
+"""Seconds that a connection may last in total."""
+MAX_REQUEST_BYTES = 8 * 1024
 _END_OF_HEAD = b"\r\n\r\n"
 _HOST = re.compile(r"\[(?P<v6>[0-9a-fA-F:.]+)\](:[0-9]*)?|(?P<name>[^:\[\]]+)(:[0-9]*)?")
 
@@ -55,7 +54,7 @@ class MetricsServer(TcpServer):
         head, complete, _ = connection.unread.partition(_END_OF_HEAD)
         first, *fields = head.decode("latin-1").split("\r\n")
         words = first.split(" ")
-        if len(connection.unread) > MAX_REQUEST:
+        if len(connection.unread) > MAX_REQUEST_BYTES:
             _respond(connection, HTTPStatus.BAD_REQUEST, "the request is too long\n")
         elif not complete:
             return

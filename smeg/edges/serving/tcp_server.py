@@ -12,13 +12,13 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from smeg.schedule import Schedule
 
 MAX_UNSENT = 64 * 1024
-"""bytes that a client has not read yet. Above this number no more of its requests are read."""
+"""Bytes that a client has not read yet. Above this number no more of its requests are read."""
 READ_SIZE = 1024
-"""bytes per read. A connection exceeds `MAX_UNSENT` only by the answers to the requests in one read."""
+"""Bytes per read. A connection exceeds `MAX_UNSENT` only by the answers to the requests in one read."""
 ACCEPT_BATCH = 64
-"""new connections that are accepted in a row."""
+"""New connections that are accepted in a row."""
 ACCEPT_PAUSE = 1.0
-"""seconds without new connections after the file descriptors ran out."""
+"""Seconds without new connections after the file descriptors ran out."""
 _BACKLOG = 64
 
 Address = IPv4Address | IPv6Address

@@ -16,11 +16,10 @@ from contextlib import suppress
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 MAX_OUTPUT = 300
-"""bytes of a command's last output that are kept for the error message."""
-READ_SIZE = 64 * 1024
-"""bytes."""
+"""Bytes of a command's last output that are kept for the error message."""
+READ_BYTES = 64 * 1024
 MAX_READS = 16
-"""reads in a row."""
+"""Reads in a row."""
 
 
 class CommandSequence:
@@ -86,7 +85,7 @@ class CommandSequence:
         assert running.stdout is not None
         with suppress(BlockingIOError):
             for _ in range(MAX_READS):
-                output = os.read(running.stdout.fileno(), READ_SIZE)
+                output = os.read(running.stdout.fileno(), READ_BYTES)
                 if not output:
                     return False
                 self._output = (self._output + output)[-MAX_OUTPUT:]

@@ -24,16 +24,16 @@ from smeg.edges.system.nameservers import Server
 from smeg.schedule import Schedule
 
 TURN = 1.0
-"""seconds of silence after which the next resolver is asked, too."""
+"""Seconds of silence after which the next resolver is asked, too."""
 PATIENCE = 4.5
-"""seconds that a query waits for an answer, or longer until each resolver has had its turn. The C library of a client
+"""Seconds that a query waits for an answer, or longer until each resolver has had its turn. The C library of a client
 waits for 5 s."""
 ASKED_LAST_FOR = 30.0
-"""seconds for which a silent resolver is asked after the others, unless it answers meanwhile."""
+"""Seconds for which a silent resolver is asked after the others, unless it answers meanwhile."""
 MAX_RESOLVERS = 8
-"""resolvers that are asked for one query."""
+"""Resolvers that are asked for one query."""
 MAX_ATTEMPTS = 3
-"""sockets of one query. One more closes the oldest."""
+"""Sockets of one query. One more closes the oldest."""
 _MAX_MESSAGE = 65535
 _FAILURES = (dns.rcode.SERVFAIL, dns.rcode.NOTIMP, dns.rcode.REFUSED)
 

@@ -32,13 +32,13 @@ from smeg.model.exits import ANY_DNS_SERVER
 from smeg.names.exit_queries import NO_RESOLVER, answering_exit, query_for_exit
 
 ANSWER_TIMEOUT = 2.0
-"""seconds to wait for one answer."""
+"""Seconds to wait for one answer."""
 RESOLVERS_TIMEOUT = 6.0
-"""seconds to wait for the exit's DNS servers. The exit gives up on them before that."""
+"""Seconds to wait for the exit's DNS servers. The exit gives up on them before that."""
 LONGEST = 8.0
-"""seconds that a probe takes at most."""
+"""Seconds that a probe takes at most."""
 REPEAT_EVERY = 0.25
-"""seconds between two copies of a query. The tunnel may be about to come up."""
+"""Seconds between two copies of a query. The tunnel may be about to come up."""
 NO_ANSWER = "exit-no-answer"
 _PORT = 53
 _MAX_ANSWER = 4096

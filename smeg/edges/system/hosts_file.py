@@ -21,7 +21,7 @@ from smeg.names.hosts_file import HostEntry, MeshZones, short_names_in, with_nam
 _MAX_BYTES = 64 * 1024 * 1024
 _REPLACED = "another program replaced the file"
 BUSY_TIMEOUT = 10.0
-"""seconds to wait for programs that have the file open. Some only read it, but keep it open for long."""
+"""Seconds to wait for programs that have the file open. Some only read it, but keep it open for long."""
 _PAGE = 4096
 
 

@@ -28,7 +28,7 @@ _NETWORK_MANAGER = Path("/run/NetworkManager/no-stub-resolv.conf")
 _PORT = 53
 _TIMEOUT = 2.0
 _MAX_SERVERS = 3
-"""servers that are asked, as in the C library."""
+"""Servers that are asked, as in the C library."""
 _MAX_OUTSIDE_SERVERS = 6
 _ADDRESS_TYPES = (RdataType.A, RdataType.AAAA)
 

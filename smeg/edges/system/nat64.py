@@ -26,8 +26,7 @@ _LENGTHS = 96, 64, 56, 48, 40, 32
 """The possible lengths of a prefix, in the order of their codes in a router advertisement."""
 _WELL_KNOWN = IPv6Network("64:ff9b::/96")
 """The well-known prefix, which must not be used for private IPv4 addresses (RFC 6052, section 3.1)."""
-ADVERTISEMENT_TIMEOUT = 2.0
-"""seconds."""
+ADVERTISEMENT_TIMEOUT_SECONDS = 2.0
 _ALL_ROUTERS = "ff02::2"
 _SOLICITATION = 133
 _ADVERTISEMENT = 134
@@ -79,7 +78,7 @@ def advertised_prefixes() -> tuple[IPv6Network, ...]:
         links = {socket.if_nametoindex(route.interface) for route in default_routes(6)}
         for link in links:
             one.sendto(bytes([_SOLICITATION]) + bytes(7), (_ALL_ROUTERS, 0, 0, link))
-        until = time.monotonic() + ADVERTISEMENT_TIMEOUT
+        until = time.monotonic() + ADVERTISEMENT_TIMEOUT_SECONDS
         for _ in range(_MAX_ADVERTISEMENTS if links else 0):
             one.settimeout(max(0.001, until - time.monotonic()))
             advertisement, (_, _, _, link) = one.recvfrom(2048)

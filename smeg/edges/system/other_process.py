@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 _PAUSE_SECONDS = 0.02
-"""seconds between two checks whether the process has ended."""
+"""Seconds between two checks whether the process has ended."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,10 +19,10 @@ from smeg.public_addresses import is_public
 LEASE = 7200
 """The lifetime in seconds that RFC 6886 recommends."""
 CHECK_INTERVAL = 30.0
-"""seconds between two checks that the router still has the mappings. A short lifetime shortens the interval."""
+"""Seconds between two checks that the router still has the mappings. A short lifetime shortens the interval."""
 MIN_CHECK_INTERVAL = 4.0
 MAX_SILENCE = 120.0
-"""seconds for which the mappings of a router that does not answer are assumed to be still there."""
+"""Seconds for which the mappings of a router that does not answer are assumed to be still there."""
 _CODE = "no-port-mapping"
 _HINT = "turn on PCP or UPnP in the router; or forward both ports there, set publicEndpoint, and leave portMapping out"
 

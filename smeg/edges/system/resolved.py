@@ -22,13 +22,13 @@ SOCKET = Path("/run/systemd/resolve/io.systemd.Resolve")
 PROGRAM = "resolvectl"
 
 CHECK_EVERY = 5.0
-"""seconds between two checks whether anything has to be registered."""
+"""Seconds between two checks whether anything has to be registered."""
 RETRY_AFTER = 60.0
-"""seconds until the next attempt after a failure."""
+"""Seconds until the next attempt after a failure."""
 POLL_EVERY = 0.1
-"""seconds between two checks of a running `resolvectl`."""
+"""Seconds between two checks of a running `resolvectl`."""
 TIMEOUT = 20.0
-"""seconds for the commands of one registration."""
+"""Seconds for the commands of one registration."""
 
 Generation = tuple[int, int, int]
 """Identifies one start of an interface and one start of resolved. It differs after each restart."""

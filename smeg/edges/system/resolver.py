@@ -21,13 +21,13 @@ from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
 from smeg.edges.system.underlay import is_translated, nat64_addresses, reachable, resolve_member
 
 CACHE_TIME = 300.0
-"""seconds for which an answer is valid."""
+"""Seconds for which an answer is valid."""
 RETRY_AFTER = 30.0
-"""seconds until a name without an answer is looked up again."""
+"""Seconds until a name without an answer is looked up again."""
 MIN_REFRESH_INTERVAL = 5.0
-"""seconds between two lookups of a name whose address does not respond."""
+"""Seconds between two lookups of a name whose address does not respond."""
 ROUTE_CACHE_TIME = 30.0
-"""seconds for which the result of a route lookup is kept, and the list of this host's own links."""
+"""Seconds for which the result of a route lookup is kept, and the list of this host's own links."""
 MAX_CACHED = 4096
 """The most names, and the most routes, that are remembered."""
 _IPV4_OUTSIDE = Endpoint("192.0.2.1", 9)

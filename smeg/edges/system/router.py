@@ -24,7 +24,7 @@ REQUEST_PORT = 5351
 ANNOUNCEMENTS = "224.0.0.1", 5350
 """The multicast group and port to which a router announces a restart or a new external address."""
 TIMEOUTS = (0.25, 0.5, 1.0, 2.0)
-"""seconds to wait for an answer after each transmission of the request."""
+"""Seconds to wait for an answer after each transmission of the request."""
 _MAX_PACKET = 1100
 
 
@@ -35,7 +35,7 @@ class Opened:
     endpoint: Endpoint
     """The external address and port."""
     seconds: int
-    """seconds for which the router keeps the mapping; 0 if it does not expire."""
+    """Seconds for which the router keeps the mapping; 0 if it does not expire."""
 
 
 class PortOpener(Protocol):

@@ -49,7 +49,7 @@ _NOT_EXECUTED = "203"
 _TIMEOUT = 60.0
 _ERROR = re.compile(r"^error: (.+?)(?:\nhint: ([^\n]+))?\s*\Z", re.DOTALL | re.MULTILINE)
 _MAX_LOG = 1024 * 1024
-"""bytes. If the log is larger, the next start begins a new one."""
+"""In bytes. If the log is larger, the next start begins a new one."""
 
 
 def program(name: str = NAME) -> Path:

@@ -14,7 +14,7 @@ from smeg.edges.system.interfaces import ipv6_addresses
 READY = "READY=1"
 STOPPING = "STOPPING=1"
 READY_TIMEOUT = 10.0
-"""seconds that a start may wait until addresses are usable."""
+"""Seconds that a start may wait until addresses are usable."""
 POLL_EVERY = 0.05
 
 

@@ -20,10 +20,10 @@ from smeg.names.short_names import Lookup
 from smeg.names.zone import SHORT
 
 CACHE_TIME = 300.0
-"""seconds for which an answer is valid. With more names it is valid for longer, so that on average at most one name per
+"""Seconds for which an answer is valid. With more names it is valid for longer, so that on average at most one name per
 second is looked up again."""
 RETRY_AFTER = 30.0
-"""seconds until the next lookup if the resolver gave no clear answer. With more names it is longer, likewise."""
+"""Seconds until the next lookup if the resolver gave no clear answer. With more names it is longer, likewise."""
 MAX_LOOKUPS = 8
 """The most names that are looked up at the same time. Some resolvers take seconds to report that a name does not
 exist."""

@@ -10,9 +10,9 @@ from smeg.edges.system.sockets import JUMP_IF_EQUAL, LOAD_BYTE, LOAD_TWO_BYTES, 
 from smeg.model.own_pings import IDENTIFIER
 
 _HEADER = 40
-"""bytes of an IPv6 header. The source address is at offset 8, the destination address at 24."""
+"""Bytes of an IPv6 header. The source address is at offset 8, the destination address at 24."""
 _IPV4_HEADER = 20
-"""bytes of an IPv4 header. The source address is at offset 12, the destination address at 16."""
+"""Bytes of an IPv4 header. The source address is at offset 12, the destination address at 16."""
 _MAPPED = IPv6Address("::ffff:0:0").packed[:12]
 _ETH_P_ALL = 0x0003
 _FILTER = (
@@ -25,7 +25,7 @@ _FILTER = (
 )
 """A BPF program that keeps the header of every packet, except for the echo requests and replies that measure paths."""
 _BUFFER = 32 * 1024
-"""bytes of the socket's buffer. Packets that do not fit are ignored."""
+"""Bytes of the socket's buffer. Packets that do not fit are ignored."""
 _MAX_PACKETS = 256
 
 

@@ -28,9 +28,9 @@ _NOT_ALLOWED = "606"
 _NO_SUCH_ENTRY = "714"
 SEARCHES = 2
 SEARCH_TIMEOUT = 1.0
-"""seconds to wait for an answer to each search."""
+"""Seconds to wait for an answer to each search."""
 HTTP_TIMEOUT = 5.0
-"""seconds to wait for an answer by HTTP."""
+"""Seconds to wait for an answer by HTTP."""
 SSDP_PORT = 1900
 _SSDP_GROUP = "239.255.255.250"
 _GATEWAY = "urn:schemas-upnp-org:device:InternetGatewayDevice:1"

@@ -36,9 +36,9 @@ HEADER_BYTES = _HEADER.size
 _ERROR_NUMBER = struct.Struct("=i")
 
 _RECEIVE_BUFFER = 1 << 16
-"""bytes. The kernel puts at most 32 KiB into one answer."""
+"""In bytes. The kernel puts at most 32 KiB into one answer."""
 _TIMEOUT = 30.0
-"""seconds to wait for an answer. The kernel answers at once, but nothing may block for ever."""
+"""Seconds to wait for an answer. The kernel answers at once, but nothing may block for ever."""
 _ATTEMPTS = 5
 """The most attempts to read a list that changes meanwhile."""
 

@@ -11,9 +11,8 @@ from smeg.errors import LocalError
 from smeg.model.device import MAX_INTERFACE_NAME
 
 MIN_MTU = 1280
-"""bytes. With a smaller MTU, Linux disables IPv6 on an interface (RFC 8200, section 5)."""
+"""In bytes. With a smaller MTU, Linux disables IPv6 on an interface (RFC 8200, section 5)."""
 MAX_MTU = 65535
-"""bytes"""
 _PORT_HINT = "`ss -lunp` shows which program uses it"
 GONE = (errno.ENODEV, errno.ENXIO)
 """These errors mean that the interface does not exist any more."""

@@ -19,8 +19,7 @@ FAST = (0, 0, 20250522)
 _BATCHING_FUNCTION = b"handleVirtioRead"
 """The name of the function that does this. Builds from snapshots before `FAST` may contain it or not, and all of them
 report version 0.0.20230223."""
-_VERSION_TIMEOUT = 5.0
-"""seconds."""
+_VERSION_TIMEOUT_SECONDS = 5.0
 _VERSION = re.compile(rb"wireguard-go v?(\d+)\.(\d+)\.(\d+)")
 
 Version = tuple[int, int, int]
@@ -60,7 +59,7 @@ def version(program: str) -> Version | None:
     fast build."""
     try:
         output = subprocess.run(
-            [program, "--version"], capture_output=True, timeout=_VERSION_TIMEOUT, check=False, cwd="/"
+            [program, "--version"], capture_output=True, timeout=_VERSION_TIMEOUT_SECONDS, check=False, cwd="/"
         ).stdout
     except (OSError, subprocess.TimeoutExpired):
         return None

@@ -58,7 +58,7 @@ UNMARKED_RULE = 21252
 END_RULE = 21253
 
 MAX_SOURCES = 64
-"""source addresses in the rules. If there are more, shorter prefixes that contain them are used, because the kernel
+"""Source addresses in the rules. If there are more, shorter prefixes that contain them are used, because the kernel
 checks every rule for each packet."""
 
 MTU_METRIC = METRIC - 1

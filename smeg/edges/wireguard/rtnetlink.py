@@ -62,7 +62,7 @@ class NextHop:
     neighbour: IPv4Address | IPv6Address
     """The next router, or the destination itself if it is on the link."""
     mtu: int
-    """bytes; 0 for that of the link."""
+    """In bytes; 0 for that of the link."""
 
 
 class RouteSocket:

@@ -28,7 +28,7 @@ from smeg.model.device import PeerStats, RemovePeer, SetPeer, WgPeer
 
 SOCKET_FOLDER = Path("/var/run/wireguard")
 MAX_ANSWER = 64 << 20
-"""bytes. A device with 100,000 peers answers with about 30 MB."""
+"""In bytes. A device with 100,000 peers answers with about 30 MB."""
 
 _GET = b"get=1\n\n"
 
@@ -56,7 +56,7 @@ class _Section:
     keepalive: int = 0
     preshared: Secret | None = None
     handshake: int = 0
-    """nanoseconds since 1970; 0 if there was none."""
+    """In nanoseconds since 1970; 0 if there was none."""
     received: int = 0
     sent: int = 0
 

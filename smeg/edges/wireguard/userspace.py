@@ -43,11 +43,11 @@ from smeg.model.device import (
 START_SECONDS = 10.0
 STOP_SECONDS = 3.0
 PAUSE_SECONDS = 0.002
-"""seconds between two checks while waiting."""
+"""Seconds between two checks while waiting."""
 PEERS_IN_SET = 250
 """The most peers in one request."""
 ERROR_OUTPUT_SECONDS = 2.0
-"""seconds that a program that failed may take to print its error again."""
+"""Seconds that a program that failed may take to print its error again."""
 
 
 class UserspaceBackend(HostBackend):
