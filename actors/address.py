@@ -42,8 +42,10 @@ class Address(Protocol):
     """Differs for each actor that the supervisor starts. 0 for an actor without a supervisor."""
     alive: bool
     """False as soon as the actor has ended or failed."""
-    dropped: int
-    """Messages that were dropped because too many were waiting."""
+
+    @property
+    def dropped(self) -> int:
+        """The number of messages that were dropped because too many were waiting."""
 
     @property
     def waiting(self) -> int:

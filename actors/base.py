@@ -13,13 +13,11 @@ from collections.abc import Iterable
 
 from actors.address import ActorKind, Address
 from actors.runtime import Runtime
-from actors.wiring import SNAPSHOTS, Directory
+from actors.wiring import STATES, UNCOMPARED, Directory, StateKey, state_key
 from smeg.core import Core, Message
 from smeg.errors import Problem, SmegError
-from smeg.messages import ActorFailed, ActorStopped, Release, Stop
+from smeg.messages import ActorFailed, ActorStopped, MeshStopped, Release, Stop
 from smeg.schedule import Scheduled
-
-_SNAPSHOT_TYPES = frozenset(SNAPSHOTS)
 
 
 class Actor(Scheduled):
@@ -36,8 +34,8 @@ class Actor(Scheduled):
         self._directory: Directory | None = None
         self._early: list[Message] = []
         """Messages that came before the first directory."""
-        self._snapshots: dict[tuple[type[Message], str], Message] = {}
-        """The newest snapshots that this actor has sent, by type and mesh id."""
+        self._states: dict[StateKey, Message] = {}
+        """The newest state of each kind that this actor has sent."""
 
     # Subclasses override these methods, and `act`.
 
@@ -77,11 +75,17 @@ class Actor(Scheduled):
                 # The sender was started earlier than this actor, which cannot send any answers yet.
                 self._early.append(message)
             case _:
-                self.emit(self.handle(message, now))
+                self._deliver(message, now)
         if self._directory is not None:
             if not self.address.waiting:
                 self.emit(self.settle(now))
             self.address.arm(self.next_deadline())
+
+    def _deliver(self, message: Message, now: float) -> None:
+        if isinstance(message, MeshStopped):
+            # The listeners forget the states of this mesh. If the node joins it again, equal ones are news.
+            self._states = {key: state for key, state in self._states.items() if key[1] != message.mesh}
+        self.emit(self.handle(message, now))
 
     def end(self) -> None:
         """The actor was told to end, and has handled all earlier messages."""
@@ -108,17 +112,20 @@ class Actor(Scheduled):
     # Delivery.
 
     def emit(self, messages: Iterable[Message]) -> None:
-        """Send each message to all actors that listen to its type."""
+        """Send each message to all actors that listen to its type. A state is only sent if it has changed."""
         directory = self._directory
         for message in messages:
-            if type(message) in _SNAPSHOT_TYPES:
-                self._snapshots[type(message), getattr(message, "mesh", "")] = message
+            if type(message) in STATES:
+                key = state_key(message)
+                if type(message) not in UNCOMPARED and message == self._states.get(key):
+                    continue
+                self._states[key] = message
             if directory is not None:
                 for address in directory.addresses(message):
                     address.tell(message)
 
     def _use_directory(self, directory: Directory, now: float) -> None:
-        """Use a newer directory. Actors that are new in it get the snapshots that they missed."""
+        """Use a newer directory. Actors that are new in it get the states that they missed."""
         before = self._directory
         if before is not None and directory.version <= before.version:
             return
@@ -127,9 +134,9 @@ class Actor(Scheduled):
             self.emit(self.begin(now))
             early, self._early = self._early, []
             for message in early:
-                self.emit(self.handle(message, now))
+                self._deliver(message, now)
             return
-        for message in self._snapshots.values():
+        for message in self._states.values():
             for slot in directory.listeners(message):
                 address = directory.slots.get(slot)
                 if address is not None and address is not before.slots.get(slot):

@@ -11,13 +11,17 @@ from typing import Protocol
 
 from actors.address import Address, Addressable
 from actors.wiring import Directory
-from smeg.messages import Readable, Release, Stop, Tick
+from smeg import messages as m
 
 MAX_INBOX_MESSAGES = 20_000
-"""Messages that may wait for an actor. Any more are dropped and counted, unless they are `NEVER_DROPPED`."""
-NEVER_DROPPED = (Stop, Directory, Release, Readable, Tick)
-"""Messages that are never dropped. Without them an actor would never end, would go on sending to actors that were
-replaced, or would not read its sockets again."""
+"""Further messages for an actor are dropped and counted, unless they are states or `NEVER_DROPPED`."""
+NEVER_DROPPED = (
+    *(Directory, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped),
+    *(m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed),
+    *(m.Reconfigured, m.SelfConfigured, m.DeviceConfigured, m.HostConfigured, m.ListenAt),
+)
+"""The messages that run an actor, begin and end a mesh, or change the configuration. They are few, and nobody would
+send them again."""
 
 
 class Runtime(Protocol):

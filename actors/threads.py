@@ -16,8 +16,8 @@ from contextlib import suppress
 import pykka
 
 from actors.address import Address, Addressable
+from actors.inbox import Inbox
 from actors.logs import log
-from actors.runtime import MAX_INBOX_MESSAGES, NEVER_DROPPED
 from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.messages import Readable, Tick
@@ -33,32 +33,40 @@ class ThreadInbox:
     def __init__(self, poller: Poller) -> None:
         self.actor_id = 0
         self.alive = True
-        self.dropped = 0
-        self.waiting = 0
         self.tick_pending = False
         """Whether a `Tick` is in the inbox. The actor sets its next deadline after it has handled that."""
         self.thread: pykka.ActorRef[ActorThread] | None = None
         """None until the actor is started."""
         self._poller = poller
         self._lock = threading.Lock()
+        self._inbox = Inbox()
+
+    @property
+    def waiting(self) -> int:
+        with self._lock:
+            return len(self._inbox)
+
+    @property
+    def dropped(self) -> int:
+        return self._inbox.dropped
 
     def tell(self, message: Message) -> None:
         if self.thread is None or not self.alive:
             return
         with self._lock:
-            if self.waiting >= MAX_INBOX_MESSAGES and not isinstance(message, NEVER_DROPPED):
-                self.dropped += 1
-                return
-            self.waiting += 1
-        with suppress(pykka.ActorDeadError):
-            self.thread.tell(message)
+            has_grown = self._inbox.put(message)
+        if has_grown:
+            # Pykka's own queue only wakes the thread, once for each message in the inbox.
+            with suppress(pykka.ActorDeadError):
+                self.thread.tell(None)
 
-    def dequeued(self, message: Message) -> None:
-        """The actor is about to handle this message."""
+    def take(self) -> Message:
+        """The next message, which the actor is about to handle."""
         with self._lock:
-            self.waiting -= 1
+            message = self._inbox.take()
         if isinstance(message, Tick):
             self.tick_pending = False
+        return message
 
     def arm(self, deadline: float | None) -> None:
         self._poller.arm(self, deadline)
@@ -78,12 +86,12 @@ class ActorThread(pykka.ThreadingActor):
         self._inbox = inbox
         self._poller = poller
 
-    def on_receive(self, message: Message) -> None:
+    def on_receive(self, _: None) -> None:
         inbox = self._inbox
         if not inbox.alive:
             # These messages came after the actor had ended, but before pykka ends the thread.
             return
-        inbox.dequeued(message)
+        message = inbox.take()
         self._actor.receive(message)
         if not inbox.alive:
             self.stop()

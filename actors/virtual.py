@@ -10,7 +10,6 @@ from __future__ import annotations
 import gc
 import itertools
 import math
-from collections import deque
 from collections.abc import Callable
 from dataclasses import fields, is_dataclass
 from hashlib import blake2b
@@ -19,7 +18,7 @@ from random import Random
 from typing import Any
 
 from actors.address import Address, Addressable
-from actors.runtime import MAX_INBOX_MESSAGES, NEVER_DROPPED
+from actors.inbox import Inbox
 from smeg.core import Message
 from smeg.messages import Tick
 
@@ -44,7 +43,6 @@ class VirtualInbox:
         "actor",
         "actor_id",
         "alive",
-        "dropped",
         "peak",
     )
 
@@ -52,7 +50,6 @@ class VirtualInbox:
         self.actor = actor
         self.actor_id = 0
         self.alive = True
-        self.dropped = 0
         self.peak = 0
         """The largest number of messages that ever waited."""
         self._host = host
@@ -62,22 +59,20 @@ class VirtualInbox:
         """When the runtime next calls `_fire` for this inbox, by the same clock."""
         self._scheduled = False
         """Whether this inbox is in the runtime's list of those that have messages."""
-        self._waiting: deque[Message] = deque()
+        self._waiting = Inbox()
 
     @property
     def waiting(self) -> int:
         return len(self._waiting)
 
+    @property
+    def dropped(self) -> int:
+        return self._waiting.dropped
+
     def tell(self, message: Message) -> None:
-        if not self.alive:
+        if not self.alive or not self._waiting.put(message):
             return
-        count = len(self._waiting)
-        if count >= MAX_INBOX_MESSAGES and not isinstance(message, NEVER_DROPPED):
-            self.dropped += 1
-            return
-        if count >= self.peak:
-            self.peak = count + 1
-        self._waiting.append(message)
+        self.peak = max(self.peak, len(self._waiting))
         if not self._scheduled and not self._host.stopped:
             self._scheduled = True
             self._host.runtime._ready.append(self)
@@ -119,7 +114,7 @@ class VirtualInbox:
     def step(self) -> None:
         """Let the actor handle one message."""
         if self.alive:
-            message = self._waiting.popleft()
+            message = self._waiting.take()
             if self._host.runtime.tracing:
                 self._host.runtime._add_to_trace(self._host.name, self.actor.name, message)
             self.actor.receive(message)

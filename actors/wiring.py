@@ -178,51 +178,70 @@ BY_CHANNEL: Mapping[m.Channel, ActorKind] = {
     m.Channel.WELCOME: ActorKind.MESH,
 }
 
-SNAPSHOTS = (
-    m.MembersChanged,
-    m.LivenessChanged,
-    m.FirstContact,
-    m.Watched,
-    m.DigestChanged,
-    m.RoleReason,
-    m.ReplicasCompared,
-    m.RoutesChanged,
-    m.TunnelsSeen,
-    m.PathsChanged,
-    m.TcpTunnels,
-    m.HostsReached,
-    m.MembersFoundAt,
-    m.LinesMeasured,
-    m.PathsMeasured,
-    m.PresharedWanted,
-    m.PresharedApplied,
-    m.PresharedKeys,
-    m.RouteProblems,
-    m.StaticClientsServed,
-    m.AnnexesChanged,
-    m.AuthorityChanged,
-    m.RulesEnforced,
-    m.AdvertisementsChanged,
-    m.OwnCertificates,
-    m.ForwardingNeeded,
-    m.FilterWanted,
-    m.OffersChecked,
-    m.ExitDnsServed,
-    m.UplinkChanged,
-    m.NetworksLost,
-    m.NamesServed,
-    m.ShortNamesDecided,
-    m.MetricsServed,
-    m.DeviceReady,
-    m.DeviceApplied,
-    m.DeviceWarned,
-    m.SupervisorReport,
-    m.MeshStarted,
-    m.GossipReady,
-    m.PortsOpened,
-    m.KeysOnlyHere,
+STATES = frozenset(
+    {
+        m.MembersChanged,
+        m.LivenessChanged,
+        m.FirstContact,
+        m.Watched,
+        m.DigestChanged,
+        m.RoleReason,
+        m.ReplicasCompared,
+        m.RoutesChanged,
+        m.TunnelsSeen,
+        m.PathsChanged,
+        m.TcpTunnels,
+        m.HostsReached,
+        m.MembersFoundAt,
+        m.LinesMeasured,
+        m.PathsMeasured,
+        m.PresharedWanted,
+        m.PresharedApplied,
+        m.PresharedKeys,
+        m.RouteProblems,
+        m.StaticClientsServed,
+        m.AnnexesChanged,
+        m.AuthorityChanged,
+        m.RulesEnforced,
+        m.AdvertisementsChanged,
+        m.OwnCertificates,
+        m.ForwardingNeeded,
+        m.FilterWanted,
+        m.OffersChecked,
+        m.ExitDnsServed,
+        m.UplinkChanged,
+        m.NetworksLost,
+        m.NamesServed,
+        m.ShortNamesDecided,
+        m.MetricsServed,
+        m.DeviceReady,
+        m.DeviceApplied,
+        m.DeviceWarned,
+        m.SupervisorReport,
+        m.MeshStarted,
+        m.GossipReady,
+        m.PortsOpened,
+        m.KeysOnlyHere,
+        m.GossipCounted,
+        m.EpochSeen,
+        m.DialBacksExpected,
+        m.AddressesFound,
+    }
 )
-"""Messages of which the sender keeps the newest. It sends them again to an actor that replaces another."""
+"""Messages that describe a state completely. An actor may emit one as often as it likes: it is sent if it differs from
+the last one of its kind, and again to an actor that replaces another. No inbox drops one (`inbox.py`)."""
+UNCOMPARED = frozenset(
+    {m.MembersChanged, m.AnnexesChanged, m.AuthorityChanged, m.DeviceApplied, m.DeviceReady, m.PathsChanged}
+)
+"""States that are sent whenever they are emitted. The first four grow with the mesh, so comparing them would cost too
+much. The other two are also news if they are equal, because the interface has been opened again."""
+
+StateKey = tuple[type[Message], str, str]
+
+
+def state_key(state: Message) -> StateKey:
+    """The kind of a state: its type, its mesh, and its `source` if several actors send this type."""
+    return type(state), getattr(state, "mesh", ""), getattr(state, "source", "")
 
 
 def short_name(slot: Slot) -> str:

@@ -30,8 +30,8 @@ class MembersChanged:
     own_verdict: str = "member"
     """Whether this node itself is a member, and if not, why: see `Verdict` in `smeg/membership/roster.py`."""
     gone: tuple[tuple[NodeKey, str], ...] = ()
-    """The members of the previous snapshot that are no longer members, each with the reason: `leave`, `evict`, or its
-    verdict."""
+    """The members that have gone since the receiver got the previous one of these messages, each with the reason:
+    `leave`, `evict`, or its verdict."""
     expired: frozenset[NodeKey] = frozenset()
     """Nodes whose certificates have expired. A node with a clock that is behind still treats them as members."""
     arrival: Arrival = Arrival.COMPLETE

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from actors.wiring import LISTENERS, SNAPSHOTS
+from actors.wiring import LISTENERS, STATES, UNCOMPARED
 
 ROOT = Path(__file__).parents[2]
 
@@ -17,5 +17,5 @@ def test_every_message_with_listeners_is_made_somewhere() -> None:
     assert {message.__name__ for message in LISTENERS} <= set(re.findall(r"(\w+)\(", code))
 
 
-def test_every_snapshot_has_listeners() -> None:
-    assert set(SNAPSHOTS) <= LISTENERS.keys()
+def test_every_state_has_listeners() -> None:
+    assert UNCOMPARED <= STATES <= LISTENERS.keys()

@@ -1,0 +1,66 @@
+"""The messages that wait for one actor. Both runtimes keep them in an `Inbox`.
+
+A state (`STATES` in `wiring.py`) is never dropped. A newer one replaces an older one of the same kind, unless another
+sort of message lies between the two. That message may depend on the older state, as a `Reply` does, or undo it, as
+`MeshStopped` does. So an actor gets its messages in the order in which they were sent, and handles each message that is
+no state with exactly the states that were sent before it.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import replace
+
+from actors.runtime import MAX_INBOX_MESSAGES, NEVER_DROPPED
+from actors.wiring import STATES, StateKey, state_key
+from smeg.core import Message
+from smeg.messages import MembersChanged
+
+
+class Inbox:
+    """It has no lock of its own."""
+
+    __slots__ = ("_newest_states", "_queue", "dropped")
+
+    def __init__(self) -> None:
+        self._queue: deque[Message] = deque()
+        self._newest_states: dict[StateKey, Message] = {}
+        """The states that came after everything in the queue, in their order. Only these can still be replaced."""
+        self.dropped = 0
+        """The number of messages for which there was no room."""
+
+    def __len__(self) -> int:
+        return len(self._queue) + len(self._newest_states)
+
+    def put(self, message: Message) -> bool:
+        """Returns whether one more message waits now."""
+        if type(message) in STATES:
+            key = state_key(message)
+            older = self._newest_states.pop(key, None)
+            self._newest_states[key] = message if older is None else _in_place_of(older, message)
+            return older is None
+        if len(self) >= MAX_INBOX_MESSAGES and not isinstance(message, NEVER_DROPPED):
+            self.dropped += 1
+            return False
+        if self._newest_states:
+            self._queue.extend(self._newest_states.values())
+            self._newest_states.clear()
+        self._queue.append(message)
+        return True
+
+    def take(self) -> Message:
+        """Remove the next message, and return it. There has to be one."""
+        if self._queue:
+            return self._queue.popleft()
+        return self._newest_states.pop(next(iter(self._newest_states)))
+
+    def clear(self) -> None:
+        self._queue.clear()
+        self._newest_states.clear()
+
+
+def _in_place_of(older: Message, newer: Message) -> Message:
+    """The state that replaces `older`. The receiver still has to learn why the members in that one are gone."""
+    if isinstance(newer, MembersChanged) and older.gone:
+        return replace(newer, gone=tuple(dict((*older.gone, *newer.gone)).items()))
+    return newer
