@@ -14,7 +14,7 @@ from scenarios.planned_runs import Run
 from scenarios.run import play
 from scenarios.script.reading import read
 from smeg.errors import LocalError
-from tests.measuring import beside, joiner, names, pairs, rules
+from tests.measuring import beside, costs, joiner, names, pairs, rules
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +41,7 @@ PARTS = {
     "idle": Part(partial(simulated, "idle"), 3000, 200),
     "joiner": Part(joiner.measure, 3000, 300),
     "beside": Part(beside.measure, 20, 5),
+    "costs": Part(costs.measure, 20, 5),
     "names": Part(names.measure, 3000, 300),
     "rules": Part(rules.measure, 3000, 300),
     "pairs": Part(pairs.measure, len(pairs.KINDS), 2),

@@ -56,8 +56,11 @@ def _measure(program: Program, hosts: Sequence[Host]) -> Figures:
     first, joiners = hosts[:-trials], hosts[-trials:]
     for host in first:
         program.start(host)
-    _wait_until(lambda: _pings_all(program, first[0], first[1:]), "the first hosts reach each other")
-    joins = [_join(program, host, hosts[: hosts.index(host)]) for host in joiners]
+    wait_until(lambda: pings_all(program, first[0], first[1:]), "the first hosts reach each other")
+    joins = []
+    for host in joiners:
+        time.sleep(PAUSE)
+        joins.append(seconds_to_join(program, host, hosts[: hosts.index(host)]))
     has_tunnels = bool(program.address(first[0]))
     if has_tunnels:
         yield "one more host starts, joins, and pings all", _median(joins)
@@ -67,13 +70,13 @@ def _measure(program: Program, hosts: Sequence[Host]) -> Figures:
         yield "one TCP connection", f"{speed(first[0], hosts[-1], program.address(hosts[-1]), TRANSFER):,.0f} Mbit/s"
     *living, killed = hosts
     program.daemons[killed].kill9()
-    yield "a daemon was killed, and all know it", _median([_seconds_until_known(program, killed, living)])
+    yield "a daemon was killed, and all know it", _median([seconds_until_known(program, killed, living)])
     detections: list[float] = []
     while len(detections) < trials and inf not in detections:
         time.sleep(PAUSE)
         cut_off = living.pop()
         cut_off.run(["ip", "link", "set", "eth0", "down"])
-        detections.append(_seconds_until_known(program, cut_off, living))
+        detections.append(seconds_until_known(program, cut_off, living))
     yield "a host was cut off, and all know it", _median(detections)
 
 
@@ -81,21 +84,20 @@ def _median(seconds: Sequence[float]) -> str:
     return f"over {PATIENCE:g} s" if inf in seconds else f"{statistics.median(seconds):.2f} s"
 
 
-def _join(program: Program, host: Host, others: Sequence[Host]) -> float:
+def seconds_to_join(program: Program, host: Host, others: Sequence[Host]) -> float:
     """Start the daemon of a host. Returns the seconds until all others have answered its pings."""
-    time.sleep(PAUSE)
     began = time.monotonic()
     program.start(host)
-    _wait_until(lambda: _pings_all(program, host, others), f"{host.name} reaches all")
+    wait_until(lambda: pings_all(program, host, others), f"{host.name} reaches all")
     return time.monotonic() - began
 
 
-def _pings_all(program: Program, host: Host, others: Sequence[Host]) -> bool:
+def pings_all(program: Program, host: Host, others: Sequence[Host]) -> bool:
     addresses = [address for other in others if (address := program.address(other))]
     return not addresses or host.run(PING_ALL, input="\n".join(addresses), check=False).returncode == 0
 
 
-def _wait_until(holds: Callable[[], bool], what: str) -> None:
+def wait_until(holds: Callable[[], bool], what: str) -> None:
     until = time.monotonic() + PATIENCE
     while not holds():
         if time.monotonic() > until:
@@ -104,17 +106,17 @@ def _wait_until(holds: Callable[[], bool], what: str) -> None:
 
 
 def _idle(program: Program, hosts: Sequence[Host]) -> Figures:
-    sent, used = sum(map(_sent, hosts)), sum(map(_processor_seconds, hosts))
+    sent, used = sum(map(sent_bytes, hosts)), sum(map(host_processor_seconds, hosts))
     time.sleep(IDLE)
     each = IDLE * len(hosts)
-    yield "sent by an idle host", f"{(sum(map(_sent, hosts)) - sent) / each:.0f} B/s"
-    share = 100 * (sum(map(_processor_seconds, hosts)) - used) / each
+    yield "sent by an idle host", f"{(sum(map(sent_bytes, hosts)) - sent) / each:.0f} B/s"
+    share = 100 * (sum(map(host_processor_seconds, hosts)) - used) / each
     yield "processor time of an idle host", f"{share:.2f} % of a core"
     memory = sum(resident_mib(program.daemons[host].pid) for host in hosts) / len(hosts)
     yield "memory of the daemon", f"{memory:.0f} MiB"
 
 
-def _seconds_until_known(program: Program, victim: Host, others: Sequence[Host]) -> float:
+def seconds_until_known(program: Program, victim: Host, others: Sequence[Host]) -> float:
     """How long it takes until all these hosts think the victim dead; `inf` if that does not happen."""
     began = time.monotonic()
     waiting = list(others)
@@ -127,13 +129,13 @@ def _seconds_until_known(program: Program, victim: Host, others: Sequence[Host])
     return inf if waiting else time.monotonic() - began
 
 
-def _sent(host: Host) -> int:
+def sent_bytes(host: Host) -> int:
     """The bytes that a host has sent so far."""
     line = next(line for line in host.counters("dev").splitlines() if line.strip().startswith("eth0:"))
     return int(line.partition(":")[2].split()[8])
 
 
-def _processor_seconds(host: Host) -> float:
+def host_processor_seconds(host: Host) -> float:
     """The processor seconds of all processes on a host so far. A tunnel may be a process of its own."""
     total = 0.0
     for process in Path("/proc").iterdir():
