@@ -1,14 +1,10 @@
 """Plays scripts of faults, in a simulated world or with real daemons in network namespaces.
 
-    script       the language of scripts
-    playing      carries out a script, and judges its expectations
-    simulated    thousands of nodes in virtual time
-    real         daemons with real WireGuard in network namespaces
-    reports      the HTML page of a run
-    searching    draws random scripts, and shrinks those that fail
+A user runs `smeg-scenario run leader-dies --report out`. `run.py` has `script` read the YAML text, and `playing` carry
+out its timeline on a stage: `simulated`, or `real` with `--world real`. It prints a verdict for each expectation, and
+`reports` makes a page of the run. If it has failed, `searching` can shrink the script.
 
-`run.py` is `smeg-scenario`, and `demo.py` is `make demo`. `docs/scenarios.md` is for users. `docs/simulator.md`
-explains the simulated world.
+`demo.py` is `make demo`. `docs/scenarios.md` is for users, and `docs/simulator.md` explains the simulated world.
 """
 
 from smeg import moved

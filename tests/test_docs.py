@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import re
 from importlib.util import find_spec
 from pathlib import Path
@@ -65,3 +66,12 @@ def test_every_file_module_and_test_that_is_named_exists(page: Path) -> None:
     named = {name for name in TEST.findall(code) if not exists(f"{name}.py")}
     missing += [name for name in sorted(named) if f"def {name}(" not in tests]
     assert missing == []
+
+
+FOLDERS = sorted(path.parent for top in ("smeg", "actors", "scenarios") for path in (ROOT / top).rglob("__init__.py"))
+
+
+@pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: str(folder.relative_to(ROOT)))
+def test_every_file_that_the_story_of_a_folder_names_exists(folder: Path) -> None:
+    story = ast.get_docstring(ast.parse((folder / "__init__.py").read_text())) or ""
+    assert [name for name in FILE.findall(story) if not (folder / name).exists() and not (ROOT / name).exists()] == []

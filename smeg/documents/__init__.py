@@ -1,6 +1,12 @@
-"""The documents that nodes sign, and how they are parsed. Parsing checks only form and size:
-`smeg/membership/ledger.py` decides whether a document counts.
+"""The documents that nodes sign, and how they are parsed.
 
-A document is a signature and a JSON object. It is stored and passed on as the exact bytes that came, so fields that
-this version does not know survive. `docs/tokens.md` and `docs/addresses.md` have formats with test vectors.
+A node changes its alias:
+
+1. `records.py` writes its record again, with a higher counter and the new profile (`profile.py`).
+2. `signing.py` signs the JSON object. From here on the document is stored and passed on as these exact bytes, so fields
+   that a version does not know survive.
+3. On each member, `verifier.py` parses the bytes and checks the signature. That proves only form, size and author.
+4. `smeg/membership/ledger.py` decides whether the record counts, by the author's certificates (`certificates.py`).
+
+`docs/tokens.md` and `docs/addresses.md` have formats with test vectors.
 """

@@ -1,5 +1,11 @@
 """The names of members, in DNS and in /etc/hosts. `docs/dns.md` has the rules.
 
-A member's name, alias and services are part of its signed record, which gossip brings to all members. On each of them,
-`actors/dns.py` and `actors/hosts.py` get the records in `MembersChanged`, and pass them to a `Zone`.
+A member takes the alias `web`, and a program on another one looks it up:
+
+1. The alias is part of the member's signed record. `actors/dns.py` gets it in `MembersChanged`, and updates its `Zone`
+   (`zone.py`).
+2. `dns_messages.py` decodes the query for `web.home.smeg`. The zone finds the mesh, and `index.py` the member.
+3. `web` alone leads there only if it meant nothing else on this host before (`short_names.py`).
+
+Where names are kept in /etc/hosts, `actors/hosts.py` has a zone, too, and `hosts_file.py` makes lines of it.
 """

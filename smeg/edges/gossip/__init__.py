@@ -1,9 +1,14 @@
 """The ZeroMQ sockets between nodes, and the rules about which keys may use them.
 
-Two sockets serve all meshes: one accepts connections, the other makes them. The Gossip actor (`actors/gossip.py`) polls
-both, and also answers libzmq's authentication requests (ZAP). So the list of members needs no lock.
+A node has a message for a member to which it has no connection. The cores know nothing of connections, so:
 
-The cores know nothing of connections. A message to a member without a connection makes this node dial the member, and
-waits for up to 5 s (`actors/outbox.py`). If nobody answers, the message is dropped and counted, and a later repair
-makes up for it.
+1. `actors/outbox.py` holds the message, and has `transport.py` dial the member's endpoints (`dialler.py`).
+2. At the other end, `listener.py` accepts the TCP connection. The CURVE handshake proves the caller's key, and `zap.py`
+   decides whether that key may connect.
+3. `sender.py` sends the message. If nobody has answered within 5 s, it is dropped and counted instead, and a later
+   repair makes up for it.
+4. The receiver checks its form (`frames.py`), and that this key may send so much on this channel (`message_filter.py`).
+
+Two sockets serve all meshes: one accepts connections, the other makes them. `routers.py` has their limits. The Gossip
+actor polls both, and also answers libzmq's authentication requests (ZAP). So the list of members needs no lock.
 """
