@@ -101,7 +101,7 @@ class Outbox:
                 self._transmit(curve, message)
 
     def hold_until(self, curve: bytes, until: float) -> None:
-        """A connection is being made, and may take until this time on a slow line. Hold its messages until then."""
+        """A connection is being made, and may take until this time on a slow link. Hold its messages until then."""
         if held := self._held.get(curve):
             held.until = max(held.until, until)
 

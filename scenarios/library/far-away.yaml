@@ -1,6 +1,6 @@
 # A host in an aircraft: whatever it says takes 0.75 s, one message in fifty is lost, and nobody has changed a setting for
 # it. It does not flap between dead and alive, and its death is noticed all the same.
-about: a host with 1.5 s there and back on a line that loses messages stays alive for everybody
+about: a host with a round-trip time of 1.5 s on a lossy link stays alive for everybody
 hosts:
   near: {count: rest}
   far: {count: 1, latency: 750 ms, loss: 2 %}

@@ -1,6 +1,6 @@
 # A branch office loses its uplink for some minutes. Inside, its hosts go on with each other; nothing is removed on
-# either side, and when the line is back they are one mesh again by themselves.
-about: a tenth of the hosts is cut off, and the line comes back
+# either side, and when the link is back they are one mesh again by themselves.
+about: a tenth of the hosts is cut off, and the link comes back
 hosts:
   peers: {count: rest}
 timeline:

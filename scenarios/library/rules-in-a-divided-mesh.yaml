@@ -1,6 +1,6 @@
 # An admin forbids everything while the mesh is divided. Hosts that are cut off keep the rules that they know, and get
 # the newest ones when the parts meet again.
-about: the rules of a divided mesh change
+about: the rules of a partitioned mesh change
 nodes: 20
 hosts:
   here: {count: rest}

@@ -81,7 +81,7 @@ class Observer(Protocol):
         prunes the members `pruned`."""
 
     def report_loop(self, path: tuple[str, ...]) -> None:
-        """A packet would go in a circle."""
+        """A packet would loop."""
 
     def noticed(self, host: str, what: str) -> None:
         """A daemon has reported a refusal or an alarm."""

@@ -21,7 +21,7 @@ FARTHEST = 0.4
 """Seconds in one direction. The handshake of a connection takes three and a half round trips, and may take 3 s at
 most."""
 TOO_FAR = f"daemons cannot dial hosts that are more than {FARTHEST:g} s away: a handshake has to end within 3 s"
-BY_PROGRAM = "this kernel has no netem: a program delays each frame instead, and takes processor time for it"
+BY_PROGRAM = "this kernel has no netem: a program delays each frame instead, and takes CPU time for it"
 NO_DROPS = "there is no nftables that drops at a switch: install nftables, or modprobe nft_meta_bridge"
 NO_CHANCE = "this kernel's nftables have no random numbers: modprobe nft_numgen"
 NO_DOUBLES = "this kernel has neither netem nor nftables' dup: modprobe sch_netem or nft_dup_netdev"
@@ -150,5 +150,5 @@ def _of_checks(script: Script) -> Iterator[Limit]:
                 why = "queues are looked at only twice a second"
                 yield Limit(one.line, "bounded: queues in between", why, False, one.about)
             case e.NoLoop():
-                why = "only packets that are sent can go in a circle, not all possible ones"
+                why = "only packets that are sent can loop, not all possible ones"
                 yield Limit(one.line, "no-loop: packets that nobody sends", why, False, one.about)

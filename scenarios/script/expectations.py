@@ -79,7 +79,7 @@ class NoLiveNodePruned:
 
 @dataclass(frozen=True, slots=True)
 class NoLoop:
-    """No packet goes in a circle, at any moment."""
+    """No packet loops, at any moment."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -59,7 +59,7 @@ class Process:
     memory: int = 0
     """Bytes in RAM."""
     cpu: float = 0.0
-    """Seconds of processor time."""
+    """Seconds of CPU time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,7 +197,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
         lambda daemon: daemon.status["uptime"],
     Family("smegmesh_resident_memory_bytes", "gauge", "Resident memory of the daemon.", "bytes"):
         lambda daemon: daemon.process.memory,
-    Family("smegmesh_cpu_seconds_total", "counter", "Processor time that the daemon has used.", "seconds"):
+    Family("smegmesh_cpu_seconds_total", "counter", "CPU time that the daemon has used.", "seconds"):
         lambda daemon: daemon.process.cpu,
     Family("smegmesh_healthy", "gauge", "1 while `status` shows no problem, else 0."):
         lambda daemon: daemon.status["healthy"],

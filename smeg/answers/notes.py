@@ -151,7 +151,7 @@ def _port_busy(view: MeshView) -> list[Problem]:
 
 
 def _udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:
-    """Notes if packets take the gossip connection because UDP is blocked, or lets only small packets through."""
+    """Notes if packets go over TCP because UDP is blocked, or lets only small packets through."""
     paths = PathReport(view, node).all() if view.tcp.all() else {}
     over_tcp = {key for key, path in paths.items() if path.kind == "tcp"}
     found = []

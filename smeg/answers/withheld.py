@@ -51,7 +51,7 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
             name = "this node" if node == own else view.display_name(node)
             message = f"{name} does not offer {first_few(offers)} in {view.name} at the moment: {reason}"
             where = "" if node == own else f"run `smeg-cli status` on {name}; "
-            notes.append(Problem(OFFER_WITHHELD, message, f"{where}the offer comes back by itself once that is mended"))
+            notes.append(Problem(OFFER_WITHHELD, message, f"{where}the offer comes back by itself once that is fixed"))
     return notes[:MAX_NOTES]
 
 

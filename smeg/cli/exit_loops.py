@@ -1,4 +1,4 @@
-"""Refuses to use or to offer an exit if traffic would then go round in a circle.
+"""Refuses to use or to offer an exit if traffic would then loop.
 
 The routing table never makes such a loop, but one of the exits would be left without a way out.
 """

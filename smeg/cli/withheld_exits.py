@@ -18,5 +18,5 @@ def refuse_withheld(known: Row, node: str | None) -> None:
     others = [row for row in withheld if row["state"] != "self"]
     if others and not working:
         name, reason = others[0]["name"], others[0]["reason"]
-        hint = f"run `smeg-cli status` on {name}, and this command again when that is mended"
+        hint = f"run `smeg-cli status` on {name}, and this command again when that is fixed"
         raise LocalError("no-exit", f"{name} does not offer its exit at the moment: {reason}", hint)

@@ -141,7 +141,7 @@ class FileConfig:
         "members find out whether they can reach this node.")] = "auto"
     metered: Annotated[bool, Key(
         _BOOLEAN,
-        "Whether this node's line is paid for by the byte. It is a client then, sends a few bytes a second while it is "
+        "Whether this node's link is paid for by the byte. It is a client then, sends a few bytes a second while it is "
         "idle, and notices failures later.")] = False
 
     # Gossip.

@@ -85,7 +85,7 @@ class MemberEndpoints:
         self._extra_endpoints: Mapping[NodeKey, tuple[Endpoint, ...]] = {}
         """The endpoints at which peers may be, beside those that they publish."""
         self.by_tcp: Mapping[NodeKey, Endpoint] = {}
-        """Members whose packets take the gossip connection, each with the local endpoint to which WireGuard sends
+        """Members whose packets go over TCP, each with the local endpoint to which WireGuard sends
         them."""
 
     # New information about the endpoints of members.

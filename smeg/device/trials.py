@@ -6,7 +6,7 @@ back. A handshake ends it. Until then the tunnel is restarted with each of the m
 a relay has only one endpoint, so its handshake is just repeated.
 
 Once the first attempt has failed, the tunnel counts as *silent*, and `smeg/paths` looks for another path. All timeouts
-here are for a fast line. On a slow line the slack is added (`smeg/model/slack.py`).
+here are for a fast link. On a slow link the slack is added (`smeg/model/slack.py`).
 """
 
 from __future__ import annotations
@@ -266,7 +266,7 @@ class EndpointTrials:
         return min((self._busy_poll_at, *due))
 
     def _due_at(self, key: bytes, trial: Trial) -> float:
-        """An attempt is later on a slow line, and later still at one of the two ends, so that handshakes do not
+        """An attempt is later on a slow link, and later still at one of the two ends, so that handshakes do not
         cross."""
         return trial.next_attempt_at + self._slack.of(key) * (2 if trial.has_higher_key else 1)
 

@@ -10,7 +10,7 @@ from smeg.errors import RemoteError
 BEAT_EVERY = 1.0
 """Seconds. More heartbeats would cost traffic, and find dead members no sooner: an observer pings a silent member."""
 METERED_EVERY = 60.0
-"""Seconds between two heartbeats of a client on a metered line, and between two pings to it."""
+"""Seconds between two heartbeats of a client on a metered link, and between two pings to it."""
 _BEAT = struct.Struct(">cQ8sII")
 BEAT_BYTES = _BEAT.size
 

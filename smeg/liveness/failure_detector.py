@@ -1,7 +1,7 @@
 """Pings silent members, suspects those that time out, and declares a member dead when enough of its observers agree.
 
 1. A member's heartbeats stop. Its observers ping it until its timeout is over (`probes`).
-2. Each observer that has got no answer suspects the member, unless its own line may be down (`local_health`). It sends
+2. Each observer that has got no answer suspects the member, unless its own link may be down (`local_health`). It sends
    the suspicion only to the other observers.
 3. It takes at least two of them, and half of all observers, to declare the member dead. Observers that died recently
    count towards that half, because they may have died with the member.

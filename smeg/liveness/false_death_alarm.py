@@ -1,4 +1,4 @@
-"""Raises an alarm if one member keeps reporting this node dead: the line between the two is bad, or the member lies.
+"""Raises an alarm if one member keeps reporting this node dead: their link is lossy, or the member is malicious.
 
 All members pass reports on, so only the first sender of each is counted. The alarm is for the user, and changes no
 member's state.

@@ -1,6 +1,6 @@
 """Flap damping: a member that has refuted several reports of its death gets time to refute the next one.
 
-Nearly every report of a death is true, so it usually applies at once. But a member with a bad line, or one about which
+Nearly every report of a death is true, so it usually applies at once. But a member with a bad link, or one about which
 another member lies, would lose packets with each false report. SWIM gives this time to every member.
 
 It does not matter who sends the reports, so no member is ever ignored. Times are monotonic seconds.

@@ -1,7 +1,7 @@
-"""Tests whether this node's own line works. If it does not, the silence of other members means nothing.
+"""Tests whether this node's own link works. If it does not, the silence of other members means nothing.
 
 An observer that misses a member also pings two others, the witnesses. It suspects nobody until these have answered for
-a while. A single answer proves nothing: the line may have come back just now, or the answer may be old.
+a while. A single answer proves nothing: the link may have come back just now, or the answer may be old.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from smeg.schedule import Schedule
 
 MAX_TIMEOUT = 12.0
 METERED_TIMEOUT = 4 * METERED_EVERY
-"""In seconds, for a client on a metered line and for the peers that it watches."""
+"""In seconds, for a client on a metered link and for the peers that it watches."""
 STALL_FACTOR = 1.5
 """The timeout of a member, as a multiple of the longest stall that it reports."""
 NEWCOMER_GRACE = 10.0
@@ -85,13 +85,13 @@ class Probes:
         return self._own in members.rings.observers(key, self._states.offline)[:PRIMARY_OBSERVERS]
 
     def is_metered(self, key: NodeKey) -> bool:
-        """Whether this node or the member is on a metered line, so that heartbeats between them are rare."""
+        """Whether this node or the member is on a metered link, so that heartbeats between them are rare."""
         return key in self._metered or self._own in self._metered
 
     def _timeout(self, key: NodeKey, stall: float = 0.0) -> float:
         if self.is_metered(key):
             return METERED_TIMEOUT
-        # Pings begin at half of the timeout, so the answer on a slow line has to fit into the other half.
+        # Pings begin at half of the timeout, so the answer on a slow link has to fit into the other half.
         return min(MAX_TIMEOUT, max(self._suspect_after, STALL_FACTOR * stall) + 2 * self.slack.of(key))
 
     # Signs of life.
@@ -146,7 +146,7 @@ class Probes:
         return member.is_primary and not member.timed_out and member.is_missed(now)
 
     def witnesses(self, pinged: list[NodeKey], now: float) -> list[NodeKey]:
-        """If a pinged member is missed: the members that were seen last. Their answers show that this node's own line
+        """If a pinged member is missed: the members that were seen last. Their answers show that this node's own link
         works."""
         if not any(self.watched[key].is_missed(now) for key in pinged):
             return []

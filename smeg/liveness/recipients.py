@@ -98,7 +98,7 @@ class Recipients:
         return self.without_metered(_distinct(self.own_clients, contacts))
 
     def without_metered(self, keys: Iterable[NodeKey]) -> list[NodeKey]:
-        """Leave out the own clients on metered lines. They get only state updates, and replies to their heartbeats."""
+        """Leave out the own clients on metered links. They get only state updates, and replies to their heartbeats."""
         return [key for key in keys if key not in self._metered_clients]
 
     def is_metered_client(self, key: NodeKey) -> bool:

@@ -30,7 +30,7 @@ FAN_OUT = 2
 """Peers to which each batch of answers is passed on."""
 MAX_EPOCH = 2**62
 MAX_JUMP = 2**32
-"""Epochs that one message may skip. No honest node skips so many, and a dishonest one cannot use up the numbers."""
+"""Epochs that one message may skip. No honest node skips so many, and a malicious one cannot use up the numbers."""
 EPOCHS_AT_ONCE = 4
 """Epochs of other nodes that this node enters in a burst."""
 EPOCHS_AN_INTERVAL = 2
@@ -257,7 +257,7 @@ class Refresh:
 
     def _were_spaced_out(self, oldest: int, newest: int) -> bool:
         """Whether at least half the usual time lay between the epochs. A node that returns sees several at once,
-        and a dishonest member may start them so fast that nobody can answer."""
+        and a malicious member may start them so fast that nobody can answer."""
         return self._seen_at[newest] - self._seen_at[oldest] >= (newest - oldest) * self.interval / 2
 
 

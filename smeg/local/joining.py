@@ -42,7 +42,7 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 
 ASK_TIMEOUT = 4.0
-"""Seconds that one contact has to answer, or more on a slow line."""
+"""Seconds that one contact has to answer, or more on a slow link."""
 ROUND_TRIPS = 6
 """Round trips from the start of a connection to the answer: four for the handshake, one for the hello, one for the
 question."""
@@ -51,7 +51,7 @@ REPEAT_AFTER = 1.0
 JOIN_GIVE_UP_AFTER = 20.0
 """Seconds until joining is given up."""
 LONGEST_JOIN = 50.0
-"""In seconds. On a slow line a contact gets more time to answer, up to this limit."""
+"""In seconds. On a slow link a contact gets more time to answer, up to this limit."""
 TRY_ANOTHER_CONTACT = frozenset({"not-a-member", "no-authority"})
 """Refusals after which another contact has to be asked."""
 

@@ -84,7 +84,7 @@ class MeshRules(Behaviour):
         checked = check_proposal(text, entities, meshes, rules_of(self._standing().setting))
         if checked.mistakes:
             lines = [f"line {line}: {message}" for line, message in checked.mistakes[:SHOWN_MISTAKES]]
-            raise LocalError("bad-rules", "\n".join(lines), "mend this; until then the present rules stay")
+            raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the present rules stay")
         return checked
 
     def _standing(self) -> Standing:

@@ -22,7 +22,7 @@ MAX_SAMPLES = 16
 """Members whose clocks are compared."""
 SAMPLE_LIFETIME_SECONDS = 3600.0
 IGNORED_ERROR = 3
-"""Seconds of a difference that rounding and a slow line can explain."""
+"""Seconds of a difference that rounding and a slow link can explain."""
 _BYTES = 8
 
 

@@ -6,7 +6,7 @@ month, each member reports in its record which of the next few members, in the o
 (`smeg/local/presence_reports.py`). A member is out when another one has reported it missing for a year.
 
 A date counts only as far as two nodes agree on it: the node that was seen, and the member that saw it. So one wrong
-clock, or one member that lies, can neither keep nor remove another member. Days are counted from 1970, and `wall` and
+clock, or one malicious member, can neither keep nor remove another member. Days are counted from 1970, and `wall` and
 `expires` are in seconds since 1970.
 """
 

@@ -19,7 +19,7 @@ class RoleSetting(StrEnum):
     PEER = "peer"
     CLIENT = "client"
     METERED = "metered"
-    """A client that sends next to nothing, because its line is paid for by the byte."""
+    """A client that sends next to nothing, because its link is paid for by the byte."""
 
     @property
     def is_client(self) -> bool:

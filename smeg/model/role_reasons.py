@@ -10,7 +10,7 @@ METERED = "metered"
 """This reason and `CHOSEN` are set by the node's user. The other reasons are the results of dial-back tests."""
 _REASONS = {
     CHOSEN: "its configuration says so",
-    METERED: "its line is metered",
+    METERED: "its link is metered",
     "tcp": "others cannot connect to its gossip port over TCP",
     "udp": "others cannot reach its WireGuard over UDP",
     "tcp+udp": "others cannot dial it",

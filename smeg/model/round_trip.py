@@ -1,4 +1,4 @@
-"""The round-trip time of a line, and how long to wait for an answer over it.
+"""The round-trip time of a link, and how long to wait for an answer over it.
 
 The estimate is that of TCP (RFC 6298), which the kernel keeps for every connection.
 """
@@ -30,4 +30,4 @@ class RoundTrip:
 
 
 UNKNOWN = RoundTrip()
-"""For a line that was not measured, or takes no time."""
+"""For a link that was not measured, or takes no time."""

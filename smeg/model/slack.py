@@ -1,4 +1,4 @@
-"""Why a slow line is not taken for dead: timeouts for a member grow by its *slack*, about its round-trip time.
+"""Why a slow link is not taken for dead: timeouts for a member grow by its *slack*, about its round-trip time.
 
 The kernel measures the round-trip time of every gossip connection (`round_trip.py`). The Gossip actor reports those of
 0.25 s or more as `LinesMeasured`. Each receiver puts them into a `Slack`, and adds `Slack.of` to its timeouts:
@@ -31,8 +31,8 @@ class Slack(Generic[Key]):
         self._least = UNKNOWN
 
     def learn(self, slow: Mapping[Key, RoundTrip], least: RoundTrip) -> None:
-        """`slow` has the round-trip times on slow lines, by key. `least` counts for all other members. It is zero
-        unless every measured line is slow, which means that this node's own line is."""
+        """`slow` has the round-trip times on slow links, by key. `least` counts for all other members. It is zero
+        unless every measured link is slow, which means that this node's own link is."""
         self._slow = slow
         self._least = least
 

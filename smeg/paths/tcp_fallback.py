@@ -1,4 +1,4 @@
-"""If UDP does not get through, the packets of a tunnel take the gossip connection, which is TCP.
+"""If UDP does not get through, the packets of a tunnel go over the TCP connection that gossip uses.
 
 That is slow, so it is done only if nothing else is left: no member answers this node by UDP, no relay to a peer was
 found for a long time, or only small packets get through to it.
@@ -35,7 +35,7 @@ PEERS_ASKED = 4
 REQUEST_TIMEOUT = 2.0
 """Seconds that they have to agree. The connection may have to be made first."""
 HANDSHAKE_TIMEOUT = 8.0
-"""Seconds that a tunnel has to shake hands, or to answer again after it fell silent."""
+"""Seconds that a tunnel has for a handshake, or to answer again after it fell silent."""
 NEXT_TUNNEL_AFTER = 5.0
 """Seconds between two tunnels by TCP, because the first may lead to all other members."""
 PAUSE = 5.0
@@ -124,7 +124,7 @@ class TcpFallback:
         return [self._context.send(key, self._context.agreement(message))]
 
     def _set_reason(self, key: NodeKey, small_packets_only: bool) -> None:
-        """Remember why the tunnel with this member takes the gossip connection."""
+        """Remember why the tunnel with this member goes over TCP."""
         if small_packets_only:
             self._small_packets_only.add(key)
         else:

@@ -5,7 +5,7 @@ route that crosses one of this node's own meshes is a loop, and is ignored. The 
 short ones, `_split_load` chooses for each part of the prefix, by the costs of `smeg.model.load_sharing`. But if several
 members have the prefix behind them, and no other node depends on the choice, all of these routes are returned.
 
-Packets never go in a circle, not even while a change spreads, as long as that takes less than `HOLD`. Each node
+Packets never loop, not even while a change spreads, as long as that takes less than `HOLD`. Each node
 has a *distance* to a prefix: the number of meshes that its route crosses. A node that sends to another node is always
 further away than that one. These rules keep this true:
 

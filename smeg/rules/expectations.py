@@ -51,7 +51,7 @@ def _findings(judge: Judge, rules: Rules, test: Test) -> Iterator[Finding]:
         shown = destination.address if other.kind is Kind.INTERNET and destination.address else other.name
         pair = f"tests: {one.name} to {shown}, {what}"
         if verdict.allowed and verdict.rule is None and not is_one_pair:
-            # No rule could mend this, and the test still says something about the other pairs.
+            # No rule could fix this, and the test still says something about the other pairs.
             if not warned:
                 yield Finding(test.line, f"{pair}: this pair is left out, because {verdict.reason}", fails=False)
             warned = True

@@ -20,7 +20,7 @@ SMALL = 64
 STEP = 20
 """Bytes between two sizes that are tried."""
 ANSWER_TIMEOUT = 1.0
-"""Seconds to wait for an answer. On a slow line it is twice the round-trip time."""
+"""Seconds to wait for an answer. On a slow link it is twice the round-trip time."""
 CONGESTED_RETRIES = 6
 """Retries before the size is lowered, if a round trip takes longer than `ANSWER_TIMEOUT`. The reason may be a full
 queue, which drops large packets and still has room for small ones."""

@@ -29,7 +29,7 @@ from smeg.tunnels.initiation import ENTROPY, answered, initiation
 MEMBERS_TESTED = 3
 """The number of peers that get a test packet when a tunnel falls silent."""
 ANSWER_TIMEOUT = 0.8
-"""Seconds without any answer after which UDP counts as blocked, on a fast line."""
+"""Seconds without any answer after which UDP counts as blocked, on a fast link."""
 NEW_FOR = 3.0
 """Seconds for which an interface is new. Only then does an unanswered first handshake mean that UDP is blocked: later
 it may be the other node that is new, and not ready yet."""

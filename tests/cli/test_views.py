@@ -82,7 +82,7 @@ def test_a_members_name_cannot_write_to_the_terminal(daemon: CannedDaemon) -> No
     shown = run(daemon, "members", "paris").stdout
     assert "\\x1b[2J\\u202eevil[red]\\n" in shown
     assert len(shown.splitlines()) == 2
-    own = {"role": "client", "role_reason": "its line is metered", "former_address": "fd00::3", "former_until": 1}
+    own = {"role": "client", "role_reason": "its link is metered", "former_address": "fd00::3", "former_until": 1}
     daemon.answers["members"] = {"members": [{**MEMBER, "name": "\x1b[2J\u202eevil[red]\n", **own}]}
     table, _, remarks = run(daemon, "members", "paris").stdout.partition("\n\n")
     assert len(table.splitlines()) == len(remarks.splitlines()) == 2

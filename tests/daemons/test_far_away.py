@@ -1,4 +1,4 @@
-"""Hosts on slow lines: packets take seconds, and none is lost."""
+"""Hosts on slow links: packets take seconds, and none is lost."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ MESH = "home"
 ONE_WAY = 0.75
 """In seconds, as to an aircraft."""
 QUEUED = 2.5
-"""Seconds there and back, through the full queue of a modem."""
+"""Seconds for a round trip through the full queue of a modem."""
 
 
 @pytest.mark.long

@@ -1,4 +1,4 @@
-"""A client on a metered line says so little that it may be silent for a while, and nobody misses it."""
+"""A client on a metered link says so little that it may be silent for a while, and nobody misses it."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def test_a_client_on_a_metered_line_may_be_silent_for_longer_than_another() -> N
     world.form()
     assert world.run(20.0, lambda: [*peer.members("demo").values()] == ["alive"] * 4)
     reasons = {row["name"]: row.get("role_reason") for row in peer.dashboard.members("demo")["members"]}
-    assert reasons[laptop.name] == "its line is metered"
+    assert reasons[laptop.name] == "its link is metered"
     for host in (laptop, desk):
         host.stall(60.0)
     assert world.run(20.0, lambda: peer.members("demo")[desk.name] != "alive")

@@ -128,8 +128,8 @@ def test_only_suspicions_of_observers_count() -> None:
 def test_it_takes_two_observers_and_four_of_eight_with_those_that_died_recently(
     suspecting: int, dead: int, dead_for: float, is_pruned: bool
 ) -> None:
-    """`suspecting`: the number besides this node. Without the quorum, a few bad lines would count as a death. If dead
-    observers did not count, many deaths at once would hide one another. If they counted for ever, two bad lines would
+    """`suspecting`: the number besides this node. Without the quorum, a few bad links would count as a death. If dead
+    observers did not count, many deaths at once would hide one another. If they counted for ever, two bad links would
     be enough in a mesh where many members have died once."""
     observer = Observer()
     observer.die(OTHERS[len(OTHERS) - dead :])
@@ -203,7 +203,7 @@ def cut_off(known: Members) -> OneCore:
 
 
 def test_one_of_two_peers_that_hears_no_client_either_does_not_prune_the_other() -> None:
-    """Its own line must be down, and no second observer could prevent the mistake."""
+    """Its own link must be down, and no second observer could prevent the mistake."""
     known = members(2, 2)
     assert known.rings.peers[1] not in cut_off(known).pruned
 
@@ -213,7 +213,7 @@ def test_a_node_that_hears_nobody_suspects_nobody() -> None:
 
 
 def test_a_refused_connection_counts_although_the_node_hears_nobody() -> None:
-    """Two of three daemons are killed. The refusals of their hosts prove that this node's own line works."""
+    """Two of three daemons are killed. The refusals of their hosts prove that this node's own link works."""
     known = members(3)
     node = cut_off(known)
     _, *others = known

@@ -1,4 +1,4 @@
-"""A node whose own line may be bad suspects nobody until other members have answered it for a while."""
+"""A node whose own link may be bad suspects nobody until other members have answered it for a while."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.liveness.observing import KNOWN, OWN, SUBJECT, TIMEOUT, Observer
 
 
 def line_works_at(*answered: float) -> list[float]:
-    """The times, in tenths of a second, at which a node considers its own line good. `answered`: when it gets
+    """The times, in tenths of a second, at which a node considers its own link good. `answered`: when it gets
     answers."""
     line, found = LocalHealth(), []
     for tenth in range(100):

@@ -1,4 +1,4 @@
-"""Clients on metered lines: they send and receive very little, are not thought dead for it, and still learn of
+"""Clients on metered links: they send and receive very little, are not thought dead for it, and still learn of
 deaths."""
 
 from __future__ import annotations

@@ -105,7 +105,7 @@ def test_a_member_of_an_older_release_stays_as_long_as_others_see_it() -> None:
 
 
 def test_members_that_were_forgotten_while_an_admin_was_there_cannot_vouch_for_each_other() -> None:
-    """They come back with a modified program, and claim that they were always there."""
+    """They are malicious: they come back, and claim that they were always there."""
     one, other = MEMBERS[1], MEMBERS[2]
     admin = MESH.founder("admin", 1)
     honest = [node for node in MEMBERS if node not in (one, other)]

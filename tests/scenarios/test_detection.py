@@ -17,7 +17,7 @@ hosts:
   peers: {count: 14}
   clients: {count: 4, role: client}
 timeline:
-  - {loss: 5 %, as: bad-line}
+  - {loss: 5 %, as: bad-link}
   - {clock: {hosts: 7 of peers, drift: 1.01}, as: fast-clocks}
   - {power-off: 3 of peers, wait: 60 s, as: crash}
   - {start: of crash, wait: 20 s, as: return}

@@ -144,11 +144,11 @@ def test_others_are_asked_again_if_another_tunnel_has_fallen_silent_meanwhile() 
     assert node.poll([SILENT, ANOTHER], 10.0) == {}, "there is no news"
 
 
-# Members whose packets take the gossip connection.
+# Members whose packets go over TCP.
 
 
 def times(node: Node, since: float, until: float) -> list[float]:
-    """When the member whose packets take the gossip connection is asked."""
+    """When the member whose packets go over TCP is asked."""
     polls = (since + number / 2 for number in range(int(2 * (until - since))))
     return [now for now in polls if OTHERS[0] in node.poll((), now)]
 

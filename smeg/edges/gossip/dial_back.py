@@ -27,7 +27,7 @@ from smeg.schedule import Schedule
 from smeg.tunnels.initiation import ENTROPY, answered, initiation
 
 MIN_TIMEOUT = 2.0
-"""Seconds for an attempt. On a slow line it has as long as a handshake takes, up to `MAX_TIMEOUT`."""
+"""Seconds for an attempt. On a slow link it has as long as a handshake takes, up to `MAX_TIMEOUT`."""
 MAX_TIMEOUT = 25.0
 EXCHANGES = HANDSHAKE + 1
 """Round trips until the node at the other end has proved its key. One of them is for the TCP connection."""

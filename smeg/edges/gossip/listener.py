@@ -27,7 +27,7 @@ from smeg.schedule import Schedule
 ANY = "*"
 SEGMENT = 1220
 """Bytes of TCP data in one packet, in both directions. Such packets fit through every link that carries IPv6. Some
-links silently drop larger ones, and then a connection would stand still until each side thinks that the other is
+links silently drop larger ones, and then a connection would stall until each side thinks that the other is
 dead."""
 SILENT_FLOOD = "silent-connections"
 """The code of the alarm that one address holds too many silent connections."""

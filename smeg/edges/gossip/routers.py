@@ -70,27 +70,27 @@ class Limits:
     stranger_seconds: float = 60.0
     """A connection on which no member has sent a message is cut after this time."""
     silent: float = 5.0
-    """A connection on which nothing has arrived is cut after this time, or later on a slow line
+    """A connection on which nothing has arrived is cut after this time, or later on a slow link
     (`first_message_timeout`)."""
     max_silent_per_address: int = 256
     """Silent connections that one address may hold. Above this number its oldest is cut."""
     max_undelivered: int = 8 * 1024 * 1024
     """Bytes that may arrive on one connection beyond those that were delivered and those that fit into its queue."""
     handshake: float = 3.0
-    """Time for a handshake that this node begins. On a slow line it has more (`handshake_timeout`)."""
+    """Time for a handshake that this node begins. On a slow link it has more (`handshake_timeout`)."""
     longest_handshake: float = 30.0
-    """The most time that any handshake has, however slow the line seems to be."""
+    """The most time that any handshake has, however slow the link seems to be."""
     keepalive: float = 120.0
     """Time without any data after which the kernel sends a keepalive probe. The node that was dialled waits
     `INBOUND_KEEPALIVE_FACTOR` times as long, because one of the two is enough."""
     unacknowledged: float = 15.0
-    """A connection is dead if the other host has not acknowledged sent data for this time. On a slow line it has
+    """A connection is dead if the other host has not acknowledged sent data for this time. On a slow link it has
     longer."""
     connect: float = 2.0
     """Time in which a host has to answer at all. It has twice the time when none of the endpoints has answered, and
-    more if its line is known to be slow."""
+    more if its link is known to be slow."""
     answer: float = 5.0
-    """Time in which an endpoint has to answer a hello before the next one is tried. On a slow line it has more
+    """Time in which an endpoint has to answer a hello before the next one is tried. On a slow link it has more
     (`handshake_timeout`)."""
     retry_first: float = 0.1
     retry_max: float = 30.0
@@ -165,7 +165,7 @@ def set_keepalive(socket: zmq.Socket[bytes], limits: Limits) -> None:
     socket.setsockopt(zmq.TCP_KEEPALIVE, 1)
     socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, round(limits.keepalive))
     socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, max(1, round(limits.unacknowledged / 2)))
-    # This option also counts while a connection is being made, when nothing is known of the line yet.
+    # This option also counts while a connection is being made, when nothing is known of the link yet.
     socket.setsockopt(zmq.TCP_MAXRT, milliseconds(max(limits.unacknowledged, UNMEASURED_TIMEOUT)))
 
 

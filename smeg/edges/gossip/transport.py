@@ -233,7 +233,7 @@ class Transport:
 
     def lines(self) -> dict[bytes, RoundTrip]:
         """The current round-trip time to each key that has a connection. Of two connections, the slower one counts:
-        the other may have been idle since the line became slow."""
+        the other may have been idle since the link became slow."""
         lines = (*self._listener.connections.lines(), *self._dialler.lines())
         return dict(sorted(lines, key=lambda line: line[1].smoothed))
 
