@@ -43,7 +43,7 @@ def is_module(name: str) -> bool:
         return bool(parent) and hasattr(__import__(parent, fromlist=[last]), last)
 
 
-@every_page
+@pytest.mark.parametrize("page", [*PAGES, ROOT / "CHANGELOG.md"], ids=lambda page: page.name)
 def test_every_link_leads_to_a_page_and_a_heading(page: Path) -> None:
     lost = []
     for link in LINK.findall(FENCED.sub("", page.read_text())):
