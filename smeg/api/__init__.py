@@ -1,5 +1,10 @@
 """`smeg-api`: a REST API and a web page, in a separate process without privileges. `docs/api.md` is for users.
 
-An operation sends a request to the daemon over the control socket, and returns the daemon's answer. Where a command of
-`smeg-cli` takes several requests, its operation calls the same function in `smeg/cli/`.
+A script asks for `GET /api/v2/meshes/home/members`:
+
+1. `serving.py` accepts the connection, and `guard.py` checks host, origin, token, size and rate.
+2. `app.py` leads to the operation, which sends a request over the daemon's control socket (`daemon.py`).
+3. The daemon's answer is returned as JSON. An error keeps its code, and gets an HTTP status.
+
+The web page in `page/` uses the same operations.
 """

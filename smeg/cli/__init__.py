@@ -1,1 +1,9 @@
-"""`smeg-cli`: sends requests to the daemon over the control socket, and shows the results."""
+"""`smeg-cli`: sends requests to the daemon over the control socket, and shows the results.
+
+A user types `smeg-cli members home`:
+
+1. `main.py` imports only the module of that command (`on_demand.py`), so that the program starts quickly.
+2. `members.py` sends the request with the shared options (`settings.py`). It prints the answer as a table
+   (`tables.py`), or unchanged with `--json`.
+3. If the daemon knows no such mesh, `program.py` prints the error with its hint, and ends with status 1.
+"""

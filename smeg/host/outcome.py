@@ -20,7 +20,7 @@ from smeg.model.openings import PACKET_FILTER, Opening
 from smeg.routing.problems import EXIT_GONE, IPV4_CLASH
 
 EXIT_OPEN = "exit-open"
-"""The code of the problem that traffic can leave beside the exit."""
+"""The code of the problem that traffic can bypass the exit."""
 EXIT_STAYS = "exit-stays"
 UNTRANSLATED = "exit-untranslated"
 """The code of the problem that members get no answers from what this host offers."""
@@ -95,7 +95,7 @@ class Outcome:
         if applied.is_still_kept_in:
             yield Problem(EXIT_STAYS, f"the rules of the exit stay: {error}", nftables_hint(error))
         if self.layout.keeps_in and error:
-            message = f"internet traffic can leave beside the exit, because nftables did not accept rules: {error}"
+            message = f"internet traffic can bypass the exit, because nftables did not accept rules: {error}"
             yield Problem(EXIT_OPEN, message, nftables_hint(error))
         if problem := applied.boot_problem:
             yield Problem(

@@ -9,7 +9,7 @@
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
 | 6. filter | `_filter`: who may pass through this host. Then `rules_filter.py`: the rules of each mesh. | the same |
 | 7. translate | `_translate_sources` | the same |
-| 8. keep in | `_keep_in`: nothing leaves beside the exit. | the same |
+| 8. keep in | `_keep_in`: nothing bypasses the exit. | the same |
 
 The functions in this file write the chains of the table `TABLE`. `layout.py` defines the sets that they name, such as
 `@near`. Three more things are on a host:

@@ -88,7 +88,7 @@ class RoutePolicy:
     or_direct: bool = False
     """Whether traffic may leave directly while there is no exit."""
     local_names: bool = False
-    """Whether queries to the local network's DNS server leave beside the exit."""
+    """Whether queries to the local network's DNS server bypass the exit."""
     awaits_host: bool = False
     """Whether a new offer is advertised only after `OffersChecked` has said that the host is set up for it."""
 

@@ -113,7 +113,7 @@ class TcpFallback:
         return [context.send(message.to, message) for message in messages]
 
     def handle_request(self, message: PathMessage, sender: NodeKey) -> list[Message]:
-        """Another node asks for its packets to this one to take the gossip connection."""
+        """Another node asks for its packets to this one to go over TCP."""
         key = message.author
         if sender != key or (key in self._requests and self._context.own < key):
             # Both ends ask at once. The request of the lower key counts.

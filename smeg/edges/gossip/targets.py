@@ -82,7 +82,7 @@ class Target:
 
     def connect_timeout(self, limits: Limits) -> float:
         """Seconds in which a host has to answer at all. It has twice as long when all endpoints were tried, because the
-        line may be slow."""
+        link may be slow."""
         tried_all = self.failures >= len(self.endpoints)
         return max(limits.connect * (2 if tried_all else 1), self.line.time_for(1))
 
