@@ -67,9 +67,9 @@ class DnsActor(Actor):
         self._unusable: dict[IPv4Address | IPv6Address, Problem] = {}
         self._retry_at: float | None = None
         self._expiry_at: float | None = None
-        self._version = 0
-        self._last_report: m.NamesServed | None = None
-        self._reported_at = 0.0
+        self._counts = 0, 0
+        """The queries that were asked and dropped, as `status` shows them."""
+        self._count_at = 0.0
 
     def begin(self, now: float) -> Iterable[Message]:
         self._listen(now)
@@ -163,14 +163,7 @@ class DnsActor(Actor):
         endpoints = tuple(server.endpoint for server in self._servers.values())
         problems = (*self._unusable.values(), *(self._resolved.problems if self._resolved is not None else ()))
         zones = tuple(zone for mesh in self._zone.started() for zone in self._zones(mesh))
-        last = self._last_report
-        if last is not None and (last.endpoints, last.problems, last.zones) == (endpoints, problems, zones):
-            has_new_queries = last.asked != self._responder.asked
-            if not (has_new_queries and schedule.is_due(self._reported_at + REPORT_INTERVAL)):
-                return []
-        self._version += 1
-        self._reported_at = schedule.now
-        self._last_report = m.NamesServed(
-            self._version, endpoints, self._responder.asked, self._responder.dropped, problems, zones
-        )
-        return [self._last_report]
+        counts = self._responder.asked, self._responder.dropped
+        if counts != self._counts and schedule.is_due(self._count_at):
+            self._counts, self._count_at = counts, schedule.now + REPORT_INTERVAL
+        return [m.NamesServed(endpoints, *self._counts, problems, zones)]

@@ -81,7 +81,6 @@ class ExitDnsActor(Actor):
         self._allowance = TokenBuckets(RATE_OF_USER, BURST_OF_USER, TokenBucket(RATE, BURST), _MAX_USERS)
         self._pending: Counter[Address] = Counter()
         self._check_at = 0.0
-        self._reported: m.ExitDnsServed | None = None
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
@@ -109,11 +108,7 @@ class ExitDnsActor(Actor):
         if not schedule.is_due(self._check_at):
             return []
         self._check_at = schedule.now + CHECK_INTERVAL
-        report = self._listen()
-        if report == self._reported:
-            return []
-        self._reported = report
-        return [report]
+        return [self._listen()]
 
     def close(self) -> None:
         self.address.watch(())

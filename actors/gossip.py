@@ -49,7 +49,7 @@ from smeg.schedule import Schedule
 COUNT_EVERY = 2.0
 """Seconds between two reports of the counters."""
 MEASURE_EVERY = 1.0
-"""Seconds between two measurements of the round-trip times of all connections. An upload makes a line slow at once, and
+"""Seconds between two measurements of the round-trip times of all connections. An upload makes a link slow at once, and
 the other actors have to know that before they give up its tunnel."""
 MAX_TIMER_DELAY = 0.05
 """Seconds for which waiting messages may delay `act`."""
@@ -99,7 +99,7 @@ class GossipActor(Actor):
         """None until `begin` has opened the sockets."""
         self._dial_backs = DialBacks(keys.curve)
         self._tunnels = TunnelSockets(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
-        self._reached_hosts: dict[str, m.HostsReached] = {}
+        self._reached_hosts: dict[str, frozenset[str]] = {}
         """The hosts at which other nodes were reached, by mesh."""
         self._addresses = OwnAddresses(self._switchboard, runtime.now())
         self._listen_problem = ""
@@ -166,7 +166,6 @@ class GossipActor(Actor):
             case m.MeshStopped(mesh):
                 self._switchboard.mesh_stopped(mesh)
                 self._watched.mesh_stopped(mesh)
-                self._lines.mesh_stopped(mesh)
                 self.transport.admit(self._switchboard.curves)
                 self._tunnels.stop(mesh)
                 self._reached_hosts.pop(mesh, None)
@@ -203,7 +202,7 @@ class GossipActor(Actor):
                 self.transport.moved(curve, resolved, now)
 
     def _update_keepalive(self, now: float) -> None:
-        """A client has to notice soon when a NAT has forgotten its connections, unless its line is metered."""
+        """A client has to notice soon when a NAT has forgotten its connections, unless its link is metered."""
         is_client = self._switchboard.is_client(self._own)
         if is_client is None:
             return
@@ -346,10 +345,10 @@ class GossipActor(Actor):
     def _remember_host(self, curve: bytes, endpoint: Endpoint) -> Iterable[Message]:
         """Remember the host at which a node was reached. WireGuard will look for the node there first."""
         for mesh in self._switchboard.meshes_of(curve):
-            before = self._reached_hosts.get(mesh, m.HostsReached(mesh, 0, frozenset()))
-            if endpoint.host not in before.hosts and len(before.hosts) < MAX_HOSTS:
-                self._reached_hosts[mesh] = m.HostsReached(mesh, before.version + 1, before.hosts | {endpoint.host})
-                yield self._reached_hosts[mesh]
+            before = self._reached_hosts.get(mesh, frozenset())
+            if endpoint.host not in before and len(before) < MAX_HOSTS:
+                self._reached_hosts[mesh] = before | {endpoint.host}
+                yield m.HostsReached(mesh, self._reached_hosts[mesh])
 
     def _connect_failed(self, event: ConnectFailed, now: float) -> Iterable[Message]:
         """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""

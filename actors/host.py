@@ -80,7 +80,6 @@ class HostActor(Actor):
         self._new_filters: set[str] = set()
         self._without_table: set[str] = set()
         """The interfaces that are gone, and whose table for the rules was removed."""
-        self._sent: dict[tuple[type[Message], str], Message] = {}
         self._reported: dict[str, Problem] = {}
         self._waiting: list[tuple[m.Request, float]] = []
         """The commands that wait for a reply, and when they came."""
@@ -104,10 +103,8 @@ class HostActor(Actor):
             case m.FilterWanted(mesh):
                 self._filters[mesh] = message
                 self._new_filters.add(mesh)
-                self._sent.pop((m.FilterLoaded, mesh), None)
             case m.MeshStopped(mesh):
                 self._filters.pop(mesh, None)
-                self._sent = {key: each for key, each in self._sent.items() if key[1] != mesh}
         self._meshes.handle(message)
         return []
 
@@ -195,7 +192,7 @@ class HostActor(Actor):
             error = self._keeper.tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
             if wanted.filter is not None:
                 instead = instead_of_rules(wanted.interface) if error else Instead.OPEN
-                yield from self._if_new(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, instead))
+                yield m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, instead)
         self._new_filters.clear()
 
     def _log_setting(self, name: str, before: str, value: str, is_repair: bool) -> None:
@@ -207,17 +204,11 @@ class HostActor(Actor):
 
     # Telling the others.
 
-    def _if_new(self, message: m.FilterLoaded | m.OffersChecked) -> Iterator[Message]:
-        if self._sent.get((type(message), message.mesh)) != message:
-            self._sent[type(message), message.mesh] = message
-            yield message
-
     def _report(self, schedule: Schedule) -> Iterator[Message]:
         """Report the offers that were checked, and the problems that are new or solved."""
         problems: dict[str, Problem] = {}
         if self._outcome is not None:
-            for checked, _ in self._outcome.offers:
-                yield from self._if_new(checked)
+            yield from (checked for checked, _ in self._outcome.offers)
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
         blocked = self._meshes.blocked_problem()
         if blocked is not None and (self._meshes.last_exit or schedule.now >= self._startup_ends):

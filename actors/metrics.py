@@ -33,7 +33,6 @@ class MetricsActor(Actor):
         self._open_at = 0.0
         self._page_deadline: float | None = None
         """Set while Control is making a page."""
-        self._version = 0
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if self._server is None:
@@ -64,12 +63,11 @@ class MetricsActor(Actor):
             self._server.close()
 
     def _open(self, now: float) -> Iterable[Message]:
-        self._version += 1
         try:
             self._server = MetricsServer(*self._bind)
         except LocalError as error:
             self._open_at = now + RETRY_INTERVAL
-            return [m.MetricsServed(self._version, "", error.problem)]
+            return [m.MetricsServed("", error.problem)]
         self.address.watch((self._server.descriptor,))
         self.runtime.log("info", "metrics are served", at=self._server.endpoint)
-        return [m.MetricsServed(self._version, self._server.endpoint)]
+        return [m.MetricsServed(self._server.endpoint)]

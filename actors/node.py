@@ -77,7 +77,6 @@ class Node(Actor):
         limits their number."""
         self._stop: StagedStop | None = None
         """Set while the daemon is ending."""
-        self._last_report = m.SupervisorReport(0, ())
 
     def open(self) -> None:
         """Start the daemon. Like every actor, this one begins when it gets its first directory."""
@@ -148,7 +147,7 @@ class Node(Actor):
         return []
 
     def _publish_state(self, now: float) -> list[Message]:
-        """Send a new directory to all actors if other actors run now. Returns the report for `status` if it is new."""
+        """Send a new directory to all actors if other actors run now. Returns the report for `status`."""
         assert self._directory is not None, "this actor has begun"
         running = self._supervisor.running()
         slots = {**running, (ActorKind.NODE, ""): self.address}
@@ -157,11 +156,7 @@ class Node(Actor):
             self._use_directory(directory, now)
             for address in running.values():
                 address.tell(directory)
-        actors, problems = self._supervisor.states(), self._problems.all()
-        if (actors, problems) == (self._last_report.actors, self._last_report.problems):
-            return []
-        self._last_report = m.SupervisorReport(self._last_report.version + 1, actors, problems)
-        return [self._last_report]
+        return [m.SupervisorReport(self._supervisor.states(), self._problems.all())]
 
     # Starting.
 

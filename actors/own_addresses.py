@@ -29,7 +29,6 @@ class OwnAddresses:
         self.local = local_addresses()
         self.refresh_at = now + REFRESH_EVERY
         self._reported: tuple[tuple[str, ...], tuple[str, ...]] = self.local, ()
-        self._version = 0
         switchboard.is_near = read_local_networks().is_on_link
 
     def check_kernel(self, now: float) -> None:
@@ -58,8 +57,7 @@ class OwnAddresses:
         if found == self._reported:
             return []
         self._reported = found
-        self._version += 1
-        return [m.AddressesFound(self._version, *found)]
+        return [m.AddressesFound(*found)]
 
     def ask_another(self) -> bool:
         """Whether to dial one more member, because the dialled ones do not agree on the address of this host."""

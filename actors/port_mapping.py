@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from math import inf
@@ -48,12 +48,9 @@ class PortMappingActor(Actor):
         self._gossip: OwnPort | None = None
         self._tunnels: dict[str, OwnPort] = {}
         """The UDP ports of the tunnels, by mesh."""
-        self._published: dict[str, tuple[Endpoint, Endpoint] | None] = {}
-        """The endpoints of gossip and of the tunnels, by mesh. None if the ports are not open."""
         self._request_at = inf
         self._is_waiting = False
         self._backoff = Backoff(None, FIRST_RETRY, LONGEST_RETRY, inf)
-        self._version = 0
         self._problem: Problem | None = None
 
     def begin(self, now: float) -> Iterable[Message]:
@@ -69,7 +66,6 @@ class PortMappingActor(Actor):
                 self._tunnels[message.mesh] = ("UDP", message.listen_port)
             case m.MeshStopped():
                 self._tunnels.pop(message.mesh, None)
-                self._published.pop(message.mesh, None)
             case m.Readable():
                 if self._announcements is None or not discard_waiting(self._announcements):
                     return []
@@ -112,26 +108,16 @@ class PortMappingActor(Actor):
             opened = answer.call.result()
         except LocalError as error:
             self._request_at = min(self._request_at, now + self._backoff.failed(now))
-            return [*self._publish(dict.fromkeys(self._tunnels)), *self._report(error.problem)]
+            return [*(m.PortsOpened(mesh, None) for mesh in self._tunnels), *self._report(error.problem)]
         self._backoff.succeeded()
         self._request_at = min(self._request_at, now + self._mappings.seconds_until_check())
         # A port that has been wanted only since the router was asked is missing. The next request has it.
-        endpoints = {
-            mesh: (opened[self._gossip], opened[port])
+        out = [
+            m.PortsOpened(mesh, (opened[self._gossip], opened[port]))
             for mesh, port in self._tunnels.items()
             if self._gossip in opened and port in opened
-        }
-        return [*self._publish(endpoints), *self._report(None)]
-
-    def _publish(self, endpoints: Mapping[str, tuple[Endpoint, Endpoint] | None]) -> list[Message]:
-        """Send each mesh its endpoints, if they have changed."""
-        out: list[Message] = []
-        for mesh, of_mesh in endpoints.items():
-            if mesh not in self._published or self._published[mesh] != of_mesh:
-                self._published[mesh] = of_mesh
-                self._version += 1
-                out.append(m.PortsOpened(mesh, self._version, of_mesh))
-        return out
+        ]
+        return [*out, *self._report(None)]
 
     def _report(self, problem: Problem | None) -> list[Message]:
         """Raise the alarm at the first failure, and end it at the next success."""

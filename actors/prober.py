@@ -45,7 +45,6 @@ class ProberActor(Actor):
         self._networks = frozenset(networks)
         self._offered = OfferedNetworks(self._networks)
         self._check_at = 0.0 if self._networks else None
-        self._version = 0
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         return []
@@ -74,19 +73,17 @@ class ProberActor(Actor):
         self._check_at = now + max(EVERY, PAUSE_FACTOR * (self.runtime.now() - now))
         if not changed:
             return []
-        self._version += 1
         lost = self._offered.lost
         if lost != before:
             without = " ".join(map(str, sorted(lost))) or "none"
             self.runtime.log("warning" if lost else "info", "networks without a route", networks=without)
-        return [m.NetworksLost(self._version, lost)]
+        return [m.NetworksLost(lost)]
 
     def _end_probe(self, probe: TcpProbe, now: float) -> list[Message]:
         probe.close()
         self._probe = None
         if not self._probing.record(probe.reached, now):
             return []
-        self._version += 1
         reached = self._probing.reached is True
         self.runtime.log("info" if reached else "warning", "uplink", reached=reached)
-        return [m.UplinkChanged(self._version, reached)]
+        return [m.UplinkChanged(reached)]

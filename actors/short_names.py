@@ -28,7 +28,6 @@ class ShortNameKeeper:
             actor.runtime.log("warning", "the meanings of short names are lost", problem=str(error.problem))
         self._meanings = Meanings(self._saved, overrules_resolver)
         self._unsaved: Problem | None = None
-        self._reported = m.ShortNamesDecided(0, self._source, ())
         self.awaits_resolver = False
         """Whether the last decision left out a new name because its lookup is still running."""
 
@@ -45,13 +44,8 @@ class ShortNameKeeper:
         return decision
 
     def report(self, clashes: Iterable[m.ShortNameClash]) -> list[m.ShortNamesDecided]:
-        """The message for `status`, if anything has changed. Call this when the names are in force."""
-        last = self._reported
-        new = m.ShortNamesDecided(last.version + 1, self._source, tuple(clashes), self._unsaved)
-        if last.version and (last.clashes, last.unsaved) == (new.clashes, new.unsaved):
-            return []
-        self._reported = new
-        return [new]
+        """The message for `status`. Call this when the names are in force."""
+        return [m.ShortNamesDecided(self._source, tuple(clashes), self._unsaved)]
 
     def close(self) -> None:
         self._resolver.close()

@@ -90,7 +90,6 @@ class StoreActor(Actor):
         self._pending: dict[str, _PendingWrite] = {}
         """By mesh."""
         self._write_at: float | None = None
-        self._keys_only_here = m.KeysOnlyHere(0, frozenset())
 
     @property
     def disk(self) -> Disk:
@@ -193,14 +192,8 @@ class StoreActor(Actor):
         return [m.Reply(ticket, {}), *self._report_keys_only_here()]
 
     def _report_keys_only_here(self) -> Iterable[Message]:
-        """Report which keys exist only on this node, if that has changed."""
+        """Report which keys exist only on this node."""
         try:
-            meshes = self.disk.only_here()
-            roots = self.disk.roots_only_here()
+            return [m.KeysOnlyHere(self.disk.only_here(), self.disk.roots_only_here())]
         except LocalError:
             return []
-        last = self._keys_only_here
-        if meshes == last.meshes and roots == last.roots:
-            return []
-        self._keys_only_here = m.KeysOnlyHere(last.version + 1, meshes, roots)
-        return [self._keys_only_here]

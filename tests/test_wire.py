@@ -115,7 +115,7 @@ class Line:
         self.now = 0.0
         for key, (node, membership) in cores.items():
             self.sent(key, membership.begin(0.0))
-            self.sent(key, membership.handle(m.LivenessChanged(node.mesh, 1, 1, None, absent), 0.0))
+            self.sent(key, membership.handle(m.LivenessChanged(node.mesh, None, absent), 0.0))
             self.sent(key, membership.settle(0.0))
 
     def sent(self, source: NodeKey, out: Iterable[Message]) -> None:

@@ -42,7 +42,7 @@ class Reset:
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """The round-trip time of the line to the host with this key was measured."""
+    """The round-trip time of the link to the host with this key was measured."""
 
     curve: bytes
     line: RoundTrip
@@ -86,8 +86,6 @@ class SimulatedGossip(Actor):
         self._watched: dict[str, m.Watched] = {}
         self._by_tcp: dict[str, dict[NodeKey, str]] = {}
         """By mesh: the members to which WireGuard is to send over a gossip connection, and the names of their hosts."""
-        self._reported: dict[str, m.TcpTunnels] = {}
-        self._moves = 0
         self._watched_stations: set[Station] = set()
 
     def begin(self, now: float) -> Iterable[Message]:
@@ -145,8 +143,7 @@ class SimulatedGossip(Actor):
                 self._station.connections.pop(message.curve, None)
                 self._dial(message.curve)
             case Moved(addresses):
-                self._moves += 1
-                return [m.AddressesFound(self._moves, addresses, ())]
+                return [m.AddressesFound(addresses, ())]
             case Dialled():
                 return self._dialled(message)
         return []
@@ -169,13 +166,8 @@ class SimulatedGossip(Actor):
             for of, key in self._switchboard.members_with(self._network.key_of(other))
             if of == mesh
         }
-        before = self._reported.get(mesh, m.TcpTunnels(mesh, 0))
         served = {key: port for key, port in ports.items() if key not in begun}
-        tunnels = m.TcpTunnels(mesh, before.version + 1, {key: ports[key] for key in begun if key in ports}, served)
-        if (tunnels.begun, tunnels.served) == (before.begun, before.served):
-            return []
-        self._reported[mesh] = tunnels
-        return [tunnels]
+        return [m.TcpTunnels(mesh, {key: ports[key] for key in begun if key in ports}, served)]
 
     def _send(self, mesh: str, channel: m.Channel, to: NodeKey, payload: bytes) -> None:
         lines = self._targets.setdefault(mesh, {})

@@ -150,7 +150,6 @@ class Prober(Actor):
     def __init__(self, runtime: Runtime, reached: bool) -> None:
         super().__init__(runtime)
         self._reached = reached
-        self._version = 0
 
     def begin(self, now: float) -> Iterable[Message]:
         return self.handle(ProbeResult(self._reached), now)
@@ -158,8 +157,7 @@ class Prober(Actor):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if not isinstance(message, ProbeResult):
             return []
-        self._version += 1
-        return [m.UplinkChanged(self._version, message.reached)]
+        return [m.UplinkChanged(message.reached)]
 
 
 class NoPort:

@@ -56,7 +56,7 @@ class Dashboard:
         self._keepalive = keepalive
         self._name = name
         self._started = started
-        self._supervised = m.SupervisorReport(0, ())
+        self._supervised = m.SupervisorReport(())
         self._gossip_counters: dict[str, int] = {}
         self._uplink: m.UplinkChanged | None = None
         self._unrouted: frozenset[IPv6Network] = frozenset()
@@ -66,7 +66,7 @@ class Dashboard:
         """By the actor that reported them."""
         self._metrics_served: m.MetricsServed | None = None
         self._gossip_port = 0
-        self._keys_without_backup = m.KeysOnlyHere(0, frozenset())
+        self._keys_without_backup = m.KeysOnlyHere(frozenset())
         self._journal = Journal(run)
         self._counters = EventCounters()
 

@@ -38,7 +38,7 @@ def forecast(
 
 
 def _snapshots(view: MeshView, without: frozenset[NodeKey]) -> list[Message]:
-    liveness = view.liveness or m.LivenessChanged(view.id, 0, 0, None, frozenset())
+    liveness = view.liveness or m.LivenessChanged(view.id, None, frozenset())
     liveness = replace(liveness, pruned=liveness.pruned | without)
     snapshots = (view.started, view.authority, view.members, view.annexes, view.admitted)
     return [liveness, *(message for message in snapshots if message is not None)]

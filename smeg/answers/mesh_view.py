@@ -80,8 +80,8 @@ class MeshView:
     """Members whose tunnels do not answer."""
     next_hops: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
     """The neighbour that gets the packets for a member, where that is not the default path."""
-    tcp: m.TcpTunnels = field(default_factory=lambda: m.TcpTunnels("", 0))
-    """Members whose packets may take the gossip connection."""
+    tcp: m.TcpTunnels = field(default_factory=lambda: m.TcpTunnels(""))
+    """Members whose packets may go over TCP."""
     role_reason: str = ""
     """The reason for this node's role, if its record does not contain it."""
     direct_tunnels: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
@@ -90,7 +90,7 @@ class MeshView:
     """The members that are reached over TCP, because only small packets get through by UDP."""
     history: PathHistory = field(default_factory=PathHistory)
     gone: FormerMembers = field(default_factory=FormerMembers)
-    preshared: m.PresharedKeys = field(default_factory=lambda: m.PresharedKeys("", 0))
+    preshared: m.PresharedKeys = field(default_factory=lambda: m.PresharedKeys(""))
     found_at: Mapping[bytes, Endpoint] = field(default_factory=dict)
     """The endpoints at which short codes of members were answered, by CURVE key."""
     path_quality: Mapping[NodeKey, Quality] = field(default_factory=dict)
@@ -207,7 +207,7 @@ class MeshView:
         return self.authority.admin_documents.values() if self.authority is not None else ()
 
     def uses_tcp(self, key: NodeKey) -> bool:
-        """Whether WireGuard sends packets for a member over the gossip connection."""
+        """Whether WireGuard sends packets for a member over TCP."""
         port, member = self.tcp.all().get(key), self.table.get(key)
         handshake = self.handshakes.get(member.certified.wireguard) if port is not None and member is not None else None
         return handshake is not None and handshake.endpoint == Endpoint(LOCALHOST, port or 0)

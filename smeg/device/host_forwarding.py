@@ -11,7 +11,6 @@ class HostForwarding:
     def __init__(self, config: m.DeviceConfigured) -> None:
         self._bridges = config.bridges
         self._relays_for_peers = False
-        self._reported: m.ForwardingNeeded | None = None
 
     def handle(self, message: Message) -> None:
         match message:
@@ -21,10 +20,8 @@ class HostForwarding:
                 self._bridges = message.bridges
 
     def report(self, view: View) -> list[Message]:
-        """The need, if it has changed."""
         is_relay = self._relays_for_peers or bool(view.members.rings.clients)
         # A relay needs forwarding only for the packets that it decrypts.
         decrypts = is_relay and bool(view.members.decrypting_relays)
         is_needed = not view.is_client and (self._bridges or decrypts or bool(view.static_clients))
-        before, self._reported = self._reported, m.ForwardingNeeded(view.mesh, is_needed, self._bridges)
-        return [self._reported] if self._reported != before else []
+        return [m.ForwardingNeeded(view.mesh, is_needed, self._bridges)]

@@ -33,13 +33,12 @@ class InterfacePlanner:
         self.is_outdated = False
         """Whether the desired state may have changed since the last call of `state`."""
         self.endpoints = MemberEndpoints(view.mesh, resolver, worked)
-        self.tcp = m.TcpTunnels(view.mesh, 0)
+        self.tcp = m.TcpTunnels(view.mesh)
         self._wall = wall
         self._silent: AbstractSet[NodeKey] = frozenset()
         """Members whose tunnels do not answer, or would not without a relay."""
         self._wanted_by_tcp: frozenset[NodeKey] = frozenset()
         self._preshared = m.PresharedWanted(view.mesh, 0, {})
-        self._applied = m.PresharedApplied(view.mesh, 0, {}, 0)
         self._state_without_keys: DeviceState | None = None
         """The last plan, without preshared keys."""
         self._hops = Hops(frozenset(), {})
@@ -169,13 +168,10 @@ class InterfacePlanner:
         return replace(state, peers={key: peer for key, peer in state.peers.items() if key not in dial_back_keys})
 
     def report_preshared_keys(self, state: DeviceState) -> list[m.PresharedApplied]:
-        """Report the preshared keys in an applied state, if they have changed or if other ones were wanted."""
-        wanted, last = self._preshared, self._applied
+        """Report the preshared keys in an applied state."""
+        wanted = self._preshared
         keys = {key: peer.preshared for key in wanted.keys if (peer := state.peers.get(key)) and peer.preshared}
-        if last.version and keys == last.keys and wanted.version == last.wanted:
-            return []
-        self._applied = m.PresharedApplied(last.mesh, last.version + 1, keys, wanted.version)
-        return [self._applied]
+        return [m.PresharedApplied(self.view.mesh, keys, wanted.version)]
 
     # Questions about the last plan.
 

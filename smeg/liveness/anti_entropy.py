@@ -68,8 +68,6 @@ class AntiEntropy:
         self._state_mismatches = Mismatches()
         self._root_repairs = TokenBuckets(1 / REPAIR_INTERVAL, 1.0, None, MAX_UNWATCHED)
         self._state_repairs = TokenBuckets(1 / LOST_CLIENT_INTERVAL, 1.0, None, MAX_UNWATCHED)
-        self._reported: object = None
-        self._version = 0
 
     def set_root(self, root: bytes, now: float) -> None:
         self.root = root
@@ -96,17 +94,12 @@ class AntiEntropy:
         return [*out, m.DigestDiffers(self._recipients.mesh, sender)] if repair_root else out
 
     def report(self, now: float) -> list[Message]:
-        """Report which of the live watched members have the same replica, if that has changed."""
+        """Report which of the live watched members have the same replica."""
         living = frozenset(key for key in self._probes.watched if key not in self._states.offline)
         agreeing = frozenset(key for key in living if self._has_same_root(key, now))
-        report = (self.root, agreeing, living - agreeing)
-        if report == self._reported:
-            return []
-        self._reported = report
-        self._version += 1
-        return [m.ReplicasCompared(self._recipients.mesh, self._version, *report)]
+        return [m.ReplicasCompared(self._recipients.mesh, self.root, agreeing, living - agreeing)]
 
     def _has_same_root(self, key: NodeKey, now: float) -> bool:
-        # Over a metered line the next heartbeat may take a minute, so an older one counts.
+        # Over a metered link the next heartbeat may take a minute, so an older one counts.
         is_current = self._root_changed_at < self._probes.watched[key].last_seen <= now or self._probes.is_metered(key)
         return is_current and key not in self._root_mismatches

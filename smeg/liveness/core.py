@@ -191,8 +191,8 @@ class Heartbeat(Scheduled):
         new_neighbours = [key for key in self._recipients.neighbours if key not in neighbours] if neighbours else []
         return [
             *self._dissemination.send_recent(new_neighbours, now),
-            *(self._reports.watched(self._detector.connections) if self._fast else []),
-            *self._reports.liveness(self._leadership.leader, self._refresh.epoch, members.ranks, silent_peers),
+            *([m.Watched(self._recipients.mesh, self._detector.connections)] if self._fast else []),
+            *self._reports.liveness(self._leadership.leader, silent_peers),
             *detection_times,
         ]
 
@@ -209,7 +209,7 @@ class Heartbeat(Scheduled):
             self._beats.stalled(late, now)
 
     def _is_cut_off(self, now: float) -> bool:
-        """Whether the silence of others may be the fault of this peer's own line."""
+        """Whether the silence of others may be the fault of this peer's own link."""
         return self._recipients.is_peer and not self._local_health.works(now)
 
     def act(self, schedule: Schedule) -> list[Message]:

@@ -7,7 +7,6 @@ from here how long they may take.
 from __future__ import annotations
 
 from collections import OrderedDict
-from dataclasses import replace
 from math import ceil, log2
 
 from smeg import messages as m
@@ -27,7 +26,6 @@ class LineTimes:
     def __init__(self, switchboard: Switchboard) -> None:
         self._switchboard = switchboard
         self._lines: OrderedDict[bytes, RoundTrip] = OrderedDict()
-        self._reported: dict[str, m.LinesMeasured] = {}
         self._stale = False
 
     def measured(self, curve: bytes, line: RoundTrip) -> None:
@@ -43,29 +41,20 @@ class LineTimes:
         """A node whose round-trip time was measured may be a member now."""
         self._stale = True
 
-    def mesh_stopped(self, mesh: str) -> None:
-        self._reported.pop(mesh, None)
-
     def changes(self) -> list[m.LinesMeasured]:
-        """Messages to the meshes for which something has changed since the last call."""
+        """The state of each mesh, if anything may have changed since the last call."""
         if not self._stale:
             return []
         self._stale = False
         slow = {curve: line for curve, line in self._lines.items() if line.smoothed >= SLOW}
-        if not slow and not self._reported:
-            return []
         all_slow = len(slow) == len(self._lines)
         least = min(slow.values(), key=lambda line: line.smoothed) if slow and all_slow else UNKNOWN
         out = []
         for mesh in self._switchboard.meshes():
-            before = self._reported.get(mesh, m.LinesMeasured(mesh, 0, {}, {}, UNKNOWN))
             holders = self._switchboard.holders(mesh, slow)
             members = {member.key: slow[curve] for curve, member in holders.items()}
             tunnels = {member.certified.wireguard: slow[curve] for curve, member in holders.items()}
-            message = m.LinesMeasured(mesh, before.version, members, tunnels, least)
-            if message != before:
-                self._reported[mesh] = message = replace(message, version=before.version + 1)
-                out.append(message)
+            out.append(m.LinesMeasured(mesh, members, tunnels, least))
         return out
 
 

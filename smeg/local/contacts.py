@@ -38,15 +38,10 @@ class StoredContacts(Behaviour):
         self._saving = context.saving
         self._refresh_at: float | None = None
         self._refreshed_at = -MIN_REFRESH_INTERVAL
-        self._reported = m.MembersFoundAt(context.mesh, 0, {})
 
     def report_code_endpoints(self) -> list[Message]:
-        """Report the endpoints at which the short codes of members were answered, if they have changed."""
-        endpoints = self._code_endpoints()
-        if endpoints == self._reported.endpoints:
-            return []
-        self._reported = m.MembersFoundAt(self._reported.mesh, self._reported.version + 1, endpoints)
-        return [self._reported]
+        """Report the endpoints at which the short codes of members were answered."""
+        return [m.MembersFoundAt(self._saving.stored.id, self._code_endpoints())]
 
     def add(self, contact: Contact) -> list[Message]:
         """Save a contact at the top of the list."""

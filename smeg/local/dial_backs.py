@@ -38,7 +38,7 @@ If the node was reached at an address that it does not publish, the 4 or 16 byte
 release 2 ignore such a result."""
 
 ROUND_TIMEOUT = 5.0
-"""Seconds to wait for the answers, or more if this node's line is slow."""
+"""Seconds to wait for the answers, or more if this node's link is slow."""
 ROUND_TRIPS = 6
 """Round trips until a tester can report a success: five for its handshake, one for the request."""
 
@@ -71,9 +71,7 @@ class Round:
     def requests(self, entropy: Entropy) -> list[Message]:
         """Have the interface accept a new key for each tester, and send each tester its key."""
         secrets = {tester: new_secret(entropy) for tester in self.unanswered}
-        out: list[Message] = [
-            m.DialBacksExpected(self._mesh, self._number, tuple(map(x25519_public, secrets.values())))
-        ]
+        out: list[Message] = [m.DialBacksExpected(self._mesh, tuple(map(x25519_public, secrets.values())))]
         for tester, secret in secrets.items():
             payload = pack(PayloadKind.DIAL_BACK_REQUEST, [self._number.to_bytes(NUMBER_BYTES, "big"), secret.reveal()])
             out.append(m.SendMember(self._mesh, m.Channel.DIAL_BACK, tester, payload))
@@ -95,7 +93,7 @@ class Round:
         if len(result) < RESULT_BYTES:
             return
         tcp, udp, outside = map(bool, result[:RESULT_BYTES])
-        # Release 2 gives up after 2 s. On a slow line, no handshake can be complete by then.
+        # Release 2 gives up after 2 s. On a slow link, no handshake can be complete by then.
         gave_up_early = not tcp and now - self._began_at < ROUND_TRIPS * message.line.smoothed
         if not gave_up_early:
             address = seen_address(result[RESULT_BYTES:])
@@ -110,7 +108,7 @@ class Round:
             "too_old": outdated_peers,
         }
         replies = [m.Reply(ticket, answer) for ticket in self.tickets]
-        return [m.DialBacksExpected(self._mesh, self._number, ()), *replies]
+        return [m.DialBacksExpected(self._mesh, ()), *replies]
 
     def _row(self, tester: NodeKey, name: str) -> dict[str, object]:
         row: dict[str, object] = {"member": name}

@@ -43,7 +43,6 @@ class OwnRole(Behaviour):
         """None until the attempt to open ports on the router is over."""
         self._nat_address: str | None = None
         """The address of a NAT that forwards this host's ports."""
-        self._reported = m.RoleReason(context.mesh, 0, "")
 
     @property
     def _device(self) -> m.DeviceReady:
@@ -134,10 +133,7 @@ class OwnRole(Behaviour):
         out = self._reachability.act(schedule)
         if can_be_tested and self._settings.role is RoleSetting.AUTO:
             self._nat_address = self._reachability.nat_address
-        if (why := self._why_peer()) != self._reported.why:
-            self._reported = m.RoleReason(self._context.mesh, self._reported.version + 1, why)
-            out.append(self._reported)
-        return out
+        return [*out, m.RoleReason(self._context.mesh, self._why_peer())]
 
     def _why_peer(self) -> str:
         """For `status`: why a node with the role `auto` is a peer. In all other cases, its record has the reason."""

@@ -31,7 +31,6 @@ class StaticClientHost(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._saving = context.saving
-        self._version = 0
         self._may_be_evicted = False
         """Whether members or annexes have changed since the last `act`."""
 
@@ -43,8 +42,7 @@ class StaticClientHost(Behaviour):
         """Publish the static clients that are on disk, and ask for tunnels to them."""
         clients = self._saving.stored.statics
         self._context.publishing.annexes.set(LABEL, body(clients) if clients else b"")
-        self._version += 1
-        return [m.StaticClientsServed(self._context.mesh, self._version, clients)]
+        return [m.StaticClientsServed(self._context.mesh, clients)]
 
     def add(self, arguments: Arguments) -> Change:
         mesh, publishing = self._context.mesh, self._context.publishing

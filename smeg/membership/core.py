@@ -101,11 +101,8 @@ class Membership(Scheduled):
         self._announced_members = Members()
         self._announced_basis: object = None
         """The versions and states from which the last `MembersChanged` was made."""
-        self._members_version = -1
         self._announced_annexes: Map[NodeKey, Map[str, Annex]] = Map()
-        self._annexes_version = 0
         self._announced_authority = m.AuthorityChanged(mesh, {}, (), {})
-        self._announced_digest = EMPTY
 
     def begin(self, now: float) -> list[Message]:
         """Load the documents from disk. They are verified again, but not passed on."""
@@ -336,8 +333,7 @@ class Membership(Scheduled):
         if annexes is self._announced_annexes or not (annexes or self._announced_annexes):
             return []
         self._announced_annexes = annexes
-        self._annexes_version += 1
-        return [m.AnnexesChanged(self._mesh, self._annexes_version, annexes)]
+        return [m.AnnexesChanged(self._mesh, annexes)]
 
     def _announce_authority(self, schedule: Schedule) -> list[Message]:
         chain, last = self.ledger.chain, self._announced_authority
@@ -373,12 +369,10 @@ class Membership(Scheduled):
         if basis == self._announced_basis:
             return []
         self._announced_basis = basis
-        self._members_version = max(roster.version, self._members_version + 1)
         members = self._certain_members()
         members.prepare()
         snapshot = m.MembersChanged(
             self._mesh,
-            self._members_version,
             members,
             roster.quarantined,
             own_verdict=roster.verdict(self._own, self._wall()).value,
@@ -392,7 +386,4 @@ class Membership(Scheduled):
 
     def _announce_digest(self) -> list[Message]:
         digest = self.ledger.replica.digest.of()
-        if digest == self._announced_digest:
-            return []
-        self._announced_digest = digest
-        return [m.DigestChanged(self._mesh, digest)]
+        return [m.DigestChanged(self._mesh, digest)] if digest != EMPTY else []

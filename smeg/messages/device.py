@@ -16,7 +16,6 @@ class StaticClientsServed:
     """The static clients, such as phones, that have their tunnel with this node."""
 
     mesh: str
-    version: int
     clients: tuple[StaticClient, ...]
 
 
@@ -25,7 +24,6 @@ class DialBacksExpected:
     """WireGuard keys with which other members will try one handshake, to find out whether they reach this node."""
 
     mesh: str
-    version: int
     keys: tuple[bytes, ...]
 
 
@@ -55,7 +53,6 @@ class DeviceApplied:
     """The interface is now as planned."""
 
     mesh: str
-    version: int
     plan: DeviceState
     """The state of the interface."""
     operations: Mapping[str, int] = field(default_factory=dict)
@@ -75,7 +72,6 @@ class DeviceWarned:
     """The reasons why traffic does not pass although the interface is as planned. Empty if all is well."""
 
     mesh: str
-    version: int
     problems: tuple[Problem, ...]
 
 

@@ -90,7 +90,6 @@ class MembersFoundAt:
     """The addresses at which members answered when their short codes were used. These members may not publish them."""
 
     mesh: str
-    version: int
     endpoints: Mapping[bytes, Endpoint]
     """By the CURVE key of the member."""
 
@@ -143,22 +142,20 @@ class HostsReached:
     """The addresses at which this node has reached others of a mesh."""
 
     mesh: str
-    version: int
     hosts: frozenset[str]
 
 
 @dataclass(frozen=True, slots=True)
 class LinesMeasured:
-    """The round-trip times of slow lines."""
+    """The round-trip times of slow links."""
 
     mesh: str
-    version: int
     members: Mapping[NodeKey, RoundTrip]
     """By member."""
     tunnels: Mapping[bytes, RoundTrip]
     """The same times by WireGuard key."""
     least: RoundTrip
-    """The round-trip time of this host's fastest line, if all of them are slow. New lines will hardly be faster."""
+    """The round-trip time of this host's fastest link, if all of them are slow. New links will hardly be faster."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +167,7 @@ class LinkFailed:
     endpoint: Endpoint
     reason: str
     silent: bool = False
-    """Whether there was no answer in time. The endpoint is tried again with more time, because the line may be slow."""
+    """Whether there was no answer in time. The endpoint is tried again with more time, because the link may be slow."""
     handshake_timed_out: bool = False
     """Whether a node listens there, but did not let this node in."""
 
@@ -178,7 +175,7 @@ class LinkFailed:
 @dataclass(frozen=True, slots=True)
 class LinkAccepted:
     """A host that was dialled for a mesh, and does not belong to a member, has accepted a connection. So the round-trip
-    time of the line is now known."""
+    time of the link is now known."""
 
     mesh: str
     curve: bytes
@@ -191,7 +188,6 @@ class Watched:
     why."""
 
     mesh: str
-    version: int
     members: tuple[NodeKey, ...]
 
 
@@ -249,7 +245,6 @@ class GossipReady:
 class AddressesFound:
     """The addresses at which others can probably reach this host have changed."""
 
-    version: int
     local: tuple[str, ...]
     """The host's own addresses, as in `GossipReady`."""
     seen: tuple[str, ...]
@@ -261,7 +256,6 @@ class PortsOpened:
     """The endpoints at which a router forwards packets to this node."""
 
     mesh: str
-    version: int
     endpoints: tuple[Endpoint, Endpoint] | None
     """For gossip and for WireGuard; None if the router forwards nothing."""
 

@@ -70,7 +70,6 @@ class ActorState:
 class SupervisorReport:
     """The states of all actors of the daemon, and the problems that Node has found."""
 
-    version: int
     actors: tuple[ActorState, ...]
     problems: tuple[Problem, ...] = ()
 

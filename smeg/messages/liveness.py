@@ -12,8 +12,6 @@ class LivenessChanged:
     """The members that are not alive, as this node sees it. Pruned members stay members, but get no traffic."""
 
     mesh: str
-    version: int
-    epoch: int
     leader: NodeKey | None
     pruned: frozenset[NodeKey]
     down: frozenset[NodeKey] = frozenset()
@@ -38,7 +36,6 @@ class ReplicasCompared:
     after the last change of this node's replica."""
 
     mesh: str
-    version: int
     root: bytes
     """Digest of this node's replica."""
     agreeing: frozenset[NodeKey]

@@ -23,7 +23,6 @@ class MembersChanged:
     """The members of a mesh."""
 
     mesh: str
-    version: int
     members: Members
     quarantined: Mapping[NodeKey, Member] = field(default_factory=dict)
     """Nodes that are not members because more nodes have used their invite than it allows."""
@@ -62,7 +61,6 @@ class AnnexesChanged:
     """All annexes in a mesh's replica, by author and label. This includes authors that are not members now."""
 
     mesh: str
-    version: int
     annexes: Mapping[NodeKey, Mapping[str, Annex]]
 
 
@@ -91,7 +89,6 @@ class RoleReason:
     """Why this node is a peer or a client, for `status`. Only needed if its record does not contain the reason."""
 
     mesh: str
-    version: int
     why: str
 
 

@@ -11,7 +11,7 @@ from smeg.documents.keys import NodeKey, Secret
 from smeg.model.device import Quality
 
 LOCALHOST = "127.0.0.1"
-"""The address at which this host's WireGuard finds members whose packets go over the gossip connection."""
+"""The address at which this host's WireGuard finds members whose packets go over TCP."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +28,6 @@ class TunnelsSeen:
     """The result of polling the tunnels: which ones do not answer, and which direct paths do."""
 
     mesh: str
-    version: int
     silent: Mapping[NodeKey, Silence]
     """Members that do not answer without a relay."""
     direct_works: frozenset[NodeKey] = frozenset()
@@ -36,7 +35,7 @@ class TunnelsSeen:
     own_endpoints: tuple[Endpoint, ...] = ()
     """Endpoints at which the interface may be reached on the networks of this host. Only set if a tunnel is silent."""
     udp_restored: frozenset[NodeKey] = frozenset()
-    """Members whose packets go over the gossip connection, although their WireGuard answers over UDP again."""
+    """Members whose packets go over TCP, although their WireGuard answers over UDP again."""
     udp_blocked: bool = False
     """Whether no member answers over UDP. Then a tunnel that seems to work is only idle."""
     silent_through_relay: frozenset[NodeKey] = frozenset()
@@ -48,7 +47,6 @@ class TunnelsUsed:
     """The members with which this host exchanges packets in a mesh at this moment. It is a sample."""
 
     mesh: str
-    version: int
     members: frozenset[NodeKey]
     own_endpoints: tuple[Endpoint, ...]
     """Endpoints at which the interface may be reached on the networks of this host."""
@@ -69,7 +67,6 @@ class PathsMeasured:
     """The quality of the paths over which this host exchanges packets at the moment."""
 
     mesh: str
-    version: int
     paths: Mapping[NodeKey, Quality]
 
 
@@ -78,7 +75,6 @@ class PathsChanged:
     """All exceptions from the paths that every node derives from the list of members."""
 
     mesh: str
-    version: int
     hops: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
     """Member → the neighbour that gets the packets to it. For a direct path that is the member itself."""
     dialled: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
@@ -90,9 +86,9 @@ class PathsChanged:
     extra_endpoints: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
     """Peers whose own tunnel does not answer, and endpoints where they may be in addition to the published ones."""
     by_tcp: frozenset[NodeKey] = frozenset()
-    """Members to which this node's WireGuard sends over the gossip connection."""
+    """Members to which this node's WireGuard sends over TCP."""
     small_packets_only: frozenset[NodeKey] = frozenset()
-    """Members whose packets take the gossip connection because only small ones get through by UDP."""
+    """Members whose packets go over TCP because only small ones get through by UDP."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,11 +102,10 @@ class PairMoved:
 
 @dataclass(frozen=True, slots=True)
 class TcpTunnels:
-    """Members whose WireGuard packets go over the gossip connection. Each has a port at `LOCALHOST` that stands for
+    """Members whose WireGuard packets go over TCP. Each has a port at `LOCALHOST` that stands for
     it."""
 
     mesh: str
-    version: int
     begun: Mapping[NodeKey, int] = field(default_factory=dict)
     """The members for which this node has chosen TCP."""
     served: Mapping[NodeKey, int] = field(default_factory=dict)
@@ -148,7 +143,6 @@ class PresharedKeys:
     """The preshared keys of all tunnels that are in use."""
 
     mesh: str
-    version: int
     tunnels: Mapping[NodeKey, PresharedKey] = field(default_factory=dict)
     no_key_reason: NoKeyReason | None = None
     """The reason if this node agrees on no keys at all."""
@@ -170,7 +164,6 @@ class PresharedApplied:
     """The preshared keys that the interface's peers have."""
 
     mesh: str
-    version: int
     keys: Mapping[bytes, Secret]
     wanted: int
     """The version of the `PresharedWanted` that was applied; 0 if the interface still has the keys of an earlier

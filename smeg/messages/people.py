@@ -34,7 +34,6 @@ class Reply:
 class NamesServed:
     """The state of the DNS server: where it answers, how many questions it got, and the problems with it."""
 
-    version: int
     endpoints: tuple[str, ...]
     asked: int
     dropped: int
@@ -67,7 +66,6 @@ class ShortNameClash:
 class ShortNamesDecided:
     """The short names of members that clash on this host."""
 
-    version: int
     source: str
     """The actor that makes these names known: `hosts` or `dns`."""
     clashes: tuple[ShortNameClash, ...]
@@ -79,7 +77,6 @@ class ShortNamesDecided:
 class MetricsServed:
     """The address of the metrics page, or the problem with it."""
 
-    version: int
     endpoint: str
     problem: Problem | None = None
 

@@ -20,7 +20,6 @@ class RoutesChanged:
     """The routes that were chosen for the interface of one mesh, in addition to the members' own addresses."""
 
     mesh: str
-    version: int
     routes: tuple[Route, ...]
     own_routes: tuple[Route, ...] = ()
     """The routes for packets from this node's own address in the mesh, if these take another route."""
@@ -41,7 +40,6 @@ class RouteProblems:
     """The present problems with the routes of a mesh. Each of them was an `Alarm` when it began."""
 
     mesh: str
-    version: int
     problems: tuple[Problem, ...]
 
 
@@ -51,7 +49,6 @@ class AdvertisementsChanged:
     yet."""
 
     mesh: str
-    version: int
     advertisements: Mapping[IPv6Network, Advertisement]
     foreign_proofs: Mapping[tuple[str, NodeKey], tuple[bytes, ...]]
     """Certificates for the hops of these routes, by the mesh that the hop crosses and its bridge. They prove that the
@@ -83,7 +80,6 @@ class OwnCertificates:
 class UplinkChanged:
     """Whether this node reaches the targets that its user has named as a test of its uplink."""
 
-    version: int
     reached: bool
 
 
@@ -91,5 +87,4 @@ class UplinkChanged:
 class NetworksLost:
     """Networks that this node is to offer, but to which its host has no route. Those of IPv4 are mapped prefixes."""
 
-    version: int
     networks: frozenset[IPv6Network]

@@ -120,7 +120,6 @@ class NoteExport:
 class KeysOnlyHere:
     """The meshes whose root or admin key is on this node, but in no backup."""
 
-    version: int
     meshes: frozenset[str]
     roots: frozenset[str] = frozenset()
     """The meshes among them whose root key is here. A root key can make admins."""

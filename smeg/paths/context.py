@@ -30,7 +30,7 @@ class PathContext:
         self._number = 0
         self.members = Members()
         self.slack = Slack[NodeKey]()
-        """How much longer than on a fast line the answers of members take."""
+        """How much longer than on a fast link the answers of members take."""
         self.pruned: frozenset[NodeKey] = frozenset()
         self.offline: frozenset[NodeKey] = frozenset()
         """Members from which no gossip is expected, including the pruned ones."""
@@ -50,8 +50,8 @@ class PathContext:
         """The endpoints at which this node's own WireGuard may be reached on its networks."""
         self.agreed: AbstractSet[NodeKey] = frozenset()
         """Members with which a relay or a direct path was agreed on."""
-        self.tcp: m.TcpTunnels = m.TcpTunnels(mesh, 0)
-        """The members whose packets take the gossip connection."""
+        self.tcp: m.TcpTunnels = m.TcpTunnels(mesh)
+        """The members whose packets go over TCP."""
         self.udp_restored: frozenset[NodeKey] = frozenset()
         """The members among them that UDP would reach again."""
         self.small_packets_only: frozenset[NodeKey] = frozenset()

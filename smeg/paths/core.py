@@ -2,7 +2,7 @@
 
 - If the tunnel between two peers does not answer, a third peer relays (`detours.py`).
 - A client seeks direct paths to the members that it exchanges packets with (`direct_paths.py`).
-- If UDP does not get through, the gossip connection carries a tunnel (`tcp_fallback.py`).
+- If UDP does not get through, a tunnel goes over TCP (`tcp_fallback.py`).
 - A client that does not answer is asked to test the tunnel with its relay (`silent_clients.py`).
 - The two ends of a tunnel in use agree on a preshared key for it (`preshared_keys.py`).
 
@@ -14,7 +14,6 @@ their packets.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from random import Random
 
 from smeg import messages as m
@@ -77,9 +76,10 @@ class Paths(Scheduled):
         self._inherited: m.PathsInherited | None = None
         self._relays_until: float | None = None
         """Until when this node counts as the relay of other peers."""
-        self._reported = m.PathsChanged(mesh, 0)
+        self._reported = m.PathsChanged(mesh)
         self._must_report = False
-        """Whether to send the next `PathsChanged` even if it is the same as before."""
+        """Whether to send the next `PathsChanged` even if it is the same as before, to replace the paths that the
+        interface has inherited. These last until then."""
 
     def begin(self, now: float) -> list[Message]:
         return []
@@ -155,7 +155,6 @@ class Paths(Scheduled):
             self._relays_until = None
         report = m.PathsChanged(
             self._mesh,
-            self._reported.version,
             hops,
             self._direct.dialled(),
             relays=self._relays_until is not None,
@@ -166,7 +165,7 @@ class Paths(Scheduled):
         )
         if report != self._reported or self._must_report:
             self._must_report = False
-            self._reported = replace(report, version=report.version + 1)
+            self._reported = report
             out.append(self._reported)
         return out + self._preshared.act(schedule)
 

@@ -10,7 +10,7 @@ of the two members leads:
 
 If the confirmation is lost, the leader asks again. The session then still lasts for a minute.
 
-If a tunnel does not shake hands, or a member is back, the two ends compare their keys. A key that only one of them
+If the handshake of a tunnel fails, or a member is back, the two ends compare their keys. A key that only one of them
 knows, because the other was restarted, is then dropped by both. Messages are signed and contain the names of the keys.
 So an attacker who can only stop packets cannot cause this.
 """
@@ -84,11 +84,10 @@ class KeyNegotiator:
         self._inherited: Mapping[bytes, Secret] = {}
         """The keys that an earlier daemon has left on the interface. Kept until the members are known."""
         self._silent_since: dict[NodeKey, float] = {}
-        """The members whose tunnels do not shake hands, directly or through a relay."""
+        """The members whose tunnels do not complete a handshake, directly or through a relay."""
         self._early: dict[NodeKey, tuple[PathMessage, NodeKey]] = {}
         """The last comparison that each member asked for before the interface was ready, and who brought it."""
         self._wanted = m.PresharedWanted(context.mesh, 0, {})
-        self._reported = m.PresharedKeys(context.mesh, 0)
 
     # Keys and pairs.
 
@@ -368,7 +367,4 @@ class KeyNegotiator:
             for key, pair in self._pairs.items()
             if pair.key is not None or pair.no_key_reason is not None
         }
-        if (tunnels, self._no_key_reason) == (self._reported.tunnels, self._reported.no_key_reason):
-            return []
-        self._reported = m.PresharedKeys(self._context.mesh, self._reported.version + 1, tunnels, self._no_key_reason)
-        return [self._reported]
+        return [m.PresharedKeys(self._context.mesh, tunnels, self._no_key_reason)]

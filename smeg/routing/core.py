@@ -74,7 +74,6 @@ class RoutingTable(Scheduled):
         self._early_reports: dict[str, m.OffersChecked] = {}
         """The reports about meshes that are not known yet. A restarted actor gets its snapshots in any order."""
         self._overlays: frozenset[IPv6Network] = frozenset()
-        self._version = 0
         self._expiry_at: float | None = None
         self._bridged_by_others: frozenset[tuple[str, str]] = frozenset()
 
@@ -324,8 +323,7 @@ class RoutingTable(Scheduled):
         routed = self._meshes[mesh]
         if not schedule.is_due(routed.routes_due_at()):
             return []
-        self._version += 1
-        return [routed.routes_message(self._version, schedule.now)]
+        return [routed.routes_message(schedule.now)]
 
     def _unsent_routes(self) -> frozenset[IPv6Network]:
         """Prefixes whose new routes have not been sent to all interfaces yet."""
@@ -341,12 +339,10 @@ class RoutingTable(Scheduled):
         ready = [prefix for prefix in routed.unpublished if prefix not in unsent or prefix not in routed.advertisements]
         if not (ready or routed.must_publish) or not self._may_publish(routed, schedule):
             return []
-        self._version += 1
         advertisements = routed.publish(ready)
         return [
             m.AdvertisementsChanged(
                 mesh,
-                self._version,
                 advertisements,
                 hop_proofs(self._own, mesh, advertisements.values(), self._meshes),
                 routed.ipv4.number,
@@ -375,8 +371,7 @@ class RoutingTable(Scheduled):
         if problems == routed.problems:
             return []
         routed.problems = problems
-        self._version += 1
-        return [m.RouteProblems(mesh, self._version, problems)]
+        return [m.RouteProblems(mesh, problems)]
 
     def _may_publish(self, routed: RoutedMesh, schedule: Schedule) -> bool:
         """Whether all meshes have started, or `GRACE` is over."""

@@ -251,7 +251,7 @@ class RoutedMesh:
     def routes_due_at(self) -> float | None:
         return self._next_routes_at if self.position is not None and self._routes_changed else None
 
-    def routes_message(self, version: int, now: float) -> m.RoutesChanged:
+    def routes_message(self, now: float) -> m.RoutesChanged:
         """The message with all routes of the interface."""
         self._routes_changed = False
         self._next_routes_at = now + ROUTES_INTERVAL
@@ -263,7 +263,6 @@ class RoutedMesh:
         ipv4 = self.ipv4.routes(self._exits())
         return m.RoutesChanged(
             self.id,
-            version,
             routes,
             _flatten(differing),
             ipv4,

@@ -65,7 +65,7 @@ class InterfaceController:
         """None while the interface has the tunnels of an earlier daemon, and the members are not known yet."""
         self._awaited: set[type[Message]] = {m.RoutesChanged, m.StaticClientsServed}
         """The messages that an adopted interface still waits for."""
-        self._applied_version = 0
+        self._has_applied = False
         self._warned: m.DeviceWarned | None = None
         self._relay_problems: tuple[Problem, ...] = ()
         """The problems with relaying that were reported last."""
@@ -185,10 +185,10 @@ class InterfaceController:
         self._monitor.plan_applied(added, now)
         out = self._update_host()
         # If an earlier daemon has left the interface as it should be, there are no operations, but it is reported once.
-        if operations or not self._applied_version:
-            self._applied_version += 1
+        if operations or not self._has_applied:
+            self._has_applied = True
             counts = dict(interface.operation_counts)
-            out.append(m.DeviceApplied(self._mesh, self._applied_version, planner.reported_state(), counts))
+            out.append(m.DeviceApplied(self._mesh, planner.reported_state(), counts))
         return [*out, *planner.report_preshared_keys(state)]
 
     def _plan_failed(self, now: float) -> None:
@@ -221,5 +221,5 @@ class InterfaceController:
         last = self._warned
         if last is not None and last.problems == problems:
             return []
-        self._warned = m.DeviceWarned(self._mesh, last.version + 1 if last is not None else 1, problems)
+        self._warned = m.DeviceWarned(self._mesh, problems)
         return [self._warned]

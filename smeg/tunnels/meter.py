@@ -60,7 +60,7 @@ class PathMeter:
         self._member_sizes: Mapping[NodeKey, int] = {}
         self._route_sizes: Mapping[tuple[Table, IPv6Network], int] | None = None
         """The MTUs that the routes were given last. None if they may still have those of an earlier daemon."""
-        self._reported = m.PathsMeasured(planner.view.mesh, 0, {})
+        self._mesh = planner.view.mesh
         self._host_reply_at = inf
 
     def opened(self) -> None:
@@ -94,10 +94,7 @@ class PathMeter:
         # The routes may have changed, too. That is checked with each request.
         if echoes or self._paths.sizes() != self._member_sizes:
             self._limit_routes()
-        quality = self._paths.quality()
-        if quality != self._reported.paths:
-            self._reported = m.PathsMeasured(self._reported.mesh, self._reported.version + 1, quality)
-            out.append(self._reported)
+        out.append(m.PathsMeasured(self._mesh, self._paths.quality()))
         return out
 
     def _send(self, echo: Echo) -> None:
@@ -110,7 +107,7 @@ class PathMeter:
         for address, number, seconds in self._underlay.echoes():
             key = self._planner.view.members.at(address)
             if key is not None and number == HOST_PING:
-                out.append(m.HostProbeAnswered(self._reported.mesh, key))
+                out.append(m.HostProbeAnswered(self._mesh, key))
             elif key is not None:
                 self._paths.answered(key, number, seconds)
         return out

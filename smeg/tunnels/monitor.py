@@ -96,8 +96,8 @@ class TunnelMonitor:
         self._down: frozenset[NodeKey] = frozenset()
         self._returning_until = 0.0
         """Until when a handshake is expected from a silent member whose daemon is back."""
-        self._report = m.TunnelsSeen(self._mesh, 0, {})
-        self._traffic_version = 0
+        self._report = m.TunnelsSeen(self._mesh, {})
+        self._has_reported_traffic = False
 
     def opened(self, now: float) -> None:
         """The interface exists."""
@@ -181,7 +181,7 @@ class TunnelMonitor:
         self._trials.set_peers(self._interface.planned, relayed)
         self.port.set_relayed(relayed)
         self._update_probes(now)
-        if is_new or (not self._traffic_version and planner.is_client()):
+        if is_new or (not self._has_reported_traffic and planner.is_client()):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
             self._poll_by(now + WAKE_DELAY)
         self._poll_fast_while_connecting(now)
@@ -384,7 +384,7 @@ class TunnelMonitor:
         )
         if replace(report, silent=last.silent) == last and not _differ(silent, last.silent):
             return []
-        self._report = replace(report, version=last.version + 1, own_endpoints=self._own_endpoints() if silent else ())
+        self._report = replace(report, own_endpoints=self._own_endpoints() if silent else ())
         return [self._report]
 
     def _silent_through_relay(self) -> frozenset[NodeKey]:
@@ -396,10 +396,10 @@ class TunnelMonitor:
         """Report the members with which this host exchanges packets, if this node may need agreements with them."""
         view = self._planner.view
         negotiates = self._planner.is_client() or view.dialled or view.detours
-        if not negotiates or (not active and self._traffic_version):
+        if not negotiates or (not active and self._has_reported_traffic):
             return []
-        self._traffic_version += 1
-        return [m.TunnelsUsed(self._mesh, self._traffic_version, active, self._own_endpoints())]
+        self._has_reported_traffic = True
+        return [m.TunnelsUsed(self._mesh, active, self._own_endpoints())]
 
 
 def _differ(silent: Mapping[NodeKey, m.Silence], before: Mapping[NodeKey, m.Silence]) -> bool:

@@ -162,7 +162,7 @@ class Bench:
             own = found[OWN.key]
             grant = replace(own.certified.grant, role=NodeRole.CLIENT)
             found = found.change({OWN.key: replace(own, certified=replace(own.certified, grant=grant))})
-        self.on_message(m.MembersChanged(HOME.id, 1, found))
+        self.on_message(m.MembersChanged(HOME.id, found))
 
     def on_message(self, message: Message) -> None:
         self._address.tell(message)

@@ -32,8 +32,8 @@ PLAN = desired_state(View(HOME.id, OWN.key, LEDGER.members, frozenset(), (), 518
 assert PLAN is not None
 KNOWN = m.MeshAnnounced(HOME.id, "home", "starting")
 STARTED = m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home")
-MEMBERS = m.MembersChanged(HOME.id, 1, LEDGER.members)
-APPLIED = m.DeviceApplied(HOME.id, 1, PLAN)
+MEMBERS = m.MembersChanged(HOME.id, LEDGER.members)
+APPLIED = m.DeviceApplied(HOME.id, PLAN)
 TIMEOUT_MS = 60_000
 
 

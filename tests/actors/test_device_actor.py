@@ -79,7 +79,7 @@ def test_routes_are_planned_at_once_even_during_a_pause() -> None:
     bench.move_members(THERE)
     bench.run(0.0)
     assert len(bench.device.planned) == before, "it pauses"
-    bench.on_message(m.RoutesChanged(HOME.id, 2, (), ()))
+    bench.on_message(m.RoutesChanged(HOME.id, (), ()))
     bench.run(0.0)
     assert len(bench.device.planned) == before + 1
 
@@ -106,9 +106,9 @@ def with_a_client(count: int) -> Members:
 
 def test_for_clients_packets_are_forwarded_only_while_relays_have_to_decrypt_them() -> None:
     bench, members = Bench(FEW), with_a_client(FEW)
-    for version, (known, reported) in enumerate([(members, []), (older(members, members), [True]), (members, [False])]):
+    for known, reported in [(members, []), (older(members, members), [True]), (members, [False])]:
         bench.forget()
-        bench.on_message(m.MembersChanged(HOME.id, 2 + version, known))
+        bench.on_message(m.MembersChanged(HOME.id, known))
         bench.run(1.0)
         assert [each.between_members for each in bench.received if isinstance(each, m.ForwardingNeeded)] == reported
 
@@ -228,10 +228,10 @@ def test_an_adopted_interface_is_unchanged_until_routes_and_static_clients_are_k
     bench = restarted()
     assert bench.device.planned == []
     assert leads_beyond(bench)
-    bench.on_message(m.RoutesChanged(HOME.id, 1, ROUTES))
+    bench.on_message(m.RoutesChanged(HOME.id, ROUTES))
     bench.run(1.0)
     assert bench.device.planned == [], "the tunnels of devices would go"
-    bench.on_message(m.StaticClientsServed(HOME.id, 1, ()))
+    bench.on_message(m.StaticClientsServed(HOME.id, ()))
     bench.run(0.0)
     assert len(bench.device.planned) == 1
     assert leads_beyond(bench)
@@ -240,8 +240,8 @@ def test_an_adopted_interface_is_unchanged_until_routes_and_static_clients_are_k
 
 def test_outdated_routes_of_an_adopted_interface_are_removed_once_routes_are_known() -> None:
     bench = restarted()
-    bench.on_message(m.StaticClientsServed(HOME.id, 1, ()))
-    bench.on_message(m.RoutesChanged(HOME.id, 1, ()))
+    bench.on_message(m.StaticClientsServed(HOME.id, ()))
+    bench.on_message(m.RoutesChanged(HOME.id, ()))
     bench.run(0.0)
     assert bench.device.read().unmarked_routes == ()
     assert not leads_beyond(bench)
@@ -265,7 +265,7 @@ class LeftAsItShouldBe(Bench):
 
 def test_an_interface_that_needs_no_change_is_still_reported() -> None:
     bench = LeftAsItShouldBe(2, runs=0.0)
-    bench.on_message(m.StaticClientsServed(HOME.id, 1, ()))
-    bench.on_message(m.RoutesChanged(HOME.id, 1, ()))
+    bench.on_message(m.StaticClientsServed(HOME.id, ()))
+    bench.on_message(m.RoutesChanged(HOME.id, ()))
     bench.run(SETTLED)
     assert [found.plan for found in bench.received if isinstance(found, m.DeviceApplied)] == [bench.device.read()]

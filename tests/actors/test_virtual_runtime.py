@@ -343,7 +343,7 @@ def test_an_older_directory_is_ignored_and_new_actors_get_the_snapshots() -> Non
     teller, tell = started(host)
     devices = [started(host, mesh=f"mesh{number}") for number in range(3)]
     slots = {(ActorKind.DEVICE, f"mesh{number}"): address for number, (_, address) in enumerate(devices)}
-    snapshots = {f"mesh{number}": m.RoutesChanged(f"mesh{number}", 1, ()) for number in range(3)}
+    snapshots = {f"mesh{number}": m.RoutesChanged(f"mesh{number}", ()) for number in range(3)}
     teller.does = lambda message, now: [snapshots[message.mesh]]
     tell.tell(Directory(2, slots))
     for mesh in snapshots:

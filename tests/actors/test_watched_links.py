@@ -66,7 +66,7 @@ def members(mesh: MadeMesh, endpoints_of: dict[Node, tuple[Endpoint, ...]]) -> m
     for node, endpoints in endpoints_of.items():
         record = node.record(1, OwnRecord(node.label, endpoints))
         ledger.take([*node.certificates, record.raw])
-    return m.MembersChanged(mesh.id, 1, Members.of(ledger.members))
+    return m.MembersChanged(mesh.id, Members.of(ledger.members))
 
 
 class Observer:
@@ -88,7 +88,7 @@ class Observer:
         self.sent += self.actor.settle(time.monotonic())
 
     def watch(self, *nodes: Node) -> None:
-        self.handle(m.Watched(nodes[0].mesh, 1, tuple(node.key for node in nodes)))
+        self.handle(m.Watched(nodes[0].mesh, tuple(node.key for node in nodes)))
 
     def write_to(self, *nodes: Node) -> None:
         self.handle(m.Spread(HOME.id, m.Channel.HEARTBEAT, tuple(node.key for node in nodes), b"beat"))

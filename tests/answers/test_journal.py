@@ -100,15 +100,15 @@ def test_dropped_events_are_counted_and_a_new_run_is_read_from_its_start() -> No
 def test_a_problem_of_an_actor_has_an_event_when_it_begins_and_when_it_is_solved() -> None:
     journal, down = Journal("run"), m.ActorState("device", "failed", 1, "gone")
     for actors in ((down,), (down,), (m.ActorState("device", "running", 1, "gone"),)):
-        journal.update(m.SupervisorReport(1, actors), None, 0)
+        journal.update(m.SupervisorReport(actors), None, 0)
     assert [row["kind"] for row in journal.since("", None, 9, "")["events"]] == ["problem", "solved"]
 
 
 def test_a_problem_with_a_new_message_is_reported_again_but_not_solved() -> None:
     journal = Journal("run")
-    for number, words in enumerate((["2 packets lost"], ["3 packets lost"], ["3 packets lost"], [])):
+    for words in (["2 packets lost"], ["3 packets lost"], ["3 packets lost"], []):
         problems = tuple(Problem("lossy", text, "") for text in words)
-        journal.update(m.DeviceWarned("mesh", number, problems), None, 0)
+        journal.update(m.DeviceWarned("mesh", problems), None, 0)
         assert journal.problems.of(["mesh"]) == list(problems)
     rows = journal.since("", None, 9, "")["events"]
     expected = [("problem", "2 packets lost"), ("problem", "3 packets lost"), ("solved", "3 packets lost")]
@@ -133,7 +133,7 @@ def test_if_many_members_join_at_once_some_are_named_and_the_rest_are_counted(jo
 def members_of(mesh: MadeMesh, nodes: list[Node]) -> m.MembersChanged:
     ledger = NodeLedger(mesh.id)
     ledger.take([document for node in nodes for document in node.documents()])
-    return m.MembersChanged(mesh.id, len(nodes), ledger.members)
+    return m.MembersChanged(mesh.id, ledger.members)
 
 
 EVENT = {"number": 7, "time": 0, "kind": "pruned", "mesh": "paris", "node": "n", "name": "ly\x1bon", "text": ""}

@@ -25,9 +25,9 @@ def notes(views: list[MeshView], keys: m.KeysOnlyHere, policy: RoutePolicy = PLA
 
 def test_an_exit_and_its_user_get_a_note_if_it_carries_only_ipv6() -> None:
     view = MeshView("a" * 32, "home")
-    nothing = m.KeysOnlyHere(0, frozenset())
+    nothing = m.KeysOnlyHere(frozenset())
     assert notes([view], nothing) == []
-    view.routes = m.RoutesChanged(view.id, 1, (Route(DEFAULT, node_key(secret("exit"))),))
+    view.routes = m.RoutesChanged(view.id, (Route(DEFAULT, node_key(secret("exit"))),))
     (used,) = notes([view], nothing)
     assert "IPv4 still leaves this host directly" in used.message
     (_, offered) = notes([view], nothing, RoutePolicy(behind=frozenset({DEFAULT})))
@@ -37,19 +37,19 @@ def test_an_exit_and_its_user_get_a_note_if_it_carries_only_ipv6() -> None:
 def test_admin_keys_that_exist_only_here_are_one_note() -> None:
     views = [MeshView(letter * 32, name) for letter, name in zip("abc", ("home", "shop", "lab"), strict=True)]
     first, everything = frozenset({views[0].id}), frozenset(view.id for view in views)
-    (one,) = notes(views, m.KeysOnlyHere(1, first, first))
+    (one,) = notes(views, m.KeysOnlyHere(first, first))
     assert one.message == (
         "the admin key of home exists only on this machine; if it is lost, nobody can invite or evict members"
     )
-    (all_,) = notes(views, m.KeysOnlyHere(1, everything))
+    (all_,) = notes(views, m.KeysOnlyHere(everything))
     assert all_.message.startswith("the admin keys of home, lab and shop exist only on this machine")
 
 
 def test_with_a_second_admin_only_the_root_key_gets_a_note() -> None:
     view = MeshView("a" * 32, "home", admin_count=2)
     mesh = frozenset({view.id})
-    assert notes([view], m.KeysOnlyHere(1, mesh)) == []
-    (note,) = notes([view], m.KeysOnlyHere(1, mesh, mesh))
+    assert notes([view], m.KeysOnlyHere(mesh)) == []
+    (note,) = notes([view], m.KeysOnlyHere(mesh, mesh))
     assert note.message == "the root key of home exists only on this machine; if it is lost, nobody can add admins"
 
 
@@ -59,9 +59,9 @@ def test_a_name_shared_with_a_living_member_gets_a_note() -> None:
     ledger = NodeLedger(mesh.id)
     for node, name in ((one, "debian"), (two, "debian"), (three, "web")):
         ledger.take([*node.certificates, node.record(1, OwnRecord(name)).raw])
-    view = MeshView(mesh.id, "home", members=m.MembersChanged(mesh.id, 1, ledger.members))
+    view = MeshView(mesh.id, "home", members=m.MembersChanged(mesh.id, ledger.members))
     assert [len(shared_name(view, node.key)) for node in (one, two, three)] == [1, 1, 0]
-    view.liveness = m.LivenessChanged(mesh.id, 1, 1, None, frozenset({two.key}))
+    view.liveness = m.LivenessChanged(mesh.id, None, frozenset({two.key}))
     assert shared_name(view, one.key) == [], "a machine that was installed again may have its old name"
 
 
@@ -75,8 +75,8 @@ def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:
     view = MeshView(mesh.id, "home")
 
     def messages(members: Members) -> str:
-        view.members = m.MembersChanged(mesh.id, 1, members)
-        return " ".join(note.message for note in notes([view], m.KeysOnlyHere(0, frozenset())))
+        view.members = m.MembersChanged(mesh.id, members)
+        return " ".join(note.message for note in notes([view], m.KeysOnlyHere(frozenset())))
 
     assert messages(ledger.members) == ""
     assert messages(older(ledger.members, [phone.key])) == "relays in home can read what is sent to and from phone"

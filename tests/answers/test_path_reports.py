@@ -41,7 +41,7 @@ class FedDashboard:
             ledger.take([*node.certificates, node.record(1, record).raw])
         self.members = ledger.members
         self.dashboard = Dashboard(OWN.key, "own", 0.0, RoutePolicy(), 25)
-        self.feed(m.MeshAnnounced(HOME.id, "home", "active"), m.MembersChanged(HOME.id, 1, self.members))
+        self.feed(m.MeshAnnounced(HOME.id, "home", "active"), m.MembersChanged(HOME.id, self.members))
         self.change()
 
     def feed(self, *messages: Any, wall: int = WALL) -> None:
@@ -64,12 +64,12 @@ class FedDashboard:
         }
         assert plan is not None
         self.feed(
-            m.LivenessChanged(HOME.id, 2, 1, None, dead),
-            m.TunnelsSeen(HOME.id, 2, silent or {}),
-            m.PathsChanged(HOME.id, 2, hops or {}),
-            m.TcpTunnels(HOME.id, 2, tcp or {}),
+            m.LivenessChanged(HOME.id, None, dead),
+            m.TunnelsSeen(HOME.id, silent or {}),
+            m.PathsChanged(HOME.id, hops or {}),
+            m.TcpTunnels(HOME.id, tcp or {}),
             m.PeerStatsRead(HOME.id, seen),
-            m.DeviceApplied(HOME.id, 2, plan),
+            m.DeviceApplied(HOME.id, plan),
             wall=wall,
         )
 
@@ -171,7 +171,7 @@ def test_each_change_of_a_path_is_logged_once() -> None:
 
 def test_tcp_is_logged_once_packets_take_it() -> None:
     fed, (one, *_) = FedDashboard(), OTHERS
-    fed.feed(m.TcpTunnels(HOME.id, 3, {one.key: LOCAL.port}))
+    fed.feed(m.TcpTunnels(HOME.id, {one.key: LOCAL.port}))
     assert fed.logged() == []
     fed.change(tcp={one.key: LOCAL.port})
     fed.change()
@@ -187,10 +187,10 @@ def test_a_death_or_a_return_is_not_logged_as_a_change_of_path() -> None:
 
 def test_the_quality_of_a_path_is_shown_while_it_is_measured() -> None:
     fed, other = FedDashboard(), OTHERS[0]
-    fed.feed(m.PathsMeasured(HOME.id, 1, {other.key: Quality(0.0123, 0.05, 1340)}))
+    fed.feed(m.PathsMeasured(HOME.id, {other.key: Quality(0.0123, 0.05, 1340)}))
     answer = fed.why(other.label)
     assert (answer["round_trip_ms"], answer["loss"], answer["packet_size"]) == (12.3, 0.05, 1340)
-    fed.feed(m.PathsMeasured(HOME.id, 2, {}))
+    fed.feed(m.PathsMeasured(HOME.id, {}))
     assert "round_trip_ms" not in fed.why(other.label)
 
 
@@ -200,7 +200,7 @@ def test_a_client_is_healthy_while_its_relay_reaches_a_peer_for_it() -> None:
     fed = FedDashboard(OWN)
     other = next(node for node in OTHERS if fed.paths()[node.label] == "relay")
     fed.change(silent={other.key: m.Silence(NOW - 60, (ENDPOINT,))})
-    fed.feed(m.LivenessChanged(HOME.id, 3, 1, None, frozenset(), timed_out_peers=frozenset({other.key})))
+    fed.feed(m.LivenessChanged(HOME.id, None, frozenset(), timed_out_peers=frozenset({other.key})))
     (row,) = [row for row in fed.dashboard.members("home", None, WALL, NOW)["members"] if row["name"] == other.label]
     assert (row["state"], row["path"]) == ("alive", "relay")
     assert fed.why(other.label)["reason"] == "this node is a client, and an attempt at a direct tunnel failed"
@@ -214,7 +214,7 @@ def test_a_peer_whose_daemon_is_down_is_not_shown_as_the_relay_of_a_client() -> 
         return str(fed.dashboard.list_meshes()["meshes"][0]["via"][0]["name"])
 
     first = next(node for node in OTHERS if node.label == relay())
-    fed.feed(m.LivenessChanged(HOME.id, 3, 1, None, frozenset(), down=frozenset({first.key})))
+    fed.feed(m.LivenessChanged(HOME.id, None, frozenset(), down=frozenset({first.key})))
     rows = fed.dashboard.members("home", None, WALL, NOW)["members"]
     assert relay() != first.label
     assert relay() in {row["name"] for row in rows if row["path"] == "direct"}
@@ -253,8 +253,8 @@ def test_a_peer_without_living_members_is_healthy_and_has_a_note() -> None:
 
 def test_a_node_that_has_just_started_blames_no_firewall_for_a_missing_handshake() -> None:
     fed, one = FedDashboard(), OTHERS[0]
-    fed.feed(m.MeshAnnounced(HOME.id, "home", "starting"), m.MembersChanged(HOME.id, 2, fed.members))
-    fed.feed(m.PeerStatsRead(HOME.id, {}), m.TunnelsSeen(HOME.id, 3, {one.key: m.Silence(NOW, (ENDPOINT,))}))
+    fed.feed(m.MeshAnnounced(HOME.id, "home", "starting"), m.MembersChanged(HOME.id, fed.members))
+    fed.feed(m.PeerStatsRead(HOME.id, {}), m.TunnelsSeen(HOME.id, {one.key: m.Silence(NOW, (ENDPOINT,))}))
 
     def reason(seconds: int) -> str:
         rows = fed.dashboard.members("home", wall=WALL + seconds)["members"]

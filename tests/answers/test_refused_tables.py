@@ -67,7 +67,7 @@ def test_a_relay_whose_kernel_refuses_has_a_note_while_it_relays(world: World) -
     bench = Bench()
     bench.port.offload = refusing
     bench.passed(1.0, (B, data(ONE)))
-    status = status_after(world, m.DeviceWarned, 9, bench.relay.problems)
+    status = status_after(world, m.DeviceWarned, bench.relay.problems)
     assert status["healthy"]
     assert SLOW_RELAY in [note["code"] for note in status["notes"]]
     bench.relay.end_sessions(KEYS[ALICE], KEYS[BOB])

@@ -33,9 +33,9 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
         view = found[mesh.id] = MeshView(mesh.id, label)
         snapshots = [
             m.MeshStarted(mesh.id, label, "", "smeg0"),
-            m.MembersChanged(mesh.id, 1, world.members(mesh.id)),
-            m.LivenessChanged(mesh.id, 1, 1, None, dead),
-            m.AnnexesChanged(mesh.id, 1, dict(world.annexes[mesh.id])),
+            m.MembersChanged(mesh.id, world.members(mesh.id)),
+            m.LivenessChanged(mesh.id, None, dead),
+            m.AnnexesChanged(mesh.id, dict(world.annexes[mesh.id])),
             m.OwnCertificates(mesh.id, tuple(daemon.credentials[mesh.id].certificates)),
             *(each for each in (daemon.routes.get(mesh.id), daemon.advertisements.get(mesh.id)) if each is not None),
         ]
@@ -146,7 +146,7 @@ def test_a_prefix_behind_a_node_ends_at_that_node() -> None:
 def test_a_route_through_a_member_that_has_just_gone_is_not_reached(destination: str) -> None:
     world = Meshes("a")
     world.add("one", "a")
-    alone = m.MembersChanged(world["a"].id, 2, world.members(world["a"].id))
+    alone = m.MembersChanged(world["a"].id, world.members(world["a"].id))
     policy = RoutePolicy(behind=frozenset({LAN}), shares=(Share(IPv4Network("192.168.1.0/24"), "oslo"),))
     world.add("gate", "a", policy, grant(prefixes=(str(LAN), "::ffff:192.168.1.0/120")))
     world.settle()

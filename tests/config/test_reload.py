@@ -138,7 +138,7 @@ def final_routes(policies: list[RoutePolicy]) -> tuple[object, ...]:
         if policy.probed and not before.probed:
             # If probing is turned on later, the uplink counts as working until a probe fails. So report a failed probe,
             # to get the same state as after a start with probing.
-            node.table.handle(m.UplinkChanged(1, False), world.now)
+            node.table.handle(m.UplinkChanged(False), world.now)
         world.wait(10.0)
         world.wait(10.0)
     meshes = (world["a"], world["b"])

@@ -26,8 +26,8 @@ def new_planner(*worked: Endpoint, gossip: frozenset[str] = frozenset()) -> Inte
         ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (DEAD, ALIVE))).raw])
     view = View(HOME.id, OWN.key, Members(), frozenset(), (), 51820, 1420, 25)
     planner = InterfacePlanner(view, LiteralUnderlay(), lambda: WALL, worked)
-    planner.handle(m.HostsReached(HOME.id, 1, gossip))
-    planner.handle(m.MembersChanged(HOME.id, 1, Members.of(dict(ledger.members.items()))))
+    planner.handle(m.HostsReached(HOME.id, gossip))
+    planner.handle(m.MembersChanged(HOME.id, Members.of(dict(ledger.members.items()))))
     return planner
 
 
@@ -65,14 +65,14 @@ def test_wireguard_looks_first_where_a_code_of_the_member_was_answered() -> None
     planner, found = new_planner(), Endpoint("192.0.2.9", 51820)
     assert chosen(planner) == DEAD
     curve = planner.view.members[OTHER.key].certified.curve
-    planner.handle(m.MembersFoundAt(HOME.id, 1, {curve: found}))
+    planner.handle(m.MembersFoundAt(HOME.id, {curve: found}))
     assert planner.is_outdated
     assert chosen(planner) == found
     # If the member does not answer there, all its other endpoints are tried.
     trial = Trial(0.0, 0.0, tried={found: 0.0})
     planner.endpoints.try_next({OTHER.wireguard_key: trial}, {}, planner.view, 1.0)
     assert chosen(planner) == DEAD
-    planner.handle(m.MembersFoundAt(HOME.id, 1, {curve: found}))
+    planner.handle(m.MembersFoundAt(HOME.id, {curve: found}))
     assert not planner.is_outdated, "nothing has changed"
 
 
@@ -85,5 +85,5 @@ def test_a_client_seeks_direct_paths_to_silent_peers_but_not_to_silent_clients()
     planner = InterfacePlanner(
         View(HOME.id, own.key, ledger.members, frozenset(), (), 51820, 1420, 25), LiteralUnderlay(), lambda: WALL
     )
-    planner.handle(m.TunnelsSeen(HOME.id, 1, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))
+    planner.handle(m.TunnelsSeen(HOME.id, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))
     assert planner.view.silent_peers == {OTHER.key}

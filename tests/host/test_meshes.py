@@ -19,8 +19,8 @@ OTHER = NodeKey(bytes(32))
 ACCEPTING = RoutePolicy(general=MeshPolicy(accept_defaults=True))
 READY = m.DeviceReady(HOME, "smeg-home", "kernel", 51820, former_interface="smeg-home-1")
 ADDRESS = IPv4Interface("10.7.0.1/16")
-WITH_EXIT = m.RoutesChanged(HOME, 1, (Route(DEFAULT, OTHER),), (), (Route(ipv4.EVERYTHING, OTHER),), ADDRESS)
-WITHOUT_EXIT = m.RoutesChanged(HOME, 2, (), address=ADDRESS)
+WITH_EXIT = m.RoutesChanged(HOME, (Route(DEFAULT, OTHER),), (), (Route(ipv4.EVERYTHING, OTHER),), ADDRESS)
+WITHOUT_EXIT = m.RoutesChanged(HOME, (), address=ADDRESS)
 
 
 def test_the_command_keeps_traffic_in_at_once_and_the_configuration_from_the_first_exit_on() -> None:
@@ -47,7 +47,7 @@ def test_the_block_of_an_earlier_daemon_stays_only_while_an_exit_is_wanted() -> 
 def test_an_interface_is_known_when_all_its_inputs_have_come() -> None:
     meshes = HostMeshes(HostSettings(), kept_in=False)
     rules = (m.FilterWanted(HOME, "smeg-home", each) for each in (None, Filter("")))
-    for message in (WITHOUT_EXIT, m.StaticClientsServed(HOME, 1, ()), READY, m.ForwardingNeeded(HOME, False), *rules):
+    for message in (WITHOUT_EXIT, m.StaticClientsServed(HOME, ()), READY, m.ForwardingNeeded(HOME, False), *rules):
         assert not meshes.knows(["smeg-home", "smeg-home-1"])
         meshes.handle(message)
     assert meshes.knows(["smeg-home", "smeg-home-1"])
@@ -62,6 +62,6 @@ def test_routes_are_sorted_into_shared_networks_and_other_meshes() -> None:
     routes = (*exits, route("2001:db8::/49"), route("2001:db8:0:8000::/49"), route("fd0c::/69", overlay=True))
     meshes = HostMeshes(HostSettings(), kept_in=False)
     meshes.handle(READY)
-    meshes.handle(m.RoutesChanged(HOME, 1, routes, address=ADDRESS, beyond=(IPv4Network("192.168.1.0/24"),)))
+    meshes.handle(m.RoutesChanged(HOME, routes, address=ADDRESS, beyond=(IPv4Network("192.168.1.0/24"),)))
     (mesh,) = meshes.on_host()
     assert list(map(str, (*mesh.shared, *mesh.bridged))) == ["192.168.1.0/24", "2001:db8::/48", "fd0c::/64"]

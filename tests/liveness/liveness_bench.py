@@ -63,7 +63,7 @@ def changed(known: Mapping[NodeKey, Member], expired: Iterable[NodeKey] = ()) ->
     """`expired`: the known members whose certificates have expired."""
     everybody = known if isinstance(known, Members) else Members.of(known)
     members = everybody.change(dict.fromkeys(expired))
-    return m.MembersChanged(MESH.id, 1, members, expired=frozenset(expired))
+    return m.MembersChanged(MESH.id, members, expired=frozenset(expired))
 
 
 def tag_of(keys: Iterable[NodeKey]) -> bytes:

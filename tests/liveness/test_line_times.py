@@ -1,4 +1,4 @@
-"""Slow lines, as they are reported to the meshes."""
+"""Slow links, as they are reported to the meshes."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ def members() -> m.MembersChanged:
     ledger = NodeLedger(MESH.id)
     for node in (NEAR, FAR):
         ledger.take(node.documents())
-    return m.MembersChanged(MESH.id, 1, ledger.members)
+    return m.MembersChanged(MESH.id, ledger.members)
 
 
-def test_slow_lines_are_told_once_and_what_is_expected_of_others_is_the_fastest() -> None:
+def test_slow_lines_are_told_and_what_is_expected_of_others_is_the_fastest() -> None:
     switchboard = Switchboard()
     times = LineTimes(switchboard)
     known = members()
@@ -31,20 +31,19 @@ def test_slow_lines_are_told_once_and_what_is_expected_of_others_is_the_fastest(
     switchboard.members_changed(known)
     times.members_changed()
     by_node, by_tunnel = {FAR.key: SLOW_LINE}, {far.wireguard: SLOW_LINE}
-    assert times.changes() == [m.LinesMeasured(MESH.id, 1, by_node, by_tunnel, SLOW_LINE)]
-    times.members_changed()
+    assert times.changes() == [m.LinesMeasured(MESH.id, by_node, by_tunnel, SLOW_LINE)]
     times.measured(far.curve, RoundTrip(0.9, 0.2))
     assert times.changes() == [], "it is nearly the same"
 
     times.measured(near.curve, QUICK_LINE)
-    assert times.changes() == [m.LinesMeasured(MESH.id, 2, by_node, by_tunnel, UNKNOWN)]
+    assert times.changes() == [m.LinesMeasured(MESH.id, by_node, by_tunnel, UNKNOWN)]
     times.measured(far.curve, QUICK_LINE)
-    assert times.changes() == [m.LinesMeasured(MESH.id, 3, {}, {}, UNKNOWN)]
+    assert times.changes() == [m.LinesMeasured(MESH.id, {}, {}, UNKNOWN)]
 
 
-def test_of_fast_lines_nothing_is_told() -> None:
+def test_fast_lines_are_left_out() -> None:
     switchboard = Switchboard()
     switchboard.members_changed(members())
     times = LineTimes(switchboard)
     times.measured(b"somebody", QUICK_LINE)
-    assert times.changes() == []
+    assert times.changes() == [m.LinesMeasured(MESH.id, {}, {}, UNKNOWN)]

@@ -118,7 +118,7 @@ class Node:
         ledger = NodeLedger(MESH.id)
         for node in (OWN, OTHERS[0]):
             ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (endpoint,), ())).raw])
-        self._members = m.MembersChanged(MESH.id, 1, ledger.members)
+        self._members = m.MembersChanged(MESH.id, ledger.members)
         context = context_of(MESH, OWN)
         context.directory.update(self._members)
         self.contacts = StoredContacts(context)
@@ -152,7 +152,7 @@ def test_contacts_are_written_some_time_after_members_changed_and_only_if_they_d
 def test_the_endpoint_of_a_short_code_is_kept_while_its_inviter_is_a_member() -> None:
     typed, inner = Endpoint("home.example.net", 51820), Endpoint("10.0.0.5", 51800)
     node, contact = Node(inner), Contact(CONTACTS[0].curve, (inner,), typed)
-    assert node.contacts.add(contact) == [m.MembersFoundAt(MESH.id, 1, {contact.curve: typed})]
+    assert node.contacts.add(contact) == [m.MembersFoundAt(MESH.id, {contact.curve: typed})]
     assert node.written(0.0) == [(contact,)]
     node.members_change(0.0)
     assert node.written(REFRESH_DELAY) == []
@@ -160,4 +160,4 @@ def test_the_endpoint_of_a_short_code_is_kept_while_its_inviter_is_a_member() ->
     node.contacts.add(replace(contact, found=replace(inner, port=51820)))
     node.written(10.0)
     node.members_change(10.0)
-    assert node.contacts.act(Schedule(MIN_REFRESH_INTERVAL + REFRESH_DELAY)) == [m.MembersFoundAt(MESH.id, 3, {})]
+    assert node.contacts.act(Schedule(MIN_REFRESH_INTERVAL + REFRESH_DELAY)) == [m.MembersFoundAt(MESH.id, {})]

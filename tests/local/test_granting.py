@@ -117,7 +117,7 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     member = ledger.members[peer.key]
     first, as_exit = member.certified.grant, replace(member.certified.grant, exit=True)
     assert first != as_exit
-    members = m.MembersChanged(mesh.id, 1, ledger.members)
+    members = m.MembersChanged(mesh.id, ledger.members)
     context, renewing = started()
     context.directory.update(members)
     renewing.update(members, 0.0)

@@ -38,7 +38,7 @@ def test_the_warning_is_raised_once_and_ends_with_a_renewal_or_with_the_membersh
 
     def reported(days_left: int, verdict: str = "member") -> list[str]:
         context.wall = lambda: certified.expires - days_left * DAY
-        alarms.update(m.MembersChanged(mesh.id, 1, ledger.members, {}, verdict), 0.0)
+        alarms.update(m.MembersChanged(mesh.id, ledger.members, {}, verdict), 0.0)
         out = alarms.report_verdict() + alarms.act(Schedule(0.0))
         return [each.problem.code if isinstance(each, m.Alarm) else f"{each.code} is over" for each in out]
 

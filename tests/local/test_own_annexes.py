@@ -165,13 +165,13 @@ def test_an_oversized_annex_is_reported_once_and_withdrawn_and_the_rest_is_publi
 
 PREFIX = IPv6Network("2001:db8:1::/48")
 ADVERTISED = m.AdvertisementsChanged(
-    MESH.id, 1, {PREFIX: Advertisement(PREFIX, (AdvertisedRoute((Hop("", NODE.key, 0, 3),)),))}, {}
+    MESH.id, {PREFIX: Advertisement(PREFIX, (AdvertisedRoute((Hop("", NODE.key, 0, 3),)),))}, {}
 )
-NOTHING = m.AdvertisementsChanged(MESH.id, 2, {}, {})
+NOTHING = m.AdvertisementsChanged(MESH.id, {}, {})
 
 
 def replica_with(*annexes: Annex) -> m.AnnexesChanged:
-    return m.AnnexesChanged(MESH.id, 1, {NODE.key: {annex.label: annex for annex in annexes}})
+    return m.AnnexesChanged(MESH.id, {NODE.key: {annex.label: annex for annex in annexes}})
 
 
 def advertisements(*annexes: Annex, now: float = 0.0) -> tuple[OwnAnnexes, OwnRecordWriter]:
@@ -248,7 +248,7 @@ def test_a_node_that_lost_its_database_withdraws_the_annexes_that_others_still_h
 def test_an_annex_that_cannot_be_published_is_reported() -> None:
     made, _ = advertisements()
     made.set_advertisements(
-        m.AdvertisementsChanged(MESH.id, 1, ADVERTISED.advertisements, {(MESH.id, NODE.key): (bytes(8000),)})
+        m.AdvertisementsChanged(MESH.id, ADVERTISED.advertisements, {(MESH.id, NODE.key): (bytes(8000),)})
     )
     assert labels(made.revise(0.0)) == {f"offer:{PREFIX}": True}
     assert alarm_codes(made) == ["annex-too-large"]
@@ -262,9 +262,7 @@ def test_more_than_there_is_room_for_is_reported_once_and_the_rest_is_published(
     codes: list[str] = []
     for turn in (0, 1):
         made.set_advertisements(
-            m.AdvertisementsChanged(
-                MESH.id, 3 + turn, {prefix: Advertisement(prefix, paths) for prefix in behind[turn:]}, {}
-            ),
+            m.AdvertisementsChanged(MESH.id, {prefix: Advertisement(prefix, paths) for prefix in behind[turn:]}, {}),
         )
         published = labels(made.revise(float(turn)))
         codes += alarm_codes(made)

@@ -34,24 +34,24 @@ class Own:
         if on_disk is not None:
             self.writer.resume(record_of(node.record(3, on_disk)))
         self.relay = OwnRelay(node.key)
-        self.relay.update(m.MembersChanged(MESH.id, 1, self.members))
+        self.relay.update(m.MembersChanged(MESH.id, self.members))
 
     def has_older_neighbours(self) -> None:
-        self.relay.update(m.MembersChanged(MESH.id, 2, older(self.members, [NEIGHBOUR.key])))
+        self.relay.update(m.MembersChanged(MESH.id, older(self.members, [NEIGHBOUR.key])))
 
     def dies(self, *keys: NodeKey, down: tuple[NodeKey, ...] = ()) -> None:
         """Set the members that are thought dead, and those whose daemons are down."""
-        self.relay.update(m.LivenessChanged(MESH.id, 1, 1, None, frozenset(keys), frozenset(down)))
+        self.relay.update(m.LivenessChanged(MESH.id, None, frozenset(keys), frozenset(down)))
 
     def routes(self, *vias: NodeKey) -> None:
         routes = tuple(
             Route(IPv6Network((0x20010DB8 << 96 | number << 80, 48)), via) for number, via in enumerate(vias)
         )
-        self.relay.update(m.RoutesChanged(MESH.id, 1, routes[:1], routes[1:]))
+        self.relay.update(m.RoutesChanged(MESH.id, routes[:1], routes[1:]))
 
     def agrees(self, *keys: NodeKey) -> None:
         """Set the members with which the node has direct tunnels, beside its relay."""
-        self.relay.update(m.PathsChanged(MESH.id, 1, {key: key for key in keys}))
+        self.relay.update(m.PathsChanged(MESH.id, {key: key for key in keys}))
 
     def via(self, now: float) -> tuple[NodeKey, ...]:
         self.schedule = Schedule(now)
@@ -107,7 +107,7 @@ def test_a_client_whose_peers_are_all_dead_waits_for_nothing() -> None:
     """A deadline that has passed would keep a processor busy until a peer is back."""
     own = Own(CLIENT)
     relay = own.via(0.0)
-    own.relay.update(m.TunnelsSeen(MESH.id, 1, dict.fromkeys(peer.key for peer in PEERS)))
+    own.relay.update(m.TunnelsSeen(MESH.id, dict.fromkeys(peer.key for peer in PEERS)))
     own.via(1.0)
     assert own.schedule.deadline is not None
     own.dies(*(peer.key for peer in PEERS))

@@ -69,7 +69,7 @@ def members(*nodes: object) -> m.MembersChanged:
     for node in NODES:
         if node in nodes:
             ledger.take(node.documents())
-    return m.MembersChanged(MESH.id, 1, ledger.members)
+    return m.MembersChanged(MESH.id, ledger.members)
 
 
 class Wire:
@@ -93,7 +93,7 @@ class Wire:
             other.update(message)
 
     def lose(self, *dead: bytes) -> None:
-        self.asker.update(m.LivenessChanged(MESH.id, 1, 0, None, frozenset(dead)), self.now)
+        self.asker.update(m.LivenessChanged(MESH.id, None, frozenset(dead)), self.now)
 
     def run(self, seconds: float) -> None:
         until = self.now + seconds
@@ -248,7 +248,7 @@ def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() 
     assert len(attempts) == BURST
     ledger = NodeLedger(MESH.id)
     ledger.take([*NODES[0].certificates, NODES[0].record(1, OwnRecord("silent")).raw])
-    backs.update(m.MembersChanged(MESH.id, 2, Members.of(ledger.members)))
+    backs.update(m.MembersChanged(MESH.id, Members.of(ledger.members)))
     (attempt,) = backs.start_test(asked, 1000.0)
     assert isinstance(attempt, m.DialBack)
     assert (attempt.member.record.wireguard, attempt.pinged) == ((), str(attempt.member.address)), "only pinged"
@@ -260,7 +260,7 @@ def test_a_tester_that_gave_up_before_a_slow_handshake_could_end_does_not_count(
     slow = RoundTrip(0.9, 0.1)
     asker = Reachability(MESH.id, NODES[0].key, Random(1), Random(2).randbytes)
     asker.enabled = True
-    asker.update(m.LinesMeasured(MESH.id, 1, {}, {}, slow), 0.0)
+    asker.update(m.LinesMeasured(MESH.id, {}, {}, slow), 0.0)
     asker.update(members(*NODES), 0.0)
     now = 0.0
     for _ in range(8):
@@ -301,7 +301,7 @@ def test_a_user_gets_an_answer_although_the_endpoints_change_while_clients_are_a
     ledger = NodeLedger(MESH.id)
     ledger.take([*NODES[0].documents(), *client.documents()])
     wire = Wire(lambda _: None)
-    wire.know(m.MembersChanged(MESH.id, 1, ledger.members))
+    wire.know(m.MembersChanged(MESH.id, ledger.members))
     assert wire.asker.test_for_user(7, wire.now)
     wire.asker.endpoints_changed(wire.now)
     wire.run(10)

@@ -43,7 +43,7 @@ def record(counter: int, profile: NodeProfile) -> bytes:
 def members_with(*records: bytes) -> m.MembersChanged:
     ledger = NodeLedger(STORED.id)
     ledger.take([*STORED.admission, *records])
-    return m.MembersChanged(STORED.id, 1, ledger.members, {}, "member")
+    return m.MembersChanged(STORED.id, ledger.members, {}, "member")
 
 
 def annexes(**bodies: bytes) -> m.AnnexesChanged:
@@ -52,7 +52,7 @@ def annexes(**bodies: bytes) -> m.AnnexesChanged:
         label: read_annex(seal_annex(STORED.id, NODE, label, 900 + at, body, IDENTITY))
         for at, (label, body) in enumerate(bodies.items())
     }
-    return m.AnnexesChanged(STORED.id, 1, {NODE: by_label})
+    return m.AnnexesChanged(STORED.id, {NODE: by_label})
 
 
 class Resumed:

@@ -26,8 +26,8 @@ def evict_phone(before: list[StaticClient], vouched: list[StaticClient]) -> froz
     ledger, directory = NodeLedger(MESH.id), MemberDirectory(PEERS[0].key)
     for peer, clients in zip(PEERS, (vouched[::2], vouched[1::2]), strict=True):
         ledger.take([*peer.documents(), peer.annex(LABEL, 2, body(clients)).raw])
-    directory.update(m.MembersChanged(MESH.id, 1, ledger.members))
-    directory.update(m.AnnexesChanged(MESH.id, 1, ledger.replica.annexes))
+    directory.update(m.MembersChanged(MESH.id, ledger.members))
+    directory.update(m.AnnexesChanged(MESH.id, ledger.replica.annexes))
     return keys_to_evict(directory, MESH.id, frozenset(client.wireguard for client in before), PHONE, WALL)
 
 

@@ -52,7 +52,7 @@ def serve(count: int, ready: Connection) -> None:
     ledger.accept_documents(documents, wall)
     zone = Zone([HERE], lambda: 0)
     zone.update(m.MeshStarted(credentials.mesh.id, MESH, "", ""))
-    zone.update(m.MembersChanged(credentials.mesh.id, 1, ledger.roster.members))
+    zone.update(m.MembersChanged(credentials.mesh.id, ledger.roster.members))
     responder, server = Responder(zone), DnsServer(HERE, 0)
     ready.send(server.port)
     while True:

@@ -60,7 +60,7 @@ def zone_with(
 
 def publish(zone: Zone, devices: DevicesByPeer) -> None:
     annexes = {key: {LABEL: annex(HOME.id, key, LABEL, body(clients))} for key, clients in devices.items()}
-    zone.update(m.AnnexesChanged(HOME.id, 1, annexes))
+    zone.update(m.AnnexesChanged(HOME.id, annexes))
 
 
 def resolve(zone: Zone, name: str) -> set[IPv6Address]:

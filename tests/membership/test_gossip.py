@@ -44,7 +44,7 @@ class Gossip:
 
     def think_dead(self, dead: Node, *others: Node) -> None:
         for node in others:
-            self.deliver(node, m.LivenessChanged(MESH.id, 1, 1, OWN.key, frozenset({dead.key}), frozenset()))
+            self.deliver(node, m.LivenessChanged(MESH.id, OWN.key, frozenset({dead.key}), frozenset()))
 
     def run(self, seconds: float) -> None:
         end = self.now + seconds
@@ -104,7 +104,7 @@ def test_a_rumour_costs_at_most_six_messages_a_member_and_ends_by_itself() -> No
 def test_a_member_whose_daemon_was_down_gets_repairs_too() -> None:
     made = core()
     others = frozenset(node.key for node in (TALKER, *OTHERS))
-    made.handle(m.LivenessChanged(MESH.id, 1, 1, OWN.key, frozenset(), others), 0.0)
+    made.handle(m.LivenessChanged(MESH.id, OWN.key, frozenset(), others), 0.0)
     out = made.settle(1.0)
     (opening,) = [message for message in out if isinstance(message, m.SendMember) and message.payload[:1] == ROOT]
     assert opening.to in others
@@ -113,7 +113,7 @@ def test_a_member_whose_daemon_was_down_gets_repairs_too() -> None:
 def targets(count: int, *silent: Node) -> list[NodeKey]:
     """The members with which the next repairs begin, `count` of them, while the silent members are thought dead."""
     made, found = core(), list[NodeKey]()
-    made.handle(m.LivenessChanged(MESH.id, 1, 1, OWN.key, frozenset(node.key for node in silent), frozenset()), 0.0)
+    made.handle(m.LivenessChanged(MESH.id, OWN.key, frozenset(node.key for node in silent), frozenset()), 0.0)
     while len(found) < count:
         out = made.settle(made.next_deadline() or 0.0)
         found += [sent.to for sent in out if isinstance(sent, m.SendMember) and sent.payload[:1] == ROOT]

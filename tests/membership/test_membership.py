@@ -185,7 +185,7 @@ def test_a_known_annex_is_neither_spread_nor_announced_again() -> None:
     spread(made, TALKER, annex)
     made.settle(1.0)
     assert spread(made, OTHERS[0], annex, now=2.0) == []
-    assert list(made.settle(2.0)) == []
+    assert [type(message) for message in made.settle(2.0)] == [m.DigestChanged]
 
 
 def test_annexes_of_one_author_are_pushed_on_together_each_label_by_its_newest() -> None:
@@ -205,7 +205,6 @@ def test_a_snapshot_of_annexes_shares_what_did_not_change() -> None:
     (first,) = settled(made, m.AnnexesChanged)
     spread(made, TALKER, TALKER.annex("b", 3), now=2.0)
     (second,) = settled(made, m.AnnexesChanged)
-    assert second.version > first.version
     assert set(first.annexes[TALKER.key]) == {"a"}
     assert set(second.annexes[TALKER.key]) == {"a", "b"}
     assert second.annexes[OTHERS[0].key] is first.annexes[OTHERS[0].key]

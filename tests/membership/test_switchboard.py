@@ -31,7 +31,7 @@ ENDPOINTS = (Endpoint("192.0.2.9", 1),)
 
 @cache
 def changed(mesh: str, *nodes: Node) -> m.MembersChanged:
-    return m.MembersChanged(mesh, 1, ledger_with(*nodes).members)
+    return m.MembersChanged(mesh, ledger_with(*nodes).members)
 
 
 def board() -> Switchboard:
@@ -141,7 +141,7 @@ def test_of_two_members_who_claim_one_curve_key_the_lower_keeps_it() -> None:
     certified = replace(high.certified, curve=low.certified.curve)
     claimed = {low.key: low, high.key: type(high)(high.key, high.record, certified, high.address)}
     made = Switchboard()
-    made.members_changed(m.MembersChanged(HOME.id, 1, Members.of(claimed)))
+    made.members_changed(m.MembersChanged(HOME.id, Members.of(claimed)))
     assert made.receive(curve(nodes[0]), HOME.id, b"M", b"").sender == low.key
 
 

@@ -145,7 +145,7 @@ def test_other_members_route_through_the_peer_while_it_lists_the_client() -> Non
 
     def routes(daemon: Daemon, *published: StaticClient) -> list[Route]:
         annexes = {peer.key: labelled(mesh.id, peer.key, body(published))}
-        daemon.table.handle(m.AnnexesChanged(mesh.id, 9, annexes), world.now)
+        daemon.table.handle(m.AnnexesChanged(mesh.id, annexes), world.now)
         return [route for message in daemon.table.settle(world.now) for route in getattr(message, "routes", ())]
 
     address = host_prefix(overlay_address(mesh.id, PHONE.wireguard))

@@ -56,8 +56,8 @@ def show(
 ) -> None:
     """Tell the zone about a mesh that has started, its members, and which of them are dead."""
     zone.update(m.MeshStarted(mesh.id, name, "fd00::1", "smeg-home"))
-    zone.update(m.MembersChanged(mesh.id, 1, known if isinstance(known, Members) else Members.of(known)))
-    zone.update(m.LivenessChanged(mesh.id, 1, 1, None, frozenset(dead)))
+    zone.update(m.MembersChanged(mesh.id, known if isinstance(known, Members) else Members.of(known)))
+    zone.update(m.LivenessChanged(mesh.id, None, frozenset(dead)))
 
 
 def labels(text: str) -> Name:

@@ -81,7 +81,7 @@ def test_a_resolver_that_answers_every_name_alike_takes_no_name_for_good(monkeyp
 def test_notes_give_the_long_names_except_that_of_this_node() -> None:
     owners = {"one": ShortNameOwner.RESOLVER, "me": ShortNameOwner.RESOLVER, "db": ShortNameOwner.MEMBER}
     clashes = tuple(ShortNameClash(label, f"{label}.home.smeg", owner) for label, owner in owners.items())
-    decided = ShortNamesDecided(1, "hosts", clashes, Problem("store-failed", "the disk is full", "free some space"))
+    decided = ShortNamesDecided("hosts", clashes, Problem("store-failed", "the disk is full", "free some space"))
     hides, taken, unsaved = short_name_notes(decided, "me")
     assert hides.message.startswith("the short name db still leads to db.home.smeg")
     assert taken.message.startswith("the short name one does not lead to the member")

@@ -227,7 +227,7 @@ def test_members_and_this_host_itself_may_ask_and_nobody_else() -> None:
 def test_a_mesh_counts_once_it_has_started_and_no_more_when_it_has_stopped() -> None:
     zone = Zone([SERVER], lambda: WALL)
     everybody = members([("a", BLANK)])
-    zone.update(m.MembersChanged(HOME.id, 1, everybody))
+    zone.update(m.MembersChanged(HOME.id, everybody))
     assert addresses(zone, f"a.{HOME.id}.smeg") == []
     zone.update(m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home"))
     assert len(addresses(zone, "a.home.smeg")) == 1

@@ -34,7 +34,7 @@ class Cores:
     def __init__(self, nodes: Iterable[Node], ledger: NodeLedger, seed: int) -> None:
         self.nodes = {node.key: node for node in nodes}
         self.now = 0.0
-        self.versions = count(1)
+        self._order = count(1)
         self.messages = 0
         self.dead: frozenset[NodeKey] = frozenset()
         self.cores: dict[NodeKey, Paths] = {}
@@ -43,18 +43,18 @@ class Cores:
         self._agenda: list[tuple[float, int, NodeKey, Message]] = []
         for key in self.nodes:
             self.start(key)
-        self.send_all(m.MembersChanged(MESH.id, 1, ledger.members))
+        self.send_all(m.MembersChanged(MESH.id, ledger.members))
 
     def start(self, key: NodeKey) -> None:
         """Give a node a new core."""
         identity, random = self.nodes[key].identity, Random(self._seed)
         self.cores[key] = Paths(MESH.id, key, identity, random, lambda: WALL + int(self.now), random.randbytes)
-        self.reports[key] = m.PathsChanged(MESH.id, 0)
+        self.reports[key] = m.PathsChanged(MESH.id)
 
     def kill(self, *keys: NodeKey) -> None:
         """These members are dead, and all others know it."""
         self.dead = frozenset(keys)
-        self.send_all(m.LivenessChanged(MESH.id, next(self.versions), 1, None, self.dead))
+        self.send_all(m.LivenessChanged(MESH.id, None, self.dead))
 
     def send_all(self, message: Message) -> None:
         for key in self.nodes:
@@ -67,7 +67,7 @@ class Cores:
                 self.emitted(key, out)
 
     def send_later(self, seconds: float, key: NodeKey, message: Message) -> None:
-        heapq.heappush(self._agenda, (self.now + seconds, next(self.versions), key, message))
+        heapq.heappush(self._agenda, (self.now + seconds, next(self._order), key, message))
 
     def emitted(self, key: NodeKey, message: Message) -> None:
         match message:

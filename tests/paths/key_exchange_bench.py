@@ -39,7 +39,7 @@ class End:
         self.silent_since: float | None = None
         self.gone = False
         """Whether it has no tunnel to the other member."""
-        self.key_report = m.PresharedKeys(MESH.id, 0)
+        self.key_report = m.PresharedKeys(MESH.id)
         self.messages = 0
 
     def start(self, interface_takes: float = 0.0) -> None:
@@ -50,7 +50,7 @@ class End:
             MESH.id, node.key, node.identity, random, couple.wall, random.randbytes, self.preshared, self.ml_kem
         )
         self._applied = 0
-        self.send(m.MembersChanged(MESH.id, 1, couple.members))
+        self.send(m.MembersChanged(MESH.id, couple.members))
         if interface_takes:
             couple.later(interface_takes, self._apply)
         else:
@@ -64,18 +64,18 @@ class End:
     def learn_daemon_down(self) -> None:
         """Learn that the daemon of the other member is down. The tunnel stays."""
         down = frozenset({self.other.key})
-        self.send(m.LivenessChanged(MESH.id, next(self.couple.numbers), 1, None, frozenset(), down))
+        self.send(m.LivenessChanged(MESH.id, None, frozenset(), down))
 
     def prune_other(self) -> None:
         """Think the other member dead, and remove the tunnel."""
         self.gone, self.session, self.silent_since = True, None, None
-        self.send(m.LivenessChanged(MESH.id, next(self.couple.numbers), 1, None, frozenset({self.other.key})))
+        self.send(m.LivenessChanged(MESH.id, None, frozenset({self.other.key})))
         self._apply()
 
     def learn_alive(self) -> None:
         """Learn that the other member is alive after all."""
         self.gone = False
-        self.send(m.LivenessChanged(MESH.id, next(self.couple.numbers), 1, None, frozenset()))
+        self.send(m.LivenessChanged(MESH.id, None, frozenset()))
         self._apply()
         self.couple.shake_hands()
 
@@ -100,14 +100,14 @@ class End:
 
     def _apply(self) -> None:
         keys = {self.other.wireguard_key: self.key} if self.key is not None and not self.gone else {}
-        self.send(m.PresharedApplied(MESH.id, next(self.couple.numbers), keys, self._applied))
+        self.send(m.PresharedApplied(MESH.id, keys, self._applied))
 
     def report_stats(self, seen: int) -> None:
         now, silent = self.couple.now, {}
         if self.silent_since is not None and now - self.silent_since >= SILENT and not self.gone:
             silent = {self.other.key: m.Silence(self.silent_since, ())}
         direct, relayed = ({}, frozenset(silent)) if self.couple.is_relayed else (silent, frozenset())
-        self.send(m.TunnelsSeen(MESH.id, next(self.couple.numbers), direct, silent_through_relay=relayed))
+        self.send(m.TunnelsSeen(MESH.id, direct, silent_through_relay=relayed))
         age = now - self.session if self.session is not None else None
         tunnels = {} if self.gone else {self.other.wireguard_key: PeerStats(None, age, seen, seen)}
         self.send(m.PeerStatsRead(MESH.id, tunnels))

@@ -36,7 +36,7 @@ class Peers(Cores):
         self.blocked = set(pairs)
         for key in KEYS:
             lost = {other: m.Silence(self.now, ()) for pair in pairs if key in pair for other in pair - {key}}
-            self.send(key, m.TunnelsSeen(MESH.id, next(self.versions), lost))
+            self.send(key, m.TunnelsSeen(MESH.id, lost))
 
     def emitted(self, key: NodeKey, message: Message) -> None:
         super().emitted(key, message)
@@ -82,7 +82,7 @@ def test_two_that_are_relayed_learn_more_endpoints_of_each_other() -> None:
         peers.send(relay, m.PeerStatsRead(MESH.id, seen))
     for key, silent, last in ((one, other, 2), (other, one, 3)):
         inner = Endpoint(f"192.168.1.{last}", 51820)
-        peers.send(key, m.TunnelsSeen(MESH.id, 9, {silent: m.Silence(0.0, ())}, own_endpoints=(inner,)))
+        peers.send(key, m.TunnelsSeen(MESH.id, {silent: m.Silence(0.0, ())}, own_endpoints=(inner,)))
     peers.run(4.0)
     assert peers.reports[one].extra_endpoints == {other: (Endpoint("192.168.1.3", 51820), outer[other])}
     assert peers.reports[other].extra_endpoints == {one: (Endpoint("192.168.1.2", 51820), outer[one])}

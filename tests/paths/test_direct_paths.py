@@ -44,14 +44,14 @@ class Mesh(Cores):
         self.now += 2.0
         self.start(key)
         self.send(key, inherited)
-        self.send(key, m.MembersChanged(MESH.id, 1, self._ledger.members))
+        self.send(key, m.MembersChanged(MESH.id, self._ledger.members))
 
     def rekey(self, key: NodeKey) -> None:
         """Replace the WireGuard key of a node. Its daemon has restarted its part in the mesh."""
         node = MESH.rekeyed(NODES[key])
         self._ledger.take([*node.certificates, node.record(2, OwnRecord(node.label)).raw])
         self.start(key)
-        self.send_all(m.MembersChanged(MESH.id, 2, self._ledger.members))
+        self.send_all(m.MembersChanged(MESH.id, self._ledger.members))
 
     def end(self, key: NodeKey) -> None:
         """Remove the interface of a node. After that, it sends nothing more."""
@@ -65,7 +65,7 @@ class Mesh(Cores):
             self.send_later(0.2, key, POLL)
         elif isinstance(message, m.PathsChanged) and self.passable and all(self._probes(*each) for each in DIRECTIONS):
             for one, other in DIRECTIONS:
-                self.send_later(0.05, one, m.TunnelsSeen(MESH.id, 1, {}, frozenset({other})))
+                self.send_later(0.05, one, m.TunnelsSeen(MESH.id, {}, frozenset({other})))
 
     def _probes(self, one: NodeKey, other: NodeKey) -> bool:
         return bool({OUTSIDE[other], INSIDE} & {*self.reports[one].dialled.get(other, ())})
@@ -75,7 +75,7 @@ class Mesh(Cores):
         end = self.now + seconds
         while self.now < end:
             for key, other in DIRECTIONS if both else DIRECTIONS[:1]:
-                self.send(key, m.TunnelsUsed(MESH.id, 1, frozenset({other}), (INSIDE,)))
+                self.send(key, m.TunnelsUsed(MESH.id, frozenset({other}), (INSIDE,)))
             self.run(1.5)
 
     def hops(self) -> tuple[NodeKey | None, NodeKey | None]:
@@ -101,7 +101,7 @@ def test_neighbours_find_each_other_without_a_relay(living: int) -> None:
     mesh = Mesh(neighbours=True)
     mesh.kill(*(peer.key for peer in PEERS[living:]))
     mesh.dead |= {peer.key for peer in PEERS}
-    mesh.send(TWO, m.TunnelsUsed(MESH.id, 1, frozenset(), (INSIDE,)))
+    mesh.send(TWO, m.TunnelsUsed(MESH.id, frozenset(), (INSIDE,)))
     mesh.talk(3.0, both=False)
     assert mesh.hops() == (TWO, ONE)
 
@@ -109,10 +109,10 @@ def test_neighbours_find_each_other_without_a_relay(living: int) -> None:
 def test_a_tunnel_outlives_a_rumour_that_its_other_end_is_dead() -> None:
     mesh = Mesh()
     mesh.talk(3.0)
-    mesh.send(ONE, m.LivenessChanged(MESH.id, 1, 0, None, frozenset({TWO})))
+    mesh.send(ONE, m.LivenessChanged(MESH.id, None, frozenset({TWO})))
     mesh.run(KEEP_WHILE_PRUNED / 2)
     assert mesh.hops() == (TWO, ONE)
-    mesh.send(ONE, m.LivenessChanged(MESH.id, 2, 0, None, frozenset()))
+    mesh.send(ONE, m.LivenessChanged(MESH.id, None, frozenset()))
     mesh.run(2 * KEEP_WHILE_PRUNED)
     assert mesh.hops() == (TWO, ONE)
     mesh.kill(TWO)
@@ -123,7 +123,7 @@ def test_a_tunnel_outlives_a_rumour_that_its_other_end_is_dead() -> None:
 def test_a_tunnel_that_falls_silent_is_left_by_both_ends_at_once() -> None:
     mesh = Mesh()
     mesh.talk(3.0)
-    mesh.send(ONE, m.TunnelsSeen(MESH.id, 2, {TWO: m.Silence(mesh.now, ())}))
+    mesh.send(ONE, m.TunnelsSeen(MESH.id, {TWO: m.Silence(mesh.now, ())}))
     mesh.run(0.5)
     assert mesh.hops() == (None, None)
 

@@ -12,7 +12,7 @@ OWN, REBOOTING = KEYS[:2]
 
 
 def report_down(cores: Cores, *down: NodeKey) -> None:
-    cores.send(OWN, m.LivenessChanged(MESH.id, next(cores.versions), 1, None, frozenset(), frozenset(down)))
+    cores.send(OWN, m.LivenessChanged(MESH.id, None, frozenset(), frozenset(down)))
 
 
 def after_a_reboot(peers: int) -> Cores:
@@ -20,7 +20,7 @@ def after_a_reboot(peers: int) -> Cores:
     UDP counts as blocked."""
     cores = Cores(NODES[:peers], ledger_of(NODES[:peers]), 1)
     report_down(cores, REBOOTING)
-    cores.send(OWN, m.TunnelsSeen(MESH.id, 1, {REBOOTING: m.Silence(0.0, ())}, udp_blocked=peers == 2))
+    cores.send(OWN, m.TunnelsSeen(MESH.id, {REBOOTING: m.Silence(0.0, ())}, udp_blocked=peers == 2))
     cores.run(20)
     report_down(cores)
     cores.run(AFTER_RETURN - 0.1)
@@ -31,7 +31,7 @@ def after_a_reboot(peers: int) -> Cores:
 def test_no_other_path_is_asked_for_if_the_tunnel_answers_again() -> None:
     for peers in (2, 3):
         cores = after_a_reboot(peers)
-        cores.send(OWN, m.TunnelsSeen(MESH.id, 2, {}))
+        cores.send(OWN, m.TunnelsSeen(MESH.id, {}))
         cores.run(20)
         assert cores.messages == 0
 

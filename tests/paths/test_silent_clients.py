@@ -15,8 +15,8 @@ CLIENT = MESH.founder("client", given=grant(Role.CLIENT))
 LEDGER = ledger_of([*NODES, CLIENT])
 RELAYS = Relays(LEDGER.members, frozenset()).of(LEDGER.members[CLIENT.key])
 OTHERS = [key for key in KEYS if key not in RELAYS.all()]
-RELAYED_IS_SILENT = m.TunnelsSeen(MESH.id, 1, {}, silent_through_relay=frozenset({CLIENT.key}))
-DIRECT_IS_SILENT = m.TunnelsSeen(MESH.id, 1, {CLIENT.key: m.Silence(0.0, ())})
+RELAYED_IS_SILENT = m.TunnelsSeen(MESH.id, {}, silent_through_relay=frozenset({CLIENT.key}))
+DIRECT_IS_SILENT = m.TunnelsSeen(MESH.id, {CLIENT.key: m.Silence(0.0, ())})
 
 
 class Mesh(Cores):

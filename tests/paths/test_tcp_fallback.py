@@ -68,9 +68,8 @@ class Mesh(Cores):
         since = min((silence.since for silence in silent.values()), default=0.0)
         # A node that has just started knows at once that UDP is blocked. Others know it after a timeout.
         udp_blocked = own in self.blocked - self.unaware and (not since or self.now >= since + ANSWER_TIMEOUT)
-        version = next(self.versions)
-        self.send(own, m.TcpTunnels(MESH.id, version, begun, served))
-        self.send(own, m.TunnelsSeen(MESH.id, version, silent, udp_restored=restored, udp_blocked=udp_blocked))
+        self.send(own, m.TcpTunnels(MESH.id, begun, served))
+        self.send(own, m.TunnelsSeen(MESH.id, silent, udp_restored=restored, udp_blocked=udp_blocked))
         self.send(own, m.PeerStatsRead(MESH.id, stats))
 
     def arrives(self, one: NodeKey, other: NodeKey) -> bool:

@@ -73,7 +73,6 @@ class Meshes:
         self.names: dict[str, str] = {}
         """The names of meshes that are not called by their letter, by mesh id."""
         self.now = 100.0
-        self._version = 0
 
     def __getitem__(self, label: str) -> MadeMesh:
         return self.meshes[label]
@@ -95,13 +94,12 @@ class Meshes:
     def settle(self, *daemons: Daemon) -> None:
         """Deliver all messages until nobody publishes anything new."""
         names = {mesh.id: label for label, mesh in self.meshes.items()} | self.names
-        self._version += 1
         dead = frozenset(daemon.key for daemon in self.daemons.values() if not daemon.alive)
         for mesh in names:
             members = self.members(mesh)
             for daemon in self._living(mesh):
-                self._deliver(daemon, m.MembersChanged(mesh, self._version, members))
-                self._deliver(daemon, m.LivenessChanged(mesh, self._version, 1, None, dead))
+                self._deliver(daemon, m.MembersChanged(mesh, members))
+                self._deliver(daemon, m.LivenessChanged(mesh, None, dead))
                 self._admit(daemon, mesh)
                 self._deliver(daemon, m.MeshStarted(mesh, names[mesh], "", "smeg0"))
         for _ in range(50):
@@ -141,7 +139,7 @@ class Meshes:
         has_published = False
         for mesh, annexes in self.annexes.items():
             for daemon in self._living(mesh):
-                self._deliver(daemon, m.AnnexesChanged(mesh, 1, dict(annexes)))
+                self._deliver(daemon, m.AnnexesChanged(mesh, dict(annexes)))
         for daemon in self.daemons.values():
             for message in daemon.table.settle(self.now) if daemon.alive else ():
                 match message:

@@ -194,7 +194,7 @@ def test_a_newcomer_takes_nothing_before_it_knows_what_is_taken(world: Rivals) -
     table.handle(m.MeshStarted(world.id, "a", "", "smeg0"), world.now)
 
     def published(arrival: Arrival, taken: frozenset[int] | None = None) -> tuple[int, int]:
-        table.handle(m.MembersChanged(world.id, 1, members, arrival=arrival, taken_numbers=taken), world.now)
+        table.handle(m.MembersChanged(world.id, members, arrival=arrival, taken_numbers=taken), world.now)
         (sent,) = (each for each in table.settle(world.now) if isinstance(each, m.AdvertisementsChanged))
         return sent.number, len(sent.shares)
 

@@ -186,7 +186,7 @@ def test_a_member_that_keeps_changing_its_advertisements_is_read_ever_later_and_
         found = {**by_label, **credentials, "offer:2001:db8:77::/48": bytes([number + 1]) * 5000}
         found |= {f"offer:2001:db8:{index:x}::/48": bytes([number + 1]) * 5600 for index in range(100, 230)}
         world.publish(mesh, liar.key, found)
-        one.table.handle(m.AnnexesChanged(mesh, number, dict(world.annexes[mesh])), world.now)
+        one.table.handle(m.AnnexesChanged(mesh, dict(world.annexes[mesh])), world.now)
         routes_after_settling(world, one)
     due = one.table.next_deadline()
     assert due is not None

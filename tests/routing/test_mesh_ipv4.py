@@ -62,10 +62,10 @@ def test_a_network_that_the_host_has_lost_is_not_shared() -> None:
     world = Meshes("a")
     one, gate = world.add("one", "a"), world.add("gate", "a", sharing(OFFICE), MAY)
     world.settle()
-    gate.table.handle(m.NetworksLost(1, frozenset({ipv4.mapped(OFFICE)})), world.now)
+    gate.table.handle(m.NetworksLost(frozenset({ipv4.mapped(OFFICE)})), world.now)
     world.wait()
     assert through(world, one) == {}
-    gate.table.handle(m.NetworksLost(2, frozenset()), world.now)
+    gate.table.handle(m.NetworksLost(frozenset()), world.now)
     world.wait()
     assert through(world, one)[str(OFFICE)] == "gate"
 
@@ -80,7 +80,7 @@ def test_a_twin_takes_over_from_a_daemon_that_is_down_for_longer_than_a_restart(
 
     def changes(down: set[NodeKey], after: float) -> set[NodeKey]:
         """The new gateways, `after` seconds from the start, while these daemons are down."""
-        one.table.handle(m.LivenessChanged(mesh, 99, 1, None, frozenset(), frozenset(down)), world.now + after)
+        one.table.handle(m.LivenessChanged(mesh, None, frozenset(), frozenset(down)), world.now + after)
         sent = (each for each in one.table.settle(world.now + after) if isinstance(each, m.RoutesChanged))
         return {route.via for each in sent for route in each.ipv4 if route.prefix == ipv4.mapped(OFFICE)}
 

@@ -204,8 +204,8 @@ def test_the_users_are_told_of_a_lost_network_and_a_lost_uplink() -> None:
     gate = world.add("gate", "a", probed, MAY)
     world.settle()
     assert gate.advertisements[world["a"].id].withheld == {}
-    gate.table.handle(m.UplinkChanged(1, False), world.now)
-    gate.table.handle(m.NetworksLost(2, frozenset({ipv4.mapped(OFFICE)})), world.now)
+    gate.table.handle(m.UplinkChanged(False), world.now)
+    gate.table.handle(m.NetworksLost(frozenset({ipv4.mapped(OFFICE)})), world.now)
     world.settle()
     expected = {DEFAULT: NO_UPLINK, LAB: NO_UPLINK, ipv4.mapped(OFFICE): NO_ROUTE}
     assert gate.advertisements[world["a"].id].withheld == expected

@@ -53,8 +53,8 @@ def test_an_exit_that_lost_its_uplink_offers_nothing_until_it_is_back() -> None:
     keen = world.add("keen", "a", RoutePolicy(general=MeshPolicy(accept_defaults=True)))
     world.settle()
     assert keen.vias(world["a"]) == {}
-    for version, reached in enumerate((True, False, True)):
-        gate.table.handle(m.UplinkChanged(version, reached), world.now)
+    for reached in (True, False, True):
+        gate.table.handle(m.UplinkChanged(reached), world.now)
         world.settle()
         assert keen.vias(world["a"]) == ({DEFAULT: gate.key} if reached else {})
 
@@ -67,10 +67,10 @@ def test_of_two_networks_that_without_a_route_is_withdrawn_and_reached_through_o
     plain = world.add("plain", "a")
     world.settle()
     assert gate.vias(world["a"]) == {}
-    gate.table.handle(m.NetworksLost(1, frozenset({office, lab})), world.now)
+    gate.table.handle(m.NetworksLost(frozenset({office, lab})), world.now)
     world.settle()
     assert plain.vias(world["a"]) == gate.vias(world["a"]) == {office: other.key}
-    gate.table.handle(m.NetworksLost(2, frozenset({office})), world.now)
+    gate.table.handle(m.NetworksLost(frozenset({office})), world.now)
     world.settle()
     assert plain.vias(world["a"]) == {office: other.key, lab: gate.key}
 

@@ -70,7 +70,6 @@ class TunnelSockets:
         self._by_descriptor: dict[int, tuple[str, NodeKey]] = {}
         self._ports: dict[str, int] = {}
         """The port on which this host's WireGuard listens, by mesh."""
-        self._reported: dict[str, m.TcpTunnels] = {}
         self._changed = False
         self.dropped = 0
         """The number of packets that were dropped."""
@@ -106,7 +105,6 @@ class TunnelSockets:
         for socket_key in [key for key in self._member_sockets if key[0] == mesh]:
             self._close(socket_key)
         self._ports.pop(mesh, None)
-        self._reported.pop(mesh, None)
 
     def forward_packets(self, now: float) -> None:
         """Pass on the packets that WireGuard has sent."""
@@ -149,35 +147,28 @@ class TunnelSockets:
                 member_socket.socket.send(packet)
 
     def changes(self, schedule: Schedule) -> list[m.TcpTunnels]:
-        """Close the sockets whose time has ended. Returns the state of each mesh in which something has changed."""
+        """Close the sockets whose time has ended. Returns the state of each mesh if anything has changed."""
         expired = [key for key, each in self._member_sockets.items() if schedule.is_due(each.expires_at)]
         for socket_key in expired:
             self._close(socket_key)
         if not self._changed:
             return []
         self._changed = False
-        out = []
-        for mesh in self._ports:
-            before = self._reported.get(mesh, m.TcpTunnels(mesh, 0))
-            report = self._report(mesh, before.version + 1)
-            if (report.begun, report.served) != (before.begun, before.served):
-                self._reported[mesh] = report
-                out.append(report)
-        return out
+        return [self._report(mesh) for mesh in self._ports]
 
     def close(self) -> None:
         for socket_key in list(self._member_sockets):
             self._close(socket_key)
         self._epoll.close()
 
-    def _report(self, mesh: str, version: int) -> m.TcpTunnels:
+    def _report(self, mesh: str) -> m.TcpTunnels:
         begun: dict[NodeKey, int] = {}
         served: dict[NodeKey, int] = {}
         for (other, key), member_socket in self._member_sockets.items():
             if other == mesh and member_socket.ends_at is None:
                 ports = begun if member_socket.is_own_choice else served
                 ports[key] = member_socket.socket.getsockname()[1]
-        return m.TcpTunnels(mesh, version, begun, served)
+        return m.TcpTunnels(mesh, begun, served)
 
     def _socket_for(self, mesh: str, key: NodeKey, now: float) -> _MemberSocket | None:
         """The socket of this member. It is made if necessary. Returns None if it cannot be made."""
