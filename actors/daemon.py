@@ -16,31 +16,17 @@ import subprocess
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from hashlib import blake2b
-from ipaddress import ip_address
 
-from actors.address import ActorKind
-from actors.base import Actor
 from actors.control import ControlActor
-from actors.dns import DnsActor
-from actors.environment import ActorEnvironment, OptionalActor
-from actors.exit_dns import make_exit_dns
-from actors.factory import host_settings
+from actors.environment import ActorEnvironment
 from actors.gossip import CLIENT_LIMITS, LIMITS, GossipActor
-from actors.host import HostActor
-from actors.hosts import HostsActor
 from actors.logs import configure_logs, log
-from actors.metrics import MetricsActor
 from actors.node import Node
-from actors.port_mapping import PortMappingActor
-from actors.prober import ProberActor
-from actors.rules import RulesActor
+from actors.optional import optional_actors
 from actors.runtime import Runtime
 from actors.stop_order import STAGES
 from actors.threads import ThreadedRuntime
 from smeg.config.configuration import Config
-from smeg.documents.keys import node_key
-from smeg.edges.disk import short_names_file
 from smeg.edges.disk.lock import wait_until_unlocked
 from smeg.edges.disk.store import Store
 from smeg.edges.system.own_process import raise_open_files
@@ -50,10 +36,8 @@ from smeg.edges.system.used_networks import used_ipv4
 from smeg.edges.wireguard.backends import open_backend
 from smeg.edges.wireguard.underlay import Underlay
 from smeg.errors import LocalError, Problem
-from smeg.host.dry_run import DryRunRulesTable
 from smeg.local.settings import Keys
 from smeg.messages import Leftovers, Reload, Shutdown
-from smeg.model.ipv4 import mapped
 
 LEFT_BY_SIGNAL = {
     signal.SIGINT: Leftovers.NOTHING,
@@ -75,11 +59,12 @@ END_TIMEOUT = sum(timeout for _, timeout in STAGES) + 2.0
 
 
 def production(config: Config, runtime: Runtime, read_config: Callable[[], Config] | None = None) -> ActorEnvironment:
-    """The environment of the daemon, which touches the real world."""
+    """The environment of the daemon, which touches the real world. Raises `LocalError`."""
 
     def for_config(changed: Config) -> ActorEnvironment:
+        environment = production(changed, runtime, read_config)
         configure_logs(changed.log_level, changed.log_format)
-        return production(changed, runtime, read_config)
+        return environment
 
     real = config.has_interfaces
     return ActorEnvironment(
@@ -89,7 +74,7 @@ def production(config: Config, runtime: Runtime, read_config: Callable[[], Confi
         control=lambda keys: ControlActor(runtime, keys, config),
         open_backend=lambda spec: open_backend(config.backend, config.wireguard_program, spec),
         underlay=Underlay,
-        optional=_optional_actors(config, runtime),
+        optional=optional_actors(config, runtime),
         handshake_interval=HANDSHAKE_INTERVAL if real else 0.0,
         routed=used_ipv4 if real else tuple,
         notify_ready=notify_ready if real else lambda _: notify(READY),
@@ -97,42 +82,6 @@ def production(config: Config, runtime: Runtime, read_config: Callable[[], Confi
         read_config=read_config,
         for_config=for_config,
     )
-
-
-def _optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
-    actors = {}
-    networks = config.routes.behind | {mapped(share.network) for share in config.shared.ipv4}
-    if config.exit_probe or networks:
-        # Without an interface, no packets come for these networks.
-        probed = (config.exit_probe, networks if config.has_interfaces else frozenset())
-        actors[ActorKind.PROBER] = OptionalActor(lambda _: ProberActor(runtime, *probed), probed)
-    if config.port_mapping:
-        actors[ActorKind.PORT_MAPPING] = OptionalActor(lambda keys: _port_mapping(runtime, keys))
-    if config.dns_address:
-        # Without an interface, there is nothing to register with systemd-resolved.
-        dns = (config.dns_address, config.dns_port, config.dns_resolved and config.has_interfaces, config.dns_zone)
-        meanings = config.state_dir / (short_names_file.SECOND_FILE if config.hosts_file else short_names_file.FILE)
-        actors[ActorKind.DNS] = OptionalActor(lambda _: DnsActor(runtime, meanings, *dns), (*dns, meanings))
-    if config.metrics_listen:
-        (endpoint,) = config.metrics_listen
-        metrics = (ip_address(endpoint.host), endpoint.port or 0)
-        actors[ActorKind.METRICS] = OptionalActor(lambda _: MetricsActor(runtime, *metrics), metrics)
-    if config.hosts_file:
-        hosts = (config.state_dir / short_names_file.FILE, config.hosts_file, config.dns_zone)
-        actors[ActorKind.HOSTS] = OptionalActor(lambda _: HostsActor(runtime, *hosts), hosts)
-    if config.has_interfaces:
-        actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
-    if config.has_interfaces and config.exit.offer:
-        zone = config.dns_zone
-        actors[ActorKind.EXIT_DNS] = OptionalActor(lambda keys: make_exit_dns(runtime, keys, zone), (zone,))
-    table = None if config.has_interfaces else DryRunRulesTable
-    actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
-    return actors
-
-
-def _port_mapping(runtime: Runtime, keys: Keys) -> Actor:
-    nonce = blake2b(b"port-mapping", key=keys.identity.reveal(), digest_size=12).digest()
-    return PortMappingActor(runtime, nonce)
 
 
 def _gossip(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:

@@ -67,5 +67,5 @@ class ActorEnvironment:
     read_config: Callable[[], Config] | None = None
     """Reads the configuration file again. Raises `LocalError`."""
     for_config: Callable[[Config], ActorEnvironment] | None = None
-    """Makes the environment for a changed configuration, and applies its settings for the log. None in the simulator,
-    whose configuration never changes."""
+    """Makes the environment for a changed configuration, and applies its settings for the log. Raises `LocalError`.
+    None in the simulator, whose configuration never changes."""

@@ -22,9 +22,10 @@ from smeg.answers.dashboard import Dashboard
 from smeg.answers.mesh_view import MeshView
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
-from smeg.edges.system.exit_probe import NO_ANSWER, ExitProbe
+from smeg.edges.system.late_imports import late_imports
 from smeg.errors import LocalError, Problem
 from smeg.model import ipv4
+from smeg.model.exits import NO_ANSWER
 from smeg.model.load_sharing import DEFAULT
 from smeg.rules.reading import INTERNET
 
@@ -65,8 +66,9 @@ class ExitChecker:
             done(_failure(Problem("busy", "too many tests of the exit are running", "try again in a moment")))
         else:
             # An exit that carries only IPv6 answers no queries, and might get those of IPv6.
-            probe = ExitProbe((4, 6) if len(with_ipv4) == len(used) else (4,), [node_id(key) for key in with_ipv4])
-            Thread(target=self._run, args=(probe, done), name="exit probe", daemon=True).start()
+            versions = (4, 6) if len(with_ipv4) == len(used) else (4,)
+            exits = [node_id(key) for key in with_ipv4]
+            Thread(target=self._run, args=(versions, exits, done), name="exit probe", daemon=True).start()
 
     def _exits_in_use(self, view: MeshView) -> set[NodeKey]:
         """The exits to which the routes lead. Routes from before the last `exit use` do not count."""
@@ -90,9 +92,11 @@ class ExitChecker:
         hint = f"an admin can add `{{from: {name}, to: internet{ports}}}` with `smeg-cli rules edit`"
         return Problem("exit-forbidden", message, hint)
 
-    def _run(self, probe: ExitProbe, done: Callable[[Answer], None]) -> None:
+    def _run(self, versions: tuple[int, ...], exits: list[str], done: Callable[[Answer], None]) -> None:
         try:
-            warning = probe.run()
+            with late_imports():
+                from smeg.edges.system.exit_probe import ExitProbe
+            warning = ExitProbe(versions, exits).run()
             done({"works": True, "notes": [asdict(warning)] if warning is not None else []})
         except LocalError as error:
             done(_failure(error.problem))

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import faulthandler
+import gc
 import os
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NoReturn
 
 import click
 
-from actors.config_file import ConfigFile
-from actors.daemon import run
 from smeg import __version__
+from smeg.edges.system.late_imports import refuse_replaced_files
 from smeg.edges.system.standard_streams import Program, plain_errors
 from smeg.errors import LocalError, Problem
 from smeg.model.restored import REPLACED
@@ -35,6 +37,8 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool)
     loses no packets. `smeg-cli up` starts it as a service.
     """
     faulthandler.enable()
+    with _without_collection():
+        from actors.config_file import ConfigFile
     file = ConfigFile(path, state_dir)
     try:
         config = file.read()
@@ -45,12 +49,26 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool)
             return
     except LocalError as error:
         _fail(error.problem)
+    refuse_replaced_files("actors", "smeg")
+    with _without_collection():
+        from actors.daemon import run
     problem = run(config, file.read_again, clean_up)
     if problem is not None and problem.code == REPLACED:
         # Another machine has the same keys as this one. The next start makes new keys here.
         os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
     if problem is not None:
         _fail(problem)
+
+
+@contextmanager
+def _without_collection() -> Iterator[None]:
+    """Imports make nearly no garbage, and their objects stay. So the collector need not look at them, now or later."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def _fail(problem: Problem) -> NoReturn:

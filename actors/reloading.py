@@ -1,7 +1,8 @@
 """Changes the configuration while the daemon runs. This is a part of `Node`.
 
 1. `reload` reads the file again (`config_file.py`). A file with a mistake changes nothing, and `status` shows the
-   mistake until the next attempt. The commands in `SWITCHES` change the configuration without its file.
+   mistake until the next attempt. The same holds if the code for a new setting cannot be loaded (`optional.py`). The
+   commands in `SWITCHES` change the configuration without its file.
 2. Keys that are marked with `restart` in `smeg/config/keys.py` keep their old values.
 3. The running actors get the new values as messages. An optional actor whose values have changed is stopped instead,
    and `Node` starts a new one.
@@ -55,10 +56,11 @@ class ReloadHandler:
         self._problems.clear("reload-failed")
         try:
             change = compare(self._factory.config, self._read())
+            environment = self._environment_for(change)
         except LocalError as error:
             self._report_failure(error.problem)
             return [m.Reply(ticket, problem=error.problem)] if ticket is not None else []
-        out = self._apply(change, now)
+        out = self._apply(change, environment, now)
         result = {"changed": list(change.at_once), "restart": list(change.restart)}
         return [*out, m.Reply(ticket, result)] if ticket is not None else out
 
@@ -67,12 +69,17 @@ class ReloadHandler:
         if self._factory.environment.for_config is None:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         config = self._factory.config
-        change = compare(config, _save_switch(config, request, self._runtime.wall()))
+        change = compare(config, _switched(config, request, self._runtime.wall()))
+        environment = self._environment_for(change)
+        if request.command == "exit":
+            write_switch(config.state_dir, change.effective.exit)
+        else:
+            write_shared(config.state_dir, change.effective.shared)
         self._unconfirmed.append(request)
         if self._supervisor.restart_time(_HOST_ACTOR) is not None:
             # That actor has failed. `exit off` must not have to wait for its restart.
             self._supervisor.replace(_HOST_ACTOR, now)
-        return self._apply(change, now)
+        return self._apply(change, environment, now)
 
     def confirm_switches(self) -> list[Message]:
         """Let the Host actor reply once it has set up the host. Until then, packets can bypass an exit."""
@@ -97,7 +104,8 @@ class ReloadHandler:
         except LocalError as error:
             # The next daemon finds the time over, too.
             self._runtime.log("warning", "the end of the pause is not saved", problem=str(error.problem))
-        return self._apply(compare(config, replace(config, exit=switch)), schedule.now)
+        change = compare(config, replace(config, exit=switch))
+        return self._apply(change, self._environment_for(change), schedule.now)
 
     def warn_of_unused(self) -> None:
         """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or
@@ -122,10 +130,15 @@ class ReloadHandler:
         hint = f"{problem.hint}, then run `smeg-cli reload`; until then the old settings apply"
         self._problems.add(Problem("reload-failed", problem.message, hint))
 
-    def _apply(self, change: Change, now: float) -> list[Message]:
+    def _environment_for(self, change: Change) -> ActorEnvironment:
+        """Raises `LocalError` if the change needs code that cannot be loaded."""
+        for_config = self._factory.environment.for_config
+        assert for_config is not None, "the configuration of a simulated host never changes"
+        return for_config(change.effective)
+
+    def _apply(self, change: Change, environment: ActorEnvironment, now: float) -> list[Message]:
         config, before = change.effective, self._factory.environment
-        assert before.for_config is not None, "the configuration of a simulated host never changes"
-        self._factory.environment = before.for_config(config)
+        self._factory.environment = environment
         changed, restart = (" ".join(keys) or "nothing" for keys in (change.at_once, change.restart))
         self._runtime.log("info", "reloaded", changed=changed, restart=restart)
         self.warn_of_unused()
@@ -148,18 +161,15 @@ def outdated_actors(before: ActorEnvironment, after: ActorEnvironment) -> list[A
     ]
 
 
-def _save_switch(config: Config, request: m.Request, wall: int) -> Config:
-    """Save the setting of one of `SWITCHES`, and return the configuration with it. Raises `LocalError`."""
+def _switched(config: Config, request: m.Request, wall: int) -> Config:
+    """The configuration with the setting of one of `SWITCHES`. Raises `LocalError`."""
     match request.command:
         case "exit":
-            switch = config.exit.after_request(request.arguments, wall)
-            write_switch(config.state_dir, switch)
-            return replace(config, exit=switch)
+            return replace(config, exit=config.exit.after_request(request.arguments, wall))
         case "share":
             shared = config.shared.shared(request.arguments)
         case "unshare":
             shared = config.shared.unshared(request.arguments)
         case _:
             shared = replace(config.shared, ipv4_for_all=request.arguments.get("on") is True)
-    write_shared(config.state_dir, shared)
     return replace(config, shared=shared)

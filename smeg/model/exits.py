@@ -17,6 +17,8 @@ ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
 LONGEST_PAUSE = 24 * 3600
 """Seconds for which `exit off --for` can let traffic leave directly."""
+NO_ANSWER = "exit-no-answer"
+"""The code of the problem that an exit does not work."""
 
 
 @dataclass(frozen=True, slots=True)

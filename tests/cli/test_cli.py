@@ -34,6 +34,7 @@ NOBODY = 65534
 SLOW = (
     "asyncio",
     "cryptography",
+    "dns",
     "hypothesis",
     "jmespath",
     "pykka",
@@ -44,7 +45,9 @@ SLOW = (
     "rich",
     "smeg.documents.keys",
     "sqlite3",
+    "ssl",
     "structlog",
+    "tarfile",
     "yaml",
 )
 

@@ -28,7 +28,7 @@ from smeg.edges.system.route_lookup import way_to
 from smeg.edges.system.sockets import family_of
 from smeg.errors import LocalError, Problem
 from smeg.model.device import EXIT_MARK
-from smeg.model.exits import ANY_DNS_SERVER
+from smeg.model.exits import ANY_DNS_SERVER, NO_ANSWER
 from smeg.names.exit_queries import NO_RESOLVER, answering_exit, query_for_exit
 
 ANSWER_TIMEOUT = 2.0
@@ -39,7 +39,6 @@ LONGEST = 8.0
 """Seconds that a probe takes at most."""
 REPEAT_EVERY = 0.25
 """Seconds between two copies of a query. The tunnel may be about to come up."""
-NO_ANSWER = "exit-no-answer"
 _PORT = 53
 _MAX_ANSWER = 4096
 _SEE_STATUS = "`smeg-cli status` here and on the exit may show why"

@@ -25,7 +25,6 @@ from smeg.edges.system.interfaces import (
     ipv6_addresses,
     is_internal,
 )
-from smeg.edges.system.nameservers import resolve_bypassing_cache, resolve_bypassing_exit
 from smeg.edges.system.route_lookup import Way, way_to
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.errors import LocalError
@@ -104,7 +103,17 @@ def resolve_member(host: str, is_doubted: bool = False) -> tuple[str, ...]:
     ways = _ways_to_exit()
     if not ways or (is_answered and any(ways)):
         return found
-    return tuple(dict.fromkeys((*resolve_bypassing_cache(host), *found)))
+    return tuple(dict.fromkeys((*_ask_directly(host, bypass_cache=True), *found)))
+
+
+def _ask_directly(host: str, bypass_cache: bool) -> tuple[str, ...]:
+    """The addresses of a name from servers outside all meshes; empty if there is no answer."""
+    try:
+        from smeg.edges.system.direct_lookups import resolve_bypassing_cache, resolve_bypassing_exit
+    except ImportError:
+        # A daemon that uses an exit has loaded this module already. Any other has no exit to bypass.
+        return ()
+    return resolve_bypassing_cache(host) if bypass_cache else resolve_bypassing_exit(host)
 
 
 def _ways_to_exit() -> list[Way | None]:
@@ -234,7 +243,7 @@ def _look_up(host: str, answers: SimpleQueue[tuple[str, ...] | LocalError]) -> N
         # EAI_AGAIN: no server has answered, perhaps because the queries take an exit that is gone.
         is_silent = error.errno == socket.EAI_AGAIN
         failure = _unresolvable(host, error.strerror or "not a host name", NoAnswerError if is_silent else LocalError)
-        answers.put((resolve_bypassing_exit(host) if is_silent else ()) or failure)
+        answers.put((_ask_directly(host, bypass_cache=False) if is_silent else ()) or failure)
     except (OSError, UnicodeError) as error:
         answers.put(_unresolvable(host, getattr(error, "strerror", None) or "not a host name"))
     finally:

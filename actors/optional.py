@@ -1,0 +1,81 @@
+"""Chooses the actors of a daemon that its configuration asks for, at the start and for every reload.
+
+Those that few hosts use are imported only here. With dnspython and the clients for routers, they would make every
+daemon a tenth larger and slower to start.
+"""
+
+from __future__ import annotations
+
+from hashlib import blake2b
+from importlib import import_module
+from ipaddress import ip_address
+
+from actors.address import ActorKind
+from actors.environment import OptionalActor
+from actors.factory import host_settings
+from actors.host import HostActor
+from actors.prober import ProberActor
+from actors.rules import RulesActor
+from actors.runtime import Runtime
+from smeg.config.configuration import Config
+from smeg.documents.keys import node_key
+from smeg.edges.disk import short_names_file
+from smeg.edges.system.late_imports import late_imports
+from smeg.host.dry_run import DryRunRulesTable
+from smeg.local.settings import Keys
+from smeg.model.ipv4 import mapped
+
+
+def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
+    """Raises `LocalError` if their code cannot be loaded."""
+    with late_imports():
+        if config.routes.uses_exit or config.exit.paused_until:
+            # These are needed when the exit fails, and by then an upgrade may have replaced their files.
+            import_module("smeg.edges.system.direct_lookups")
+            import_module("smeg.edges.system.exit_probe")
+        return _configured(config, runtime)
+
+
+def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
+    actors = {}
+    networks = config.routes.behind | {mapped(share.network) for share in config.shared.ipv4}
+    if config.exit_probe or networks:
+        # Without an interface, no packets come for these networks.
+        probed = (config.exit_probe, networks if config.has_interfaces else frozenset())
+        actors[ActorKind.PROBER] = OptionalActor(lambda _: ProberActor(runtime, *probed), probed)
+    if config.port_mapping:
+        from actors.port_mapping import PortMappingActor
+
+        actors[ActorKind.PORT_MAPPING] = OptionalActor(lambda keys: PortMappingActor(runtime, _mapping_nonce(keys)))
+    if config.dns_address:
+        from actors.dns import DnsActor
+
+        # Without an interface, there is nothing to register with systemd-resolved.
+        dns = (config.dns_address, config.dns_port, config.dns_resolved and config.has_interfaces, config.dns_zone)
+        meanings = config.state_dir / (short_names_file.SECOND_FILE if config.hosts_file else short_names_file.FILE)
+        actors[ActorKind.DNS] = OptionalActor(lambda _: DnsActor(runtime, meanings, *dns), (*dns, meanings))
+    if config.metrics_listen:
+        from actors.metrics import MetricsActor
+
+        (endpoint,) = config.metrics_listen
+        metrics = (ip_address(endpoint.host), endpoint.port or 0)
+        actors[ActorKind.METRICS] = OptionalActor(lambda _: MetricsActor(runtime, *metrics), metrics)
+    if config.hosts_file:
+        from actors.hosts import HostsActor
+
+        hosts = (config.state_dir / short_names_file.FILE, config.hosts_file, config.dns_zone)
+        actors[ActorKind.HOSTS] = OptionalActor(lambda _: HostsActor(runtime, *hosts), hosts)
+    if config.has_interfaces:
+        actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
+    if config.has_interfaces and config.exit.offer:
+        from actors.exit_dns import make_exit_dns
+
+        zone = config.dns_zone
+        actors[ActorKind.EXIT_DNS] = OptionalActor(lambda keys: make_exit_dns(runtime, keys, zone), (zone,))
+    table = None if config.has_interfaces else DryRunRulesTable
+    actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
+    return actors
+
+
+def _mapping_nonce(keys: Keys) -> bytes:
+    return blake2b(b"port-mapping", key=keys.identity.reveal(), digest_size=12).digest()

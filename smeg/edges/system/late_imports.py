@@ -1,0 +1,53 @@
+"""Lets a daemon load parts of the program only when its configuration needs them, without mixing two versions.
+
+An upgrade replaces the files of a running daemon. After `refuse_replaced_files`, a module of this program is only
+loaded from the file that was there at that time. Otherwise its import fails, and the daemon goes on as it was.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from importlib.machinery import PathFinder
+from pathlib import Path
+from types import ModuleType
+
+from smeg.errors import LocalError
+
+
+class _ReplacedFileGuard:
+    """An import hook that finds no module itself."""
+
+    def __init__(self, packages: Sequence[str]) -> None:
+        self._packages = packages
+        folders = [folder for package in packages for folder in sys.modules[package].__path__]
+        self._stamps = {str(file): _stamp(file) for folder in folders for file in Path(folder).rglob("*.py")}
+
+    def find_spec(self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> None:
+        if fullname.partition(".")[0] not in self._packages:
+            return
+        spec = PathFinder.find_spec(fullname, path)
+        if spec is not None and spec.origin is not None and _stamp(spec.origin) != self._stamps.get(spec.origin):
+            raise ImportError(f"{spec.origin} has changed", name=fullname)
+
+
+def _stamp(file: str | Path) -> tuple[int, int, int]:
+    status = os.stat(file)
+    return status.st_ino, status.st_size, status.st_mtime_ns
+
+
+def refuse_replaced_files(*packages: str) -> None:
+    """From now on, importing a module of these loaded packages raises `ImportError` if its file has changed since."""
+    sys.meta_path.insert(0, _ReplacedFileGuard(packages))
+
+
+@contextmanager
+def late_imports() -> Iterator[None]:
+    """Raises `LocalError` if an import in the block fails."""
+    try:
+        yield
+    except (ImportError, SyntaxError, OSError) as error:
+        message = f"smeg-node cannot load the code for this, probably because it was upgraded while it ran: {error}"
+        raise LocalError("restart-needed", message, "restart smeg-node") from error
