@@ -88,7 +88,7 @@ class Refresh:
             self._switch_list(ranks)
         come = [members.keys[rank] for rank in members.since(self._members).come]
         self._members = members
-        self._expected = ranks.everybody if ranks is members else ranks.bits(members.keys)
+        self._expected = ranks.everybody if ranks is members else ranks.since(members).translate(members.everybody)
         new = ranks.bits(come) if self._excused else 0
         self._excused = {epoch: bits | new for epoch, bits in self._excused.items()}
 

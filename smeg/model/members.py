@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from hashlib import blake2b
 from ipaddress import IPv6Address
+from itertools import filterfalse
 from typing import ClassVar, TypeVar
 from weakref import WeakValueDictionary
 
@@ -20,8 +21,9 @@ from smeg.documents.addresses import overlay_address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.model.rings import NOBODY, Rings
+from smeg.model.rings import NOBODY, Rings, sorted_differences
 from smeg.model.role_reasons import METERED
+from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.wire import CALM_SINCE, END_TO_END_SINCE
 
 V = TypeVar("V")
@@ -31,11 +33,10 @@ class RankChanges:
     """The difference between two lists of keys. It translates bitmaps of one list into bitmaps of the other."""
 
     def __init__(self, before: Ranks, after: Ranks) -> None:
-        old = set(before.keys)
-        new = set(after.keys)
-        self.gone = sorted((bisect_left(before.keys, key) for key in old - new), reverse=True)
+        gone, come = sorted_differences(before.keys, after.keys)
+        self.gone = [bisect_left(before.keys, key) for key in reversed(gone)]
         """Ranks of the removed keys in the old list, highest first."""
-        self.come = sorted(bisect_left(after.keys, key) for key in new - old)
+        self.come = [bisect_left(after.keys, key) for key in come]
         """Ranks of the added keys in the new list, lowest first."""
 
     def translate(self, bits: int) -> int:
@@ -109,7 +110,9 @@ class Members(Mapping[NodeKey, Member]):
     """`Members()` is empty. `of` and `change` make other tables."""
 
     def __init__(self) -> None:
-        self._table: Map[NodeKey, Member] = Map()
+        self._tracked: TrackedMap[NodeKey, Member] = TrackedMap()
+        self._table = self._tracked.table
+        self._by_wireguard: Map[bytes, NodeKey] = Map()
         self._by_curve: Map[bytes, NodeKey] = Map()
         self._by_address: Map[IPv6Address, NodeKey] = Map()
         self._rings: Rings | None = None
@@ -126,6 +129,8 @@ class Members(Mapping[NodeKey, Member]):
         """The number of members whose release does not know calm times (`docs/liveness.md`)."""
         self._declared_clients: frozenset[NodeKey] = frozenset()
         """The members that may be peers, but say in their records that they are clients."""
+        self._clients: frozenset[NodeKey] = frozenset()
+        """The members that count as clients."""
         self.decrypting_relays: frozenset[NodeKey] = frozenset()
         """The members that have to decrypt the packets that they relay."""
         self.rekeyed: frozenset[NodeKey] = frozenset()
@@ -150,26 +155,33 @@ class Members(Mapping[NodeKey, Member]):
         result.decrypting_relays = _subset(self.decrypting_relays, changed, _must_decrypt)
         result.rekeyed = _subset(self.rekeyed, changed, _is_rekeyed)
 
-        changed = {**changed, **result._role_changes(changed, self._table)}
+        changed = {**changed, **result._role_changes(changed, self)}
         added = [key for key, member in changed.items() if member is not None and key not in self._table]
         removed = [key for key, member in changed.items() if member is None and key in self._table]
-        result._table = self._table.update({key: member for key, member in changed.items() if member is not None})
-        for key in removed:
-            result._table = result._table.delete(key)
+        result._tracked = self._tracked.change(changed)
+        result._table = result._tracked.table
+        result._clients = _subset(self._clients, changed, _is_client)
         result.ranks = self.ranks.change(added, removed)
         result._by_curve = _reindex(self._by_curve, _curve, changed, self._table, result._table)
+        result._by_wireguard = _reindex(self._by_wireguard, _wireguard, changed, self._table, result._table)
         result._by_address = _reindex(self._by_address, _address, changed, self._table, result._table)
         if result.all_support_calm:
             result.metered = _subset(self.metered, changed if self.all_support_calm else result._table, _is_metered)
 
         result._rings = self._rings
-        if self._rings_are_current and result.ranks is self.ranks:
-            result._rings_are_current = all(self[key].role is result[key].role for key in changed if key in self)
+        has_same_roles = result.ranks is self.ranks and result._clients is self._clients
+        result._rings_are_current = self._rings_are_current and has_same_roles
         return result
 
-    def _role_changes(
-        self, changed: Mapping[NodeKey, Member | None], before: Mapping[NodeKey, Member]
-    ) -> dict[NodeKey, Member]:
+    def changed_since(self, before: Members) -> set[NodeKey]:
+        """The members that have come, gone or changed since an earlier table."""
+        return changed_keys(before._tracked, self._tracked)
+
+    @property
+    def _obeys_declared_clients(self) -> bool:
+        return not self._release_1 and len(self._declared_clients) < self._possible_peers
+
+    def _role_changes(self, changed: Mapping[NodeKey, Member | None], before: Members) -> dict[NodeKey, Member]:
         """The members whose `acts_as_client` has to change, with the new value.
 
         A member that may be a peer can say in its record that it is a client. It then counts as a client, with two
@@ -179,8 +191,10 @@ class Members(Mapping[NodeKey, Member]):
            the roles decide which nodes watch each other and which ones relay.
         2. If no peer would be left, all of them count as peers.
         """
-        as_clients = not self._release_1 and len(self._declared_clients) < self._possible_peers
-        declared = {key: changed.get(key) or before[key] for key in self._declared_clients}
+        as_clients, keys = self._obeys_declared_clients, self._declared_clients
+        if as_clients == before._obeys_declared_clients:
+            keys = keys.intersection(changed)
+        declared = {key: changed.get(key) or before[key] for key in keys}
         return {
             key: replace(member, acts_as_client=as_clients)
             for key, member in declared.items()
@@ -190,6 +204,16 @@ class Members(Mapping[NodeKey, Member]):
     def holder(self, curve: bytes) -> NodeKey | None:
         """The member with this CURVE key. If two members claim it, the one with the lower node key."""
         return self._by_curve.get(curve)
+
+    def with_wireguard(self, wireguard: bytes) -> Member | None:
+        """The member with this WireGuard key. If two members claim it, the one with the lower node key."""
+        key = self._by_wireguard.get(wireguard)
+        return self._table[key] if key is not None else None
+
+    @property
+    def has_rivals(self) -> bool:
+        """Whether two members claim one WireGuard key, or one address."""
+        return min(len(self._by_wireguard), len(self._by_address)) < len(self._table)
 
     def at(self, address: IPv6Address) -> NodeKey | None:
         """The member with this overlay address. If two members have it, the one with the lower node key."""
@@ -230,8 +254,8 @@ class Members(Mapping[NodeKey, Member]):
     def rings(self) -> Rings:
         if self._rings is None or not self._rings_are_current:
             keys = self.ranks.keys
-            clients = tuple(key for key in keys if self._table[key].role is not Role.PEER)
-            peers = tuple(key for key in keys if self._table[key].role is Role.PEER) if clients else keys
+            clients = tuple(filter(self._clients.__contains__, keys)) if self._clients else ()
+            peers = tuple(filterfalse(self._clients.__contains__, keys)) if clients else keys
             self._rings = Rings.of(peers, clients, self._rings)
             self._rings_are_current = True
         return self._rings
@@ -258,9 +282,8 @@ def _subset(
     before: frozenset[NodeKey], changed: Mapping[NodeKey, Member | None], belongs: Callable[[Member], bool]
 ) -> frozenset[NodeKey]:
     """A set of members, updated after a change. It is the same object if it has the same members."""
-    added = {key for key, member in changed.items() if member is not None and belongs(member)}
-    after = before.difference(changed) | added
-    return before if after == before else after
+    moved = {key for key, member in changed.items() if (member is not None and belongs(member)) != (key in before)}
+    return before ^ moved if moved else before
 
 
 def _count_difference(old: list[Member], new: list[Member], counts: Callable[[Member], bool]) -> int:
@@ -269,6 +292,10 @@ def _count_difference(old: list[Member], new: list[Member], counts: Callable[[Me
 
 def _may_be_peer(member: Member) -> bool:
     return member.certified.role is Role.PEER
+
+
+def _is_client(member: Member) -> bool:
+    return member.role is not Role.PEER
 
 
 def _runs_release_1(member: Member) -> bool:
@@ -299,6 +326,10 @@ def _is_metered(member: Member) -> bool:
 
 def _curve(member: Member) -> bytes:
     return member.certified.curve
+
+
+def _wireguard(member: Member) -> bytes:
+    return member.certified.wireguard
 
 
 def _address(member: Member) -> IPv6Address:

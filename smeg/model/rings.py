@@ -40,6 +40,7 @@ _POSITIONS = struct.Struct(f">{RINGS}Q")
 _RING_LENGTH = 2**64
 _REBUILD_SHARE = 0.1
 """If a larger share of the keys differs, rings are built from scratch instead of being changed."""
+_FEW_KEYS = 32
 NOBODY: frozenset[NodeKey] = frozenset()
 
 
@@ -55,6 +56,19 @@ def probes(key: NodeKey) -> list[int]:
         digest = blake2b(key, digest_size=_POSITIONS.size, salt=bytes([number]), person=b"smeg-probes").digest()
         positions += _POSITIONS.unpack(digest)
     return positions
+
+
+def sorted_differences(one: tuple[NodeKey, ...], other: tuple[NodeKey, ...]) -> tuple[list[NodeKey], list[NodeKey]]:
+    """The keys that only the first of two sorted lists has, and those that only the second has. Both lists are halved
+    until the halves are equal, which is much faster than making sets if few keys differ."""
+    if one == other:
+        return [], []
+    if min(len(one), len(other)) <= _FEW_KEYS:
+        return sorted(set(one).difference(other)), sorted(set(other).difference(one))
+    middle = len(one) // 2
+    at = bisect_left(other, one[middle])
+    low, high = sorted_differences(one[:middle], other[:at]), sorted_differences(one[middle:], other[at:])
+    return low[0] + high[0], low[1] + high[1]
 
 
 class _Ring:
@@ -103,14 +117,13 @@ def _table(keys: tuple[NodeKey, ...], width: int, near: tuple[tuple[NodeKey, ...
         return rings
     if not keys:
         return ()
-    added = set(keys).difference(before)
-    removed = set(before).difference(keys)
+    removed, added = sorted_differences(before, keys)
     if len(added) + len(removed) > len(before) * _REBUILD_SHARE:
         rows = [ring_positions(key) for key in keys]
         return tuple(_Ring.of(keys, [row[number] for row in rows]) for number in range(width))
-    positions = {key: ring_positions(key) for key in added | removed}
+    positions = {key: ring_positions(key) for key in (*added, *removed)}
 
-    def on_ring(number: int, some: set[NodeKey]) -> list[tuple[int, NodeKey]]:
+    def on_ring(number: int, some: list[NodeKey]) -> list[tuple[int, NodeKey]]:
         return [(positions[key][number], key) for key in some]
 
     return tuple(ring.change(on_ring(number, added), on_ring(number, removed)) for number, ring in enumerate(rings))

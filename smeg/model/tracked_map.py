@@ -1,0 +1,96 @@
+"""Immutable maps that can say which keys differ from an earlier version, at the cost of the difference.
+
+Actors get complete snapshots, and may miss some. So a listener keeps the snapshot that it has seen last, and asks
+`changed_keys` what the new one changes. If the two are far apart or unrelated, all their entries are compared.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Generic, TypeVar
+
+from immutables import Map
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+KEPT_STEPS = 32
+"""How many changes a map remembers."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Step(Generic[K]):
+    """One change. Two maps that remember the same object descend from the same map."""
+
+    keys: tuple[K, ...]
+
+
+class TrackedMap(Mapping[K, V]):
+    """The order of the keys differs from process to process. No value may be None."""
+
+    def __init__(self, entries: Mapping[K, V] | None = None) -> None:
+        self.table: Map[K, V] = Map(entries or ())
+        """The same entries, which is faster for many lookups."""
+        self._steps: tuple[_Step[K], ...] = (_Step(()),)
+
+    def change(self, changed: Mapping[K, V | None]) -> TrackedMap[K, V]:
+        """A map in which these entries are added or replaced. Those with the value None are removed. It is the same
+        object if nothing differs."""
+        keys = tuple(key for key, new in changed.items() if (old := self.table.get(key)) is not new and old != new)
+        if not keys:
+            return self
+        table = self.table.mutate()
+        for key in keys:
+            value = changed[key]
+            if value is None:
+                del table[key]
+            else:
+                table[key] = value
+        result: TrackedMap[K, V] = TrackedMap()
+        result.table = table.finish()
+        result._steps = (*self._steps[1 - KEPT_STEPS :], _Step(keys))
+        return result
+
+    def keys_touched_since(self, other: TrackedMap[K, V]) -> set[K] | None:
+        """The keys that either map has changed since their common ancestor. None if they remember none."""
+        if set(self._steps).isdisjoint(other._steps):
+            return None
+        touched: set[K] = set()
+        for steps, others in ((self._steps, other._steps), (other._steps, self._steps)):
+            for step in reversed(steps):
+                if step in others:
+                    break
+                touched.update(step.keys)
+        return touched
+
+    def __getitem__(self, key: K) -> V:
+        return self.table[key]
+
+    def __iter__(self) -> Iterator[K]:
+        return iter(self.table)
+
+    def __len__(self) -> int:
+        return len(self.table)
+
+    def __contains__(self, key: object) -> bool:
+        return key in self.table
+
+    def __eq__(self, other: object) -> bool:
+        return not changed_keys(self, other) if isinstance(other, Mapping) else NotImplemented
+
+    def __repr__(self) -> str:
+        return f"TrackedMap({dict(self.table)!r})"
+
+
+def changed_keys(before: Mapping[K, V], after: Mapping[K, V]) -> set[K]:
+    """The keys that only one of the maps has, or whose values differ."""
+    if before is after:
+        return set()
+    touched: Collection[K] | None = None
+    if isinstance(before, TrackedMap) and isinstance(after, TrackedMap):
+        touched = after.keys_touched_since(before)
+        before, after = before.table, after.table
+    if touched is None:
+        touched = {*before, *after}
+    return {key for key in touched if (old := before.get(key)) is not (new := after.get(key)) and old != new}
