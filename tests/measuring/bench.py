@@ -14,7 +14,7 @@ from scenarios.planned_runs import Run
 from scenarios.run import play
 from scenarios.script.reading import read
 from smeg.errors import LocalError
-from tests.measuring import beside, costs, joiner, names, pairs, rules
+from tests.measuring import beside, changes, costs, joiner, names, pairs, relays, rules
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +22,7 @@ class Part:
     measure: Callable[[int], Iterator[tuple[str, str]]]
     """Yields each figure with its name."""
     size: int
-    """The number of members or hosts."""
+    """The number of members, hosts or rounds."""
     quick_size: int
 
 
@@ -40,10 +40,14 @@ PARTS = {
     "failures": Part(partial(simulated, "failures"), 3000, 200),
     "idle": Part(partial(simulated, "idle"), 3000, 200),
     "joiner": Part(joiner.measure, 3000, 300),
+    "changes": Part(partial(changes.measure, changes.PEERS), 10_000, 300),
+    "changes-clients": Part(partial(changes.measure, changes.CLIENTS), 10_000, 300),
+    "changes-rules": Part(partial(changes.measure, changes.EVERYTHING), 10_000, 300),
     "beside": Part(beside.measure, 20, 5),
     "costs": Part(costs.measure, 20, 5),
     "names": Part(names.measure, 3000, 300),
     "rules": Part(rules.measure, 3000, 300),
+    "relays": Part(relays.measure, 3, 1),
     "pairs": Part(pairs.measure, len(pairs.KINDS), 2),
 }
 
@@ -51,7 +55,7 @@ PARTS = {
 @click.command()
 @click.option("--part", "parts", multiple=True, type=click.Choice(list(PARTS)), help="Only this; may be repeated.")
 @click.option("--quick", is_flag=True, help="Small meshes and few hosts.")
-@click.option("--size", type=click.IntRange(3, 20_000), help="Members or hosts, instead of the usual number.")
+@click.option("--size", type=click.IntRange(1, 20_000), help="Members, hosts or rounds, instead of the usual number.")
 def main(parts: Sequence[str], quick: bool, size: int | None) -> None:
     """Measure smegmesh on this machine."""
     failed = False

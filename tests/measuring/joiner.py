@@ -43,15 +43,17 @@ PROGRAMS = Path(sys.executable).parent
 
 
 class Daemon:
-    """A `smeg-node` on a loopback address of its own, without WireGuard."""
+    """A `smeg-node` on a loopback address of its own, without WireGuard. `settings` are lines of its configuration,
+    and `programs` is the folder with its program."""
 
-    def __init__(self, folder: Path, address: str) -> None:
+    def __init__(self, folder: Path, address: str, settings: str = "", programs: Path = PROGRAMS) -> None:
+        self._program = programs / "smeg-node"
         folder.mkdir(mode=0o700)
         self.name, self.address, self.state = folder.name, address, folder / "state"
         self._config, self.socket = folder / "node.yaml", folder / "run" / "control.sock"
         self._config.write_text(
             f"name: {self.name}\nstateDir: {self.state}\nruntimeDir: {self.socket.parent}\ngossipAddress: {address}\n"
-            f"publicEndpoint: {address}\nbackend: dry-run\nlogLevel: warning\n"
+            f"publicEndpoint: {address}\nbackend: dry-run\nlogLevel: warning\n{settings}"
         )
         store = Store(self.state, os.urandom)
         own = store.load()
@@ -61,7 +63,7 @@ class Daemon:
 
     def start(self, processes: ExitStack) -> None:
         """Start the daemon, and wait until it answers. It is killed at the end of `processes`."""
-        process = processes.enter_context(subprocess.Popen([PROGRAMS / "smeg-node", "--config", self._config]))
+        process = processes.enter_context(subprocess.Popen([self._program, "--config", self._config]))
         processes.callback(process.kill)
         self.pid = process.pid
         until(self._answers, f"{self.name} answers")
@@ -77,6 +79,13 @@ class Daemon:
 
     def knows(self, members: int) -> bool:
         return any(mesh["members"] == members for mesh in self.ask("list-meshes")["meshes"])
+
+    def check_alive(self, members: int) -> None:
+        """Raises `LocalError` unless so many members count as alive. Otherwise its work would be that of another
+        mesh."""
+        (mesh,) = self.ask("list-meshes")["meshes"]
+        if mesh["alive"] != members:
+            raise LocalError("wrong-liveness", f"{self.name} counts {mesh['alive']} members as alive, not {members}")
 
 
 def until(holds: Callable[[], bool], what: str) -> None:
@@ -128,9 +137,11 @@ def measure(members: int) -> Iterator[tuple[str, str]]:
         yield "until a new daemon has verified all members", f"{time.monotonic() - began:.2f} s"
         yield "processor time for that", f"{processor_seconds(joiner.pid) - used:.2f} s"
         time.sleep(REST)
+        joiner.check_alive(members + 1)
         used = processor_seconds(joiner.pid)
         time.sleep(IDLE)
         share = 100 * (processor_seconds(joiner.pid) - used) / IDLE
+        joiner.check_alive(members + 1)
         yield "processor time of an idle daemon", f"{share:.2f} % of a core"
         yield "memory of an idle daemon", f"{resident_mib(joiner.pid):.0f} MiB"
         for command in ("status", "members"):

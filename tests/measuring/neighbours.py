@@ -4,30 +4,36 @@ one thread, with very little of the code of a node.
 They send what real members would send in a mesh where nothing happens: heartbeats with the same state as the daemon's
 own, answers to pings, epochs whose answers from all members come together within a second, and the first messages of
 repairs. So the daemons have the same connections and the same work as if all members were running.
+
+They also answer the epochs that a daemon begins. A daemon does that if the leader's epoch is late, as it is for a
+newcomer whose calm times begin after the leader's. Without answers it would prune the leader, and then everybody.
 """
 
 from __future__ import annotations
 
 import heapq
 import itertools
+import queue
 import random
 import select
 import struct
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, replace
 from functools import partial
 from types import TracebackType
 from typing import Self
 
 from scenarios.simulated.mesh_documents import GOSSIP_PORT
+from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.tokens import Contact
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Transport
 from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
+from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import read
 from smeg.liveness.watched_member import PRIMARY_OBSERVERS
 from smeg.messages import Channel
@@ -60,24 +66,36 @@ class Person:
     address: str
 
 
+def _near(rings: Rings, daemon: NodeKey) -> list[NodeKey]:
+    return [*rings.subjects(daemon), *rings.observers(daemon), *rings.neighbours(daemon)]
+
+
 class Neighbours:
     """`with Neighbours(...)`: the neighbours run until the end of the block.
 
     `daemons` has the contacts of the real daemons, which are members or will join. `everybody` has the keys of all
-    members in order.
+    members in order. `clients` are the members that are no peers.
     """
 
     def __init__(
-        self, mesh: str, others: Iterable[Person], daemons: dict[NodeKey, Contact], everybody: Iterable[NodeKey]
+        self,
+        mesh: str,
+        others: Iterable[Person],
+        daemons: dict[NodeKey, Contact],
+        everybody: Iterable[NodeKey],
+        clients: Collection[NodeKey] = (),
     ) -> None:
         self._mesh = mesh
         self._daemons = daemons
         people = {person.key: person for person in others}
         self._everybody = tuple(everybody)
         self._changed_at = time.monotonic()
-        self._rings = Rings.of(tuple(sorted({*people, *daemons})))
-        near = {key for daemon in daemons for key in self._near(daemon)} - daemons.keys()
+        self._rings = Rings.of(tuple(sorted({*people, *daemons}.difference(clients))), tuple(sorted(clients)))
+        near = {key for daemon in daemons for key in _near(self._rings, daemon)} - daemons.keys()
         self._people = {key: people[key] for key in near}
+        self._dead: frozenset[NodeKey] = frozenset()
+        self._news = queue.SimpleQueue[tuple[Channel, bytes]]()
+        """The payloads that the thread has to flood to the daemons."""
         self._stop = threading.Event()
         self._ready = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
@@ -93,6 +111,31 @@ class Neighbours:
         self._everybody = tuple(sorted({*self._everybody, key}))
         self._changed_at = time.monotonic()
 
+    def is_far(self, key: NodeKey) -> bool:
+        """Whether this member can die while the daemons keep their neighbours and their leader."""
+        return key not in self._people and key != self._rings.peers[0]
+
+    def would_be_far(self, key: NodeKey, role: Role) -> bool:
+        """Whether this node can join while the daemons keep their neighbours and their leader."""
+        peers, clients = self._rings.peers, self._rings.clients
+        if role is Role.PEER:
+            peers = tuple(sorted((*peers, key)))
+        else:
+            clients = tuple(sorted((*clients, key)))
+        rings = Rings.of(peers, clients, self._rings)
+        return key != peers[0] and all(_near(rings, each) == _near(self._rings, each) for each in self._daemons)
+
+    def spread(self, documents: list[bytes]) -> None:
+        """Tell each daemon of new documents."""
+        self._news.put((Channel.MEMBERSHIP, pack(PayloadKind.DOCUMENTS, documents)))
+
+    def declare_dead(self, key: NodeKey) -> None:
+        """Tell each daemon that this member has died. It answers no more epochs."""
+        self._dead |= {key}
+        self._changed_at = time.monotonic()
+        update = StateUpdate(key, 0, self._epoch, MemberState.DEAD)
+        self._news.put((Channel.HEARTBEAT, pack(PayloadKind.STATE_UPDATES, [update.raw])))
+
     def __enter__(self) -> Self:
         self._thread.start()
         self._ready.wait()
@@ -101,10 +144,6 @@ class Neighbours:
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
         self._stop.set()
         self._thread.join()
-
-    def _near(self, daemon: NodeKey) -> list[NodeKey]:
-        rings = self._rings
-        return [*rings.subjects(daemon), *rings.observers(daemon), *rings.neighbours(daemon)]
 
     # The thread.
 
@@ -122,7 +161,7 @@ class Neighbours:
         for key in self._transports:
             self._after(self._random.random() * BEAT_EVERY, partial(self._beat, key))
             self._after(self._random.random() * REPAIR_EVERY, partial(self._repair, key))
-        self._after(INTERVAL, self._begin_epoch)
+        self._after(INTERVAL, partial(self._enter_epoch, 1))
         self._dial()
         self._ready.set()
         while not self._stop.is_set():
@@ -130,6 +169,8 @@ class Neighbours:
             now = time.monotonic()
             for own in self._transports:
                 self._read(own, now)
+            while not self._news.empty():
+                self._flood(*self._news.get(), REPORTERS)
             while self._timers[0][0] <= now:
                 heapq.heappop(self._timers)[2]()
         for transport in self._transports.values():
@@ -149,7 +190,7 @@ class Neighbours:
             elif inbound.payload[:1] == PayloadKind.PING.value:
                 self._send(own, sender, Channel.HEARTBEAT, pack(PayloadKind.PONG, []))
             elif inbound.payload[:1] == PayloadKind.REFRESH.value:
-                self._epoch = max(self._epoch, read(unpack(inbound.payload)[1])[0])
+                self._enter_epoch(read(unpack(inbound.payload)[1])[0])
         transport.act(Schedule(now))
 
     def _send(self, own: NodeKey, to: NodeKey, channel: Channel, payload: bytes) -> None:
@@ -166,7 +207,7 @@ class Neighbours:
 
     def _beat(self, own: NodeKey) -> None:
         self._after(BEAT_EVERY, partial(self._beat, own))
-        for daemon in self._rings.observers(own)[:PRIMARY_OBSERVERS]:
+        for daemon in (*self._rings.observers(own)[:PRIMARY_OBSERVERS], *self._rings.clients_of(own)):
             if daemon in self._beats:
                 beat = replace(self._beats[daemon], stall=0.0)
                 self._send(own, daemon, Channel.HEARTBEAT, beat.pack(PayloadKind.BEAT.value))
@@ -180,19 +221,26 @@ class Neighbours:
             if own in self._rings.neighbours(daemon):
                 self._send(own, daemon, Channel.MEMBERSHIP, pack(PayloadKind.ROOT_DIGEST, [beat.root]))
 
-    def _begin_epoch(self) -> None:
+    def _enter_epoch(self, epoch: int) -> None:
+        """The played leader or a daemon has begun this epoch. The leader waits for its next one from now on."""
+        if epoch <= self._epoch:
+            return
+        self._epoch = epoch
         is_calm = time.monotonic() > self._changed_at + (CALM_AFTER_INTERVALS + 1) * INTERVAL
-        self._after(CALM_INTERVALS * INTERVAL if is_calm else INTERVAL, self._begin_epoch)
-        self._epoch += 1
+        self._after(CALM_INTERVALS * INTERVAL if is_calm else INTERVAL, partial(self._enter_epoch, epoch + 1))
         for after, share in GATHERING:
             self._after(after, partial(self._send_answers, share, REPORTERS if after else NEIGHBOURS))
 
     def _send_answers(self, share: float, count: int) -> None:
         ranks = Ranks.of(self._everybody)
-        bits = sum(1 << rank for rank in range(len(ranks)) if self._random.random() < share)
+        bits = sum(1 << rank for rank in range(len(ranks)) if self._random.random() < share) & ~ranks.bits(self._dead)
         answers = _BITMAP.pack(self._epoch, 0) + bits.to_bytes(ranks.size, "little")
         payload = pack(PayloadKind.REFRESH, [_EPOCH.pack(self._epoch) + ranks.tag, answers])
+        self._flood(Channel.HEARTBEAT, payload, count)
+
+    def _flood(self, channel: Channel, payload: bytes, count: int) -> None:
+        """So many neighbours of each daemon send it the payload."""
         for daemon in self._daemons:
             near = [key for key in self._rings.neighbours(daemon) if key in self._transports]
             for own in self._random.sample(near, min(count, len(near))):
-                self._send(own, daemon, Channel.HEARTBEAT, payload)
+                self._send(own, daemon, channel, payload)
