@@ -14,7 +14,7 @@ from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_history import Path
 from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.core import Message
-from smeg.device.derived_paths import derive_paths
+from smeg.device.derived_paths import DerivedPaths
 from smeg.device.hops import Hops
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
@@ -132,7 +132,7 @@ class PathReport:
         if own is None:
             return None
         silent = view.silent_tunnels.keys() - self._over_tcp
-        return derive_paths(own, view.table, view.pruned, view.next_hops, view.direct_tunnels, silent, view.down)
+        return DerivedPaths(own, view.table, view.pruned, view.next_hops, view.direct_tunnels, silent, view.down).hops()
 
     def _has_tunnel(self, member: NodeKey) -> bool:
         """Whether this node has a tunnel with the member itself, directly or through a relay."""

@@ -7,7 +7,7 @@ client from the members and from who is alive (`relays.py`). Everything else is 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 
 from smeg.device.hops import Hops
@@ -19,48 +19,83 @@ from smeg.documents.records import Member
 from smeg.model.members import Members
 
 
-def derive_paths(
-    own: Member,
-    members: Members,
-    pruned: AbstractSet[NodeKey],
-    agreed: Mapping[NodeKey, NodeKey],
-    dialled: Iterable[NodeKey],
-    silent: AbstractSet[NodeKey] = frozenset(),
-    down: AbstractSet[NodeKey] = frozenset(),
-) -> Hops:
+class DerivedPaths:
     """The paths that every node derives, changed by what this node has agreed on with some members.
 
     `agreed`: member → the neighbour that gets its packets. `dialled`: members with which a direct tunnel is being made.
     `silent`: for a client, the peers whose direct tunnels do not answer. `down`: members whose daemon is down while
     their host is up.
     """
-    direct = {key for key, hop in agreed.items() if key == hop and key in members}
-    to = {key: key for key in members.table if key != own.key and (key not in pruned or key in direct)}
-    extra_neighbours = {key for key in dialled if key in members}
-    relayed: dict[NodeKey, NodeKey] = {}
-    relays = Relays(members, pruned, down)
-    if own.role is not Role.CLIENT:
-        detours = {key: hop for key, hop in agreed.items() if key != hop and key in to and hop in to}
-        to |= {key: hop for key, hop in detours.items() if hop in members.decrypting_relays}
-        relayed = {key: hop for key, hop in detours.items() if hop not in members.decrypting_relays}
-        for client in members.rings.clients:
-            their_relays = relays.of(members[client])
-            if their_relays is None:
+
+    def __init__(
+        self,
+        own: Member,
+        members: Members,
+        pruned: AbstractSet[NodeKey],
+        agreed: Mapping[NodeKey, NodeKey],
+        dialled: Iterable[NodeKey],
+        silent: AbstractSet[NodeKey] = frozenset(),
+        down: AbstractSet[NodeKey] = frozenset(),
+    ) -> None:
+        self._own = own
+        self._members = members
+        self._pruned = pruned
+        self._agreed = agreed
+        self._silent = silent
+        self._dialled = {key for key in dialled if key in members}
+        self._direct = {key for key, hop in agreed.items() if key == hop and key in members}
+        self.relays = Relays(members, pruned, down)
+        self.own_relays = self.relays.of(own) if own.role is Role.CLIENT else None
+        """None on a peer, and while no peer is alive."""
+        self._detours: dict[NodeKey, NodeKey] = {}
+        """On a peer: member → the peer that passes on its packets by agreement, and cannot read them."""
+        self._decrypting_detours: dict[NodeKey, NodeKey] = {}
+        for key, hop in agreed.items() if own.role is not Role.CLIENT else ():
+            if key != hop and self._gets_packets(key) and self._gets_packets(hop):
+                (self._decrypting_detours if hop in members.decrypting_relays else self._detours)[key] = hop
+
+    @property
+    def is_exceptional(self) -> bool:
+        """Whether a detour is decrypted, or no living peer can pass on encrypted packets."""
+        return bool(self._decrypting_detours) or self.relays.is_short_of_peers
+
+    def _gets_packets(self, key: NodeKey) -> bool:
+        return key != self._own.key and key in self._members.table and (key not in self._pruned or key in self._direct)
+
+    def hops(self) -> Hops:
+        """The paths to all members."""
+        hops, decrypted = self.hops_to(self._members.table), self.relays.decrypted_members()
+        if not decrypted:
+            return hops
+        kept_open = self._dialled | self._paths_to_clients(self._members.rings.clients)[0]
+        return with_older_members(hops, decrypted, self._own, self._members, self._pruned, self._agreed, kept_open)
+
+    def hops_to(self, keys: Collection[NodeKey]) -> Hops:
+        """The paths to those of these nodes that are members, if relays decrypt the packets of no member."""
+        to = {key: self._decrypting_detours.get(key, key) for key in keys if self._gets_packets(key)}
+        served, relayed = self._paths_to_clients(keys)
+        if self._own.role is not Role.CLIENT:
+            relayed = {key: hop for key, hop in self._detours.items() if key in to} | relayed
+        elif (own_relays := self.own_relays) is not None:
+            without_relay = self._direct | (own_relays.all() - self._silent) | {own_relays.relay}
+            relayed = {key: own_relays.relay for key in to if key not in without_relay}
+        else:
+            # No peer is alive, so this client has only its direct paths.
+            to = {key: key for key in keys if key in self._direct}
+        return Hops(frozenset({*to, *served, *self._dialled.intersection(keys)}), to, None, relayed)
+
+    def _paths_to_clients(self, keys: Iterable[NodeKey]) -> tuple[set[NodeKey], dict[NodeKey, NodeKey]]:
+        """On a peer: the clients among these nodes that it reaches directly, and the relay to each other client."""
+        own, served, relayed = self._own.key, set(), {}
+        for client in map(self._members.table.get, keys) if self._own.role is not Role.CLIENT else ():
+            if client is None or client.role is not Role.CLIENT or (relays := self.relays.of(client)) is None:
                 continue
             # A spare relay that reaches the client's relay only through others has lost UDP. So its tunnel with the
             # client takes the same path. The client does not notice that, because it sends nothing to a spare relay.
-            has_lost_udp = their_relays.spare == own.key and their_relays.relay in relayed
-            if own.key in their_relays.all() and not has_lost_udp:
+            has_lost_udp = relays.spare == own and relays.relay in self._detours
+            if own in relays.all() and not has_lost_udp:
                 # Even if the client is thought dead, because WireGuard learns its new address only from its packets.
-                extra_neighbours.add(client)
-            elif client in to and client not in direct:
-                relayed[client] = relayed.get(their_relays.relay, their_relays.relay)
-    elif (own_relays := relays.of(own)) is not None:
-        without_relay = direct | (own_relays.all() - silent) | {own_relays.relay}
-        relayed = {key: own_relays.relay for key in to if key not in without_relay}
-    else:
-        # No peer is alive, so this client has only its direct paths.
-        to = {key: key for key in direct}
-    hops = Hops(frozenset({*to, *extra_neighbours}), to, None, relayed)
-    decrypted = relays.decrypted_members()
-    return with_older_members(hops, decrypted, own, members, pruned, agreed, extra_neighbours) if decrypted else hops
+                served.add(client.key)
+            elif self._gets_packets(client.key) and client.key not in self._direct:
+                relayed[client.key] = self._detours.get(relays.relay, relays.relay)
+        return served, relayed

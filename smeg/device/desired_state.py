@@ -7,17 +7,19 @@ no routes, so none leads into a dead tunnel.
 WireGuard gives each prefix to one peer, and each packet to the peer with the longest match. So the prefixes of two
 peers may contain each other, but are never equal. While routes converge, a route for forwarded packets and a route
 for this node's own packets may give the same prefix to two peers. Then the route for forwarded packets counts for both.
+
+A daemon gets the same result from `planned_peers.py`, which uses the parts of this file for only a few members.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import IPV6LENGTH, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
 
-from smeg.device.derived_paths import derive_paths
-from smeg.device.former_keys import with_former
+from smeg.device.derived_paths import DerivedPaths
+from smeg.device.former_keys import former_peers
 from smeg.device.hops import Hops
 from smeg.device.recursive_routes import ipv6_numbers, table_for
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
@@ -30,12 +32,15 @@ from smeg.model.device import DeviceState, Table, WgPeer
 from smeg.model.load_sharing import OVERLAY_BITS
 from smeg.model.members import Members
 from smeg.model.static_clients import StaticClient
+from smeg.model.tracked_map import TrackedMap
 from smeg.prefixes import prefix as prefix_of
 
 ChooseEndpoints = Callable[[Sequence[Member]], Sequence[Endpoint | None]]
 """Chooses an endpoint for each of these members: a literal address to which this host has a route, or None."""
 Tables = Mapping[Table, set[IPv6Network]]
 """The kernel routes in each table."""
+Prefixes = Mapping[NodeKey, list[IPv6Network]]
+"""Allowed IPs by neighbour."""
 
 
 @dataclass(frozen=True)
@@ -60,6 +65,8 @@ class View:
     ipv4: tuple[Route, ...] = ()
     """IPv4 prefixes that are reached through members, as mapped IPv6 prefixes. They only become allowed IPs of peers:
     the Host actor makes the routes."""
+    ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
+    """The same for the IPv4 address of each other member."""
     detours: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
     """The paths that this node has agreed on (`PathsChanged.hops`): member → the neighbour that gets its packets. For a
     direct path that is the member itself."""
@@ -75,10 +82,15 @@ class View:
     """For a client: peers whose tunnels do not answer, or answer only through a relay."""
 
     @cached_property
-    def hops(self) -> Hops:
-        """How this node, which has to be a member, reaches the others."""
+    def paths(self) -> DerivedPaths:
+        """This node has to be a member."""
         own = self.members[self.own]
-        return derive_paths(own, self.members, self.pruned, self.detours, self.dialled, self.silent_peers, self.down)
+        return DerivedPaths(own, self.members, self.pruned, self.detours, self.dialled, self.silent_peers, self.down)
+
+    @cached_property
+    def hops(self) -> Hops:
+        """How this node, which has to be a member, reaches all others."""
+        return self.paths.hops()
 
     @property
     def is_client(self) -> bool:
@@ -88,40 +100,53 @@ class View:
 
 def desired_state(view: View, choose: ChooseEndpoints) -> DeviceState | None:
     """The interface as it should be. None while this node is not a member."""
-    own = view.members.get(view.own)
-    if own is None:
+    if view.own not in view.members:
         return None
-    table, hops = view.members.table, view.hops
-    neighbours = _neighbours(view)
-    allowed: dict[NodeKey, list[IPv6Network]] = {member.key: [] for member in neighbours}
+    hops, neighbours = view.hops, _neighbours(view)
+    addresses: dict[NodeKey, list[IPv6Network]] = {}
     for member in _address_holders(view):
-        hop = hops.to[member.key]
-        if hop in allowed:
-            allowed[hop].append(host_prefix(member.address))
-    tables, behind = _routes(view, allowed.keys())
-    for key, prefixes in behind.items():
-        allowed[key] += prefixes
+        addresses.setdefault(hops.to[member.key], []).append(host_prefix(member.address))
+    underlay = ipv6_numbers(endpoint for member in neighbours for endpoint in member.record.wireguard)
+    tables, behind = routes_of(view, hops, {member.key for member in neighbours}, underlay)
+    peers = member_peers(view, hops, neighbours, (addresses, behind), choose)
+    return with_other_peers(view, hops, TrackedMap(peers), tables)
+
+
+def member_peers(
+    view: View, hops: Hops, neighbours: Sequence[Member], prefixes: Collection[Prefixes], choose: ChooseEndpoints
+) -> dict[bytes, WgPeer]:
+    """The peers for these neighbours. Each gets its IPv4 address, and what any of `prefixes` gives it."""
+    table = view.members.table
     # WireGuard finds a neighbour at its own endpoint, or at that of the relay to it.
     endpoints = choose([table[hops.relayed.get(member.key, member.key)] for member in neighbours])
     # Only clients have to keep a NAT mapping open. The tunnel with the relay does it for all tunnels that it relays.
     keepalive = view.keepalive if view.is_client else 0
-    peers = {
-        member.certified.wireguard: WgPeer(
-            member.certified.wireguard,
-            tuple(sorted(allowed[member.key])),
-            endpoint,
-            0 if member.key in hops.relayed else keepalive,
-        )
-        for member, endpoint in zip(neighbours, endpoints, strict=True)
-    }
-    if view.rekeyed:
-        peers = with_former(view.mesh, view.members, view.rekeyed - {own.key}, view.dialled, hops.relayed, peers)
+    peers = {}
+    for member, endpoint in zip(neighbours, endpoints, strict=True):
+        key, wireguard = member.key, member.certified.wireguard
+        allowed = [prefix for by_neighbour in prefixes for prefix in by_neighbour.get(key, ())]
+        if key in view.ipv4_addresses and _takes_ipv4(view, hops, key):
+            allowed.append(view.ipv4_addresses[key])
+        peers[wireguard] = WgPeer(wireguard, tuple(sorted(allowed)), endpoint, 0 if key in hops.relayed else keepalive)
+    return peers
+
+
+def _takes_ipv4(view: View, hops: Hops, neighbour: NodeKey) -> bool:
+    return neighbour not in view.pruned and hops.via(neighbour) == neighbour
+
+
+def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], tables: Tables) -> DeviceState:
+    """The interface with these peers of members, and with those of former keys, static clients and dial-backs."""
+    own = view.members[view.own]
+    peers = peers.change(former_peers(view.mesh, view.members, view.rekeyed - {own.key}, view.dialled, hops, peers))
     if own.key in view.rekeyed:
         # Packets from each of this node's addresses leave through the interface that has the address.
         tables[Table.OWN].add(overlay_prefix(view.mesh))
-    taken = {own.certified.wireguard, *peers}
-    peers |= _static_client_peers(view, taken)
-    peers |= {key: WgPeer(key) for key in view.dial_back_keys if key not in taken}
+    wanted = (*(client.wireguard for client in view.static_clients), *view.dial_back_keys)
+    taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
+    others = dict(_static_client_peers(view, taken)) | {
+        key: WgPeer(key) for key in view.dial_back_keys if key not in taken
+    }
     return DeviceState(
         public_key=own.certified.wireguard,
         listen_port=view.listen_port,
@@ -129,7 +154,7 @@ def desired_state(view: View, choose: ChooseEndpoints) -> DeviceState | None:
         up=True,
         addresses=(IPv6Interface((own.address, IPV6LENGTH)),),
         routes=tuple(sorted(tables[Table.MAIN])),
-        peers=peers,
+        peers=peers.change(others),
         unmarked_routes=tuple(sorted(tables[Table.UNMARKED])),
         own_routes=tuple(sorted(tables[Table.OWN])),
         behind=view.behind,
@@ -163,7 +188,7 @@ def _static_client_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple
         if key in taken or not _is_free(prefix, view):
             continue
         address = ipv4.mapped(IPv4Network(ipv4.static_client_address(view.mesh, key)))
-        prefixes = (address, prefix) if view.ipv4 and address not in assigned else (prefix,)
+        prefixes = (address, prefix) if (view.ipv4 or view.ipv4_addresses) and address not in assigned else (prefix,)
         assigned.add(address)
         yield key, WgPeer(key, prefixes, None, 0)
 
@@ -173,19 +198,21 @@ def _is_free(prefix: IPv6Network, view: View) -> bool:
     return view.members.at(prefix.network_address) is None
 
 
-def _routes(view: View, neighbours: Collection[NodeKey]) -> tuple[Tables, dict[NodeKey, list[IPv6Network]]]:
-    """The kernel routes by table, and the prefixes that each neighbour gets in addition to the addresses of members."""
-    overlay, hops = overlay_prefix(view.mesh), view.hops
+def routes_of(
+    view: View, hops: Hops, neighbours: Container[NodeKey], underlay: Sequence[int]
+) -> tuple[Tables, Prefixes]:
+    """The kernel routes by table, and the prefixes that each neighbour gets in addition to the addresses of members.
+    `underlay` has the `ipv6_numbers` of the endpoints of all neighbours."""
+    overlay = overlay_prefix(view.mesh)
     tables: Tables = {Table.MAIN: {overlay}, Table.UNMARKED: set(), Table.OWN: set()}
     behind: dict[NodeKey, list[IPv6Network]] = {}
     if hops.default is not None and hops.default in neighbours:
         behind[hops.default] = [overlay]
     for route in view.ipv4:
-        if route.via in neighbours and route.via not in view.pruned and hops.via(route.via) == route.via:
+        if route.via in neighbours and _takes_ipv4(view, hops, route.via):
             behind.setdefault(route.via, []).append(route.prefix)
     if not view.routes and not view.own_routes:
         return tables, behind
-    underlay = ipv6_numbers(endpoint for key in neighbours for endpoint in view.members[key].record.wireguard)
     assigned: set[IPv6Network] = set()
     for routes, are_own in ((view.routes, False), (view.own_routes, True)):
         for route in routes:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import replace
 
+from smeg.device.hops import Hops
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -23,36 +24,40 @@ def still_used(members: Members, wall: int) -> frozenset[NodeKey]:
     )
 
 
-def with_former(
+def former_peers(
     mesh: str,
     members: Members,
     rekeyed: Iterable[NodeKey],
     dialled: Container[NodeKey],
-    relayed: Container[NodeKey],
+    hops: Hops,
     peers: Mapping[bytes, WgPeer],
 ) -> dict[bytes, WgPeer]:
-    """The peers of an interface, with the former keys and addresses of the `rekeyed` members."""
-    result = dict(peers)
-    owners = {prefix: peer.public_key for peer in peers.values() for prefix in peer.allowed_ips}
+    """The peers to add or replace among `peers`, for the former keys and addresses of the `rekeyed` members."""
+    changed: dict[bytes, WgPeer] = {}
+
+    def peer(wireguard: bytes) -> WgPeer | None:
+        return changed.get(wireguard) or peers.get(wireguard)
+
     for key in sorted(rekeyed):
         member = members.get(key)
         former = member.certified.former if member is not None else None
-        if member is None or former is None or former.wireguard in result:
+        if member is None or former is None or peer(former.wireguard) is not None:
             continue
         address = overlay_address(mesh, former.wireguard)
         if members.at(address) is not None:
             continue
         prefix, present_prefix = host_prefix(address), host_prefix(member.address)
-        present = result.get(member.certified.wireguard)
+        present = peer(member.certified.wireguard)
         # A client sends its relay everything for which it has no better path, so the relay has the whole overlay.
         if present is None or not {present_prefix, overlay_prefix(mesh)} & {*present.allowed_ips}:
-            if present_prefix in owners:
-                relay = result[owners[present_prefix]]
-                result[relay.public_key] = replace(relay, allowed_ips=tuple(sorted((*relay.allowed_ips, prefix))))
+            hop = members.get(hops.to.get(key, key))
+            relay = peer(hop.certified.wireguard) if hop is not None else None
+            if relay is not None and present_prefix in relay.allowed_ips:
+                changed[relay.public_key] = replace(relay, allowed_ips=tuple(sorted((*relay.allowed_ips, prefix))))
             # The member may be reached directly again later. Then only the member itself can start the handshake.
-            result[former.wireguard] = WgPeer(former.wireguard)
+            changed[former.wireguard] = WgPeer(former.wireguard)
             continue
-        if key in relayed:
+        if key in hops.relayed:
             # A relay knows both keys.
             endpoint = present.endpoint
         elif present.endpoint is not None and member.direct_endpoints and former.port and key not in dialled:
@@ -60,5 +65,5 @@ def with_former(
         else:
             # The endpoint of a direct path that was agreed on is valid for the present key only.
             endpoint = None
-        result[former.wireguard] = WgPeer(former.wireguard, (prefix,), endpoint, present.keepalive)
-    return result
+        changed[former.wireguard] = WgPeer(former.wireguard, (prefix,), endpoint, present.keepalive)
+    return changed

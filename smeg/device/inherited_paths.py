@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from smeg.device.derived_paths import derive_paths
+from smeg.device.derived_paths import DerivedPaths
 from smeg.device.desired_state import View
 from smeg.documents.addresses import host_prefix
 from smeg.documents.keys import NodeKey
@@ -34,7 +34,7 @@ def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, Node
     # record alone would lead to the same path: the next record names them only if the agreement is known.
     named = own.record.via[1:]
     with_relay_only = replace(own, record=replace(own.record, via=own.record.via[:1]))
-    derived = derive_paths(with_relay_only, view.members, view.pruned, {}, ())
+    derived = DerivedPaths(with_relay_only, view.members, view.pruned, {}, ()).hops()
     agreed = {}
     for key, member in view.members.table.items():
         hop = holders.get(prefix_owners.get(host_prefix(member.address), b""))

@@ -30,6 +30,7 @@ from smeg.model.device import (
     Table,
     WgPeer,
 )
+from smeg.model.tracked_map import changed_keys
 
 OpenBackend = Callable[[InterfaceSpec], Backend]
 RETRY_AFTER = 5.0
@@ -57,6 +58,8 @@ class Interface:
         """The addresses in the last plan."""
         self.planned: Mapping[bytes, WgPeer] = {}
         """The peers in the last plan. If a peer has roamed since, WireGuard has a newer endpoint."""
+        self._is_as_planned = False
+        """Whether the cached peers are the `planned` ones. Then only the peers that a plan changes are compared."""
         self.needs_plan = False
         """Whether peers have to be reset, or a failure has left the interface in an unknown state."""
         self._to_reset: set[bytes] = set()
@@ -89,6 +92,7 @@ class Interface:
         self._on_host = backend if isinstance(backend, OnHost) else None
         self._cached = InterfaceModel(state)
         self.planned = state.peers
+        self._is_as_planned = False
         return backend, state
 
     def close(self) -> None:
@@ -105,12 +109,16 @@ class Interface:
         self.needs_plan = False
         try:
             model = self._cached if self._cached is not None else InterfaceModel(self.backend.read())
-            configured = {key: peer.endpoint for key, peer in self.planned.items() if peer.endpoint is not None}
-            removals = tuple(RemovePeer(key) for key in sorted(self._to_reset & model.peers.keys()))
+            if self._cached is not None and self._is_as_planned:
+                keys = changed_keys(self.planned, wanted.peers) | self._to_reset
+            else:
+                keys = {*model.peers, *wanted.peers}
+            configured = {key: peer.endpoint for key in keys if (peer := self.planned.get(key)) and peer.endpoint}
+            removals = tuple(RemovePeer(key) for key in sorted(self._to_reset) if key in model.peers)
             self._to_reset.clear()
             model.apply(removals)
-            operations = plan(model, wanted, configured)
-            added = [key for key in wanted.peers if key not in model.peers]
+            operations = plan(model, wanted, configured, keys)
+            added = sorted(key for key in keys if key in wanted.peers and key not in model.peers)
             self.backend.apply((*removals, *operations))
         except LocalError as error:
             self._cached = None
@@ -122,6 +130,7 @@ class Interface:
         self._cached = model
         self.addresses = wanted.addresses
         self.planned = wanted.peers
+        self._is_as_planned = True
         self.operation_counts.update(KINDS[type(operation)] for operation in operations)
         return operations, added
 
@@ -145,6 +154,7 @@ class Interface:
             return False
         unchanged = self._cached is not None and found == self._cached.state()
         self._cached = InterfaceModel(found)
+        self._is_as_planned &= unchanged
         return unchanged
 
     # Changes that other programs make to the host of a real interface.

@@ -1,6 +1,6 @@
 """Collects the newest messages about a mesh, and computes the desired state of its interface from them.
 
-`desired_state.py` does the computation, and `member_endpoints.py` chooses the endpoints. This file adds the preshared
+`planned_peers.py` does the computation, and `member_endpoints.py` chooses the endpoints. This file adds the preshared
 keys, notices when the last plan is outdated, and answers questions about that plan.
 """
 
@@ -12,16 +12,37 @@ from dataclasses import replace
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.desired_state import View, desired_state
+from smeg.device.desired_state import View
 from smeg.device.former_keys import still_used
 from smeg.device.hops import Hops
 from smeg.device.inherited_paths import inherited_paths
 from smeg.device.member_endpoints import MemberEndpoints, Resolver
+from smeg.device.planned_peers import PlannedPeers
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import NodeKey
+from smeg.documents.keys import NodeKey, Secret
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import DeviceState, PeerStats, WgPeer, has_session
 from smeg.model.static_clients import StaticClient, still_valid
+from smeg.model.tracked_map import TrackedMap, changed_keys
+
+
+class _SecuredPeers:
+    """Gives peers their preshared keys. Only the peers and keys that have changed are looked at."""
+
+    def __init__(self) -> None:
+        self._peers: Mapping[bytes, WgPeer] = {}
+        self._keys: Mapping[bytes, Secret] = {}
+        self._secured: TrackedMap[bytes, WgPeer] = TrackedMap()
+        self.applied: TrackedMap[bytes, Secret] = TrackedMap()
+        """The keys that peers have got."""
+
+    def update(self, peers: Mapping[bytes, WgPeer], keys: Mapping[bytes, Secret]) -> Mapping[bytes, WgPeer]:
+        changed = {key: peers.get(key) for key in changed_keys(self._peers, peers) | changed_keys(self._keys, keys)}
+        secured = {key: replace(peer, preshared=keys[key]) for key, peer in changed.items() if peer and key in keys}
+        self._peers, self._keys = peers, keys
+        self._secured = self._secured.change(changed | secured)
+        self.applied = self.applied.change({key: keys[key] if key in secured else None for key in changed})
+        return self._secured
 
 
 class InterfacePlanner:
@@ -41,6 +62,8 @@ class InterfacePlanner:
         self._preshared = m.PresharedWanted(view.mesh, 0, {})
         self._state_without_keys: DeviceState | None = None
         """The last plan, without preshared keys."""
+        self._secured = _SecuredPeers()
+        self._planned = PlannedPeers()
         self._hops = Hops(frozenset(), {})
         """How the members are reached, in the last plan."""
         self._inherited: Mapping[bytes, WgPeer] | None = None
@@ -56,8 +79,7 @@ class InterfacePlanner:
         match message:
             case m.MembersChanged(members=members):
                 self._set_view(replace(view, members=members, rekeyed=still_used(members, self._wall())))
-                relayed = {key: relay for key, relay in self.relayed.items() if key in members and relay in members}
-                self._hops = replace(self._hops, relayed=relayed)
+                self._forget_relayed({key for key in members.changed_since(view.members) if key not in members}, view)
                 self._update_silent_peers()
             case m.LivenessChanged():
                 self._set_view(replace(view, pruned=message.pruned, down=message.down))
@@ -95,6 +117,13 @@ class InterfacePlanner:
         self.view = view
         self.is_outdated = True
 
+    def _forget_relayed(self, gone: set[NodeKey], before: View) -> None:
+        """These nodes are no longer members, but the next plan may have to wait."""
+        if any(map(before.members.rings.is_peer, gone)):
+            gone |= {key for key, relay in self.relayed.items() if relay in gone}
+        if gone:
+            self._hops = replace(self._hops, relayed=TrackedMap.of(self.relayed).change(dict.fromkeys(gone)))
+
     def _update_silent_peers(self) -> None:
         """A client reaches peers through its relay while their tunnels do not answer, unless these take TCP."""
         candidates = self._silent - self._wanted_by_tcp if self.is_client() else ()
@@ -105,9 +134,7 @@ class InterfacePlanner:
     def _update_tcp_endpoints(self) -> None:
         """A tunnel takes TCP once the two ends have agreed on it, and the Gossip actor has opened a local port."""
         by_tcp = {key: Endpoint(LOCALHOST, port) for key, port in self.tcp.begun.items() if key in self._wanted_by_tcp}
-        if by_tcp != self.endpoints.by_tcp:
-            self.endpoints.by_tcp = by_tcp
-            self.is_outdated = True
+        self.is_outdated |= self.endpoints.set_tcp(by_tcp)
 
     def drop_expired(self) -> None:
         """Remove the tunnels of static clients and of former keys that have expired."""
@@ -151,27 +178,24 @@ class InterfacePlanner:
     def state(self, now: float) -> DeviceState | None:
         """The desired state of the interface. None while this node is not a member."""
         self.is_outdated = False
-        state = desired_state(self.view, lambda members: self.endpoints.of(members, self.view, now))
+        view, endpoints = self.view, self.endpoints
+        state = self._planned.update(view, endpoints.take_moved(view), lambda members: endpoints.of(members, view, now))
         if state is None:
             return None
-        self._hops = self.view.hops
-        self._state_without_keys = state = self.endpoints.with_keepalives(state, self.view)
+        self._hops = self._planned.hops
+        self._state_without_keys = state = endpoints.with_keepalives(state, view)
         keys = self._preshared.keys if self._preshared.own == state.public_key else {}
-        secured = {key: replace(state.peers[key], preshared=keys[key]) for key in keys if key in state.peers}
-        return replace(state, peers={**state.peers, **secured})
+        return replace(state, peers=self._secured.update(state.peers, keys))
 
     def reported_state(self) -> DeviceState:
         """The last plan as other actors get it: without preshared keys, and without the peers for dial-backs."""
         state = self._state_without_keys
         assert state is not None, "there has been a plan"
-        dial_back_keys = self.view.dial_back_keys
-        return replace(state, peers={key: peer for key, peer in state.peers.items() if key not in dial_back_keys})
+        return replace(state, peers=TrackedMap.of(state.peers).change(dict.fromkeys(self.view.dial_back_keys)))
 
-    def report_preshared_keys(self, state: DeviceState) -> list[m.PresharedApplied]:
-        """Report the preshared keys in an applied state."""
-        wanted = self._preshared
-        keys = {key: peer.preshared for key in wanted.keys if (peer := state.peers.get(key)) and peer.preshared}
-        return [m.PresharedApplied(self.view.mesh, keys, wanted.version)]
+    def report_preshared_keys(self) -> list[m.PresharedApplied]:
+        """Report the preshared keys in the last plan, which has been applied."""
+        return [m.PresharedApplied(self.view.mesh, self._secured.applied, self._preshared.version)]
 
     # Questions about the last plan.
 
@@ -188,9 +212,9 @@ class InterfacePlanner:
         """Member → the neighbour that passes on the packets of the tunnel with the member."""
         return self._hops.relayed
 
-    def relayed_keys(self) -> set[bytes]:
+    def relayed_keys(self) -> AbstractSet[bytes]:
         """The WireGuard keys of the members that are reached through a relay."""
-        return set(self.wireguard_keys(self.relayed).values())
+        return self._planned.relayed_keys
 
     def relayed_by(self, relays: Container[bytes]) -> Iterable[bytes]:
         """The WireGuard keys of the members that are reached through the relays with these WireGuard keys."""

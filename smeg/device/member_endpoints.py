@@ -29,6 +29,7 @@ from smeg.errors import Problem
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import DeviceState, PeerStats
 from smeg.model.members import Members
+from smeg.model.tracked_map import TrackedMap, changed_keys
 
 MAX_REMEMBERED = 256
 """The most endpoints that are remembered because WireGuard has worked there."""
@@ -76,6 +77,13 @@ class MemberEndpoints:
         self.gossip_hosts: frozenset[str] = frozenset()
         """The addresses at which nodes were reached by gossip."""
         self._choices: dict[NodeKey, _Choice] = {}
+        self._unpublished: set[NodeKey] = set()
+        """The members whose choice `is_unpublished`."""
+        self._moved: set[NodeKey] = set()
+        """The members whose endpoints have changed since `take_moved`, although their records may be the same."""
+        self._checked = Members()
+        self._inside: set[NodeKey] = set()
+        """The members of `_checked` that publish an endpoint inside the mesh."""
         self._inherited: dict[bytes, Endpoint] = {}
         """The endpoints at which an adopted interface reached its peers, by WireGuard key."""
         self._code_endpoints: Mapping[bytes, Endpoint] = {}
@@ -97,8 +105,16 @@ class MemberEndpoints:
 
     def set_agreements(self, dialled: Container[NodeKey], extra: Mapping[NodeKey, tuple[Endpoint, ...]]) -> None:
         """The arguments are `dialled` and `extra_endpoints` of `PathsChanged`."""
+        self._moved.update(key for key in self._dialled if key not in dialled)
         self._dialled = {key: endpoint for key, endpoint in self._dialled.items() if key in dialled}
         self._extra_endpoints = extra
+
+    def set_tcp(self, by_tcp: Mapping[NodeKey, Endpoint]) -> bool:
+        """Returns whether this changes `by_tcp`."""
+        moved = changed_keys(self.by_tcp, by_tcp)
+        self._moved |= moved
+        self.by_tcp = by_tcp
+        return bool(moved)
 
     def set_code_endpoints(self, endpoints: Mapping[bytes, Endpoint], members: Members) -> bool:
         """Short codes of members were answered at these endpoints, by CURVE key. Returns whether any has changed."""
@@ -106,34 +122,54 @@ class MemberEndpoints:
         self._code_endpoints = endpoints
         for key in map(members.holder, moved):
             if key is not None:
-                self._choices.pop(key, None)
+                self._replace_choice(key, None)
         return bool(moved)
 
     def answers_at(self, member: Member, endpoint: Endpoint) -> None:
         """Use this endpoint until the member publishes others."""
-        self._choices[member.key] = _Choice(member.direct_endpoints, endpoint, is_pinned=True)
+        self._replace_choice(member.key, _Choice(member.direct_endpoints, endpoint, is_pinned=True))
+
+    def _replace_choice(self, key: NodeKey, choice: _Choice | None) -> None:
+        if choice != self._choices.get(key):
+            self._moved.add(key)
+            self._store_choice(key, choice)
+
+    def _store_choice(self, key: NodeKey, choice: _Choice | None) -> None:
+        self._unpublished.discard(key)
+        if choice is None:
+            del self._choices[key]
+            return
+        self._choices[key] = choice
+        if choice.is_unpublished:
+            self._unpublished.add(key)
 
     def use(self, member: Member, endpoint: Endpoint, view: View) -> None:
         """Use this endpoint for the member from now on."""
-        if member.key in view.dialled:
-            self._dialled[member.key] = endpoint
-        else:
+        if member.key not in view.dialled:
             self.answers_at(member, endpoint)
+        elif self._dialled.get(member.key) != endpoint:
+            self._dialled[member.key] = endpoint
+            self._moved.add(member.key)
 
     def newly_worked(
         self, answered: Collection[bytes], stats: Mapping[bytes, PeerStats], view: View, now: float
     ) -> tuple[Endpoint, ...]:
         """These peers have answered. Returns the endpoints that are tried first from now on, if they have changed."""
-        members = _by_wireguard(view) if answered else {}
         before = self._worked
         for key in answered:
-            endpoint = stats[key].endpoint
-            endpoints = self._resolver.candidates(self._published_and_code(members[key]), now) if key in members else ()
+            endpoint, member = stats[key].endpoint, view.members.with_wireguard(key)
+            endpoints = self._resolver.candidates(self._published_and_code(member), now) if member is not None else ()
             if endpoint in endpoints and self._in_order(endpoints)[0] != endpoint:
                 self._worked = tuple(dict.fromkeys((endpoint, *self._worked)))[:MAX_REMEMBERED]
         return self._worked if self._worked != before else ()
 
     # Choosing endpoints.
+
+    def take_moved(self, view: View) -> set[NodeKey]:
+        """The members that may have another endpoint than at the last call, for another reason than a new record."""
+        moved, self._moved = self._moved, set()
+        # The names in an agreement may have been resolved since.
+        return moved | (view.dialled.keys() - self._dialled.keys())
 
     def of(self, members: Sequence[Member], view: View, now: float) -> list[Endpoint | None]:
         """The endpoint for each of these members."""
@@ -143,7 +179,8 @@ class MemberEndpoints:
         key = member.key
         choice = self._choices.get(key)
         if choice is None or choice.published != member.direct_endpoints:
-            choice = self._choices[key] = self._choose(member, now)
+            choice = self._choose(member, now)
+            self._store_choice(key, choice)
         if key in view.dialled and key not in self._dialled:
             candidates = self.all_resolved(member, view, now)
             if candidates:
@@ -160,14 +197,19 @@ class MemberEndpoints:
     def choose_again(self, peers: Container[bytes], view: View, now: float) -> bool:
         """Choose the endpoints of these peers again, because names and routes of the underlay change. Returns whether
         any peer has another endpoint now."""
-        before, self._choices = self._choices, {}
+        chosen = {}
         for key, member in view.members.table.items():
             if member.certified.wireguard in peers:
-                choice = before.get(key)
+                choice = self._choices.get(key)
                 if choice is None or choice.published != member.direct_endpoints or not choice.stays:
                     choice = self._choose(member, now)
-                self._choices[key] = choice
-        return any(key not in before or each.endpoint != before[key].endpoint for key, each in self._choices.items())
+                chosen[key] = choice
+        has_moved = False
+        for key in changed_keys(self._choices, chosen):
+            before, choice = self._choices.get(key), chosen.get(key)
+            has_moved |= choice is not None and (before is None or before.endpoint != choice.endpoint)
+            self._replace_choice(key, choice)
+        return has_moved
 
     def published(self, member: Member, now: float) -> tuple[Endpoint, ...]:
         """The resolved endpoints in a member's record."""
@@ -184,20 +226,19 @@ class MemberEndpoints:
     def with_keepalives(self, state: DeviceState, view: View) -> DeviceState:
         """The interface with a keepalive for the members that are reached at endpoints that they do not publish. There
         may be a NAT in front of these members."""
-        unpublished = [view.members.get(key) for key, choice in self._choices.items() if choice.is_unpublished]
-        keys = {member.certified.wireguard for member in unpublished if member is not None} & state.peers.keys()
-        kept_open = {key: replace(state.peers[key], keepalive=view.keepalive) for key in keys}
-        return replace(state, peers={**state.peers, **kept_open})
+        unpublished = map(view.members.get, self._unpublished)
+        keys = {member.certified.wireguard for member in unpublished if member is not None}
+        kept_open = {key: replace(state.peers[key], keepalive=view.keepalive) for key in keys if key in state.peers}
+        return replace(state, peers=TrackedMap.of(state.peers).change(kept_open))
 
     def try_next(
         self, trials: Mapping[bytes, Trial], relayed: Mapping[NodeKey, NodeKey], view: View, now: float
     ) -> list[bytes]:
         """Choose the next endpoint for each of these peers. `relayed`: member → its relay. Returns the peers whose
         tunnels have to be restarted."""
-        members = _by_wireguard(view) if trials else {}
         restarted = []
         for key, trial in trials.items():
-            member = members.get(key)
+            member = view.members.with_wireguard(key)
             if member is None:
                 trial.next_attempt_at = inf
             elif member.key in relayed:
@@ -213,6 +254,7 @@ class MemberEndpoints:
         endpoints = self._all(member, view)
         by_tcp = self.by_tcp.get(member.key)
         latest = self._of(member, view, now)
+        self._moved.add(member.key)
         candidates = self._candidates(endpoints, now) if by_tcp is None else [by_tcp]
         # A tunnel that fell silent may only need another handshake at the same endpoint, so this one is tried first.
         endpoint = trial.choose(sorted(candidates, key=lambda each: each != latest), now)
@@ -246,21 +288,23 @@ class MemberEndpoints:
         """These trials by member, as other actors get them. Members behind relays are left out, and so are the local
         ports of tunnels by TCP: both say nothing about the direct path."""
         silences = {}
-        for key, member in view.members.table.items() if trials else ():
-            trial = trials.get(member.certified.wireguard)
-            if trial is not None and key not in relayed:
+        for wireguard, trial in trials.items():
+            member = view.members.with_wireguard(wireguard)
+            if member is not None and member.key not in relayed:
                 tried = tuple(at for at in trial.tried if at.host != LOCALHOST or at in member.direct_endpoints)
-                silences[key] = m.Silence(trial.since, tried)
+                silences[member.key] = m.Silence(trial.since, tried)
         return silences
 
     def problems(self, view: View) -> list[Problem]:
         """Reports members that publish an endpoint inside the mesh."""
-        members = [member for key, member in view.members.table.items() if key in self._choices]
-        names = sorted(
-            each.record.name
-            for each in members
-            if outside(each.direct_endpoints, self._overlay) != each.direct_endpoints
-        )
+        members = view.members
+        for key in members.changed_since(self._checked):
+            self._inside.discard(key)
+            endpoints = members[key].direct_endpoints if key in members else ()
+            if outside(endpoints, self._overlay) != endpoints:
+                self._inside.add(key)
+        self._checked = members
+        names = sorted(members[key].record.name for key in self._inside if key in self._choices)
         if not names:
             return []
         who = ", ".join(names[:MAX_NAMED]) + (f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else "")
@@ -268,7 +312,3 @@ class MemberEndpoints:
         return [
             Problem("endpoint-inside-mesh", message, "set publicEndpoint on that node to an address outside the mesh")
         ]
-
-
-def _by_wireguard(view: View) -> dict[bytes, Member]:
-    return {member.certified.wireguard: member for member in view.members.table.values()}

@@ -10,7 +10,7 @@ Nothing here touches an interface, and the result does not depend on the order o
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from ipaddress import IPv6Network
 from itertools import groupby
@@ -40,12 +40,19 @@ def difference(
     return plan(InterfaceModel(present), wanted, configured)
 
 
-def plan(present: InterfaceModel, wanted: DeviceState, configured: Mapping[bytes, Endpoint]) -> tuple[Operation, ...]:
+def plan(
+    present: InterfaceModel,
+    wanted: DeviceState,
+    configured: Mapping[bytes, Endpoint],
+    only: Iterable[bytes] | None = None,
+) -> tuple[Operation, ...]:
     """The operations that turn `present` into `wanted`, in the order to apply them. Empty if the two are equal.
 
     `configured` maps a public key to the endpoint that was last configured for it. If the wanted endpoint is still that
     one but the interface has another, WireGuard learned the other by roaming, and it stays. After applying the
     operations, the caller keeps the endpoints of all wanted peers as the new `configured`.
+
+    `only`: the peers that may differ. By default all are compared.
 
     A wanted listen port of 0 accepts any port. The interface is only ever set up, never down. If the public key
     differs, there is a `SetInterface`, with which a backend sets its own key again.
@@ -62,8 +69,9 @@ def plan(present: InterfaceModel, wanted: DeviceState, configured: Mapping[bytes
     # Old routes are removed first: until then, packets take them instead of the route of another interface. But if
     # this plan adds routes, the old ones are removed last.
     operations += removed if not added else []
-    operations += [RemovePeer(key) for key in sorted(present.peers.keys() - wanted.peers.keys())]
-    operations += _set_peers(present, wanted, configured)
+    keys = sorted({*present.peers, *wanted.peers} if only is None else only)
+    operations += [RemovePeer(key) for key in keys if key in present.peers and key not in wanted.peers]
+    operations += _set_peers(present, wanted, configured, [key for key in keys if key in wanted.peers])
     # The kernel identifies an address without its prefix length, so the old one has to be removed first.
     operations += [RemoveAddress(address) for address in sorted(set(link.addresses) - set(wanted.addresses))]
     operations += [AddAddress(address) for address in sorted(set(wanted.addresses) - set(link.addresses))]
@@ -105,10 +113,12 @@ def _interface_differs(present: DeviceState, wanted: DeviceState) -> bool:
     )
 
 
-def _set_peers(present: InterfaceModel, wanted: DeviceState, configured: Mapping[bytes, Endpoint]) -> list[SetPeer]:
-    """The operations that add and change peers."""
+def _set_peers(
+    present: InterfaceModel, wanted: DeviceState, configured: Mapping[bytes, Endpoint], keys: Iterable[bytes]
+) -> list[SetPeer]:
+    """The operations that add and change the wanted peers with these keys."""
     changes: dict[bytes, SetPeer] = {}
-    for key in sorted(wanted.peers):
+    for key in keys:
         change = _peer_change(present.peers.get(key), wanted.peers[key], configured.get(key))
         if change is not None:
             changes[key] = change

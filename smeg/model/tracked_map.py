@@ -34,6 +34,11 @@ class TrackedMap(Mapping[K, V]):
         """The same entries, which is faster for many lookups."""
         self._steps: tuple[_Step[K], ...] = (_Step(()),)
 
+    @classmethod
+    def of(cls, entries: Mapping[K, V]) -> TrackedMap[K, V]:
+        """The same object if it is tracked already."""
+        return entries if isinstance(entries, TrackedMap) else cls(entries)
+
     def change(self, changed: Mapping[K, V | None]) -> TrackedMap[K, V]:
         """A map in which these entries are added or replaced. Those with the value None are removed. It is the same
         object if nothing differs."""

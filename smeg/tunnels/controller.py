@@ -174,7 +174,7 @@ class InterfaceController:
         if not key_is_published:
             # Get the interface ready, because the members will send packets as soon as they know the key.
             state = second_interface(state, self._mesh, interface.public_key, state.listen_port, is_preferred=False)
-        self._monitor.handshakes.change_relays(relays_before)
+        self._monitor.handshakes.change_relays(relays_before, state.peers)
         try:
             operations, added = interface.apply(state)
         except LocalError as error:
@@ -189,7 +189,7 @@ class InterfaceController:
             self._has_applied = True
             counts = dict(interface.operation_counts)
             out.append(m.DeviceApplied(self._mesh, planner.reported_state(), counts))
-        return [*out, *planner.report_preshared_keys(state)]
+        return [*out, *planner.report_preshared_keys()]
 
     def _plan_failed(self, now: float) -> None:
         self._planner.is_outdated = True

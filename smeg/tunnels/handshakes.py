@@ -10,7 +10,7 @@ handshake was completed a little later. If a handshake fails, `smeg/device/trial
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Container, Iterable, Mapping
 
 from smeg.device.desired_state import View
 from smeg.device.interface import Interface
@@ -22,6 +22,7 @@ from smeg.messages.paths import LOCALHOST
 from smeg.model.device import PeerStats, WgPeer, has_session
 from smeg.model.members import Members
 from smeg.model.slack import Slack
+from smeg.model.tracked_map import changed_keys
 from smeg.schedule import Schedule
 
 BATCH = 32
@@ -63,15 +64,19 @@ class HandshakeStarter:
         self._interface.reset_peers(keys)
         self._keepalive_after_plan.update(keys)
 
-    def change_relays(self, before: Mapping[NodeKey, NodeKey]) -> None:
+    def change_relays(self, before: Mapping[NodeKey, NodeKey], peers: Container[bytes]) -> None:
         """Call this before a plan is applied. It restarts the tunnels that the plan gives another relay, because that
-        relay does not know their sessions. `before`: member → its relay until now."""
+        relay does not know their sessions. `before`: member → its relay until now. `peers`: those of the plan."""
         planner = self._planner
-        if before == planner.relayed:
+        changed = planner.wireguard_keys(sorted(changed_keys(before, planner.relayed)))
+        # Reading the counters of thousands of peers is slow, and a tunnel that comes or goes has no session to save.
+        kept = {member: key for member, key in changed.items() if key in peers and key in self._interface.planned}
+        if not kept:
             return
+        after = {member: planner.relayed[member] for member in kept if member in planner.relayed}
         stats = self._interface.read_stats()
-        rerouted = unknown_to_relays(planner.view.members, before, planner.relayed, stats)
-        direct = planner.wireguard_keys(before.keys() - planner.relayed.keys())
+        rerouted = unknown_to_relays(planner.view.members, before, after, stats)
+        direct = {member: key for member, key in kept.items() if member not in after}
         self._moved |= {key for key in rerouted if has_session(stats.get(key)) or key in self._trials.pending}
         for member, key in direct.items():
             # If the relay has died, the other end may have given up the session. If there is none, a handshake through
@@ -166,9 +171,9 @@ def answered_through_relay(
         return {}
     relayed_keys = {members[key].certified.wireguard for key in relayed if key in members}
     roamed = {}
-    for key, peer in planned.items():
-        used = stats[key].endpoint if key in stats else None
-        if peer.keepalive and key not in relayed_keys and used and peer.endpoint and used != peer.endpoint:
+    for key, tunnel in stats.items():
+        used, peer = tunnel.endpoint, planned.get(key)
+        if peer and peer.keepalive and key not in relayed_keys and used and peer.endpoint and used != peer.endpoint:
             roamed[key] = used, peer.endpoint
     if not roamed:
         return {}

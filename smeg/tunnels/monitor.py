@@ -141,7 +141,7 @@ class TunnelMonitor:
         """All peers, except relayed ones without a session."""
         relayed = self._planner.relayed_keys()
         stats = self._interface.read_stats() if relayed else {}
-        return [key for key in self._interface.planned if key not in relayed or has_session(stats.get(key))]
+        return sorted(key for key in self._interface.planned if key not in relayed or has_session(stats.get(key)))
 
     def _paths_changed(self, now: float) -> None:
         planner, by_tcp = self._planner, self._endpoints.by_tcp
@@ -150,7 +150,7 @@ class TunnelMonitor:
         self._udp_restored &= by_tcp.keys()
         # The other end may have asked for the detour, although the tunnel seems to work from here. So it is tested.
         detoured = {key for key, hop in planner.view.detours.items() if key != hop}
-        untested = (detoured & self._decrypted_members()) - self._detoured - by_tcp.keys()
+        untested = self._decrypted(detoured - self._detoured - by_tcp.keys())
         self._detoured = detoured
         self._trials.suspect(self._interface.peers.keys() & planner.wireguard_keys(untested).values(), now)
         new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._planned_by_tcp.keys())
@@ -170,8 +170,9 @@ class TunnelMonitor:
         if planner.is_client():
             self._interface.reset_peers(key for key in new if key in planned and not planned[key].allowed_ips)
 
-    def _decrypted_members(self) -> frozenset[NodeKey]:
-        return Relays(self._planner.view.members, self._planner.view.pruned).decrypted_members()
+    def _decrypted(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
+        """Those of these members whose packets relays decrypt."""
+        return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).is_decrypted, keys))
 
     def plan_applied(self, added: list[bytes], now: float) -> None:
         """`added`: the peers that are new on the interface."""
@@ -345,13 +346,13 @@ class TunnelMonitor:
         too. Direct paths may still work, as those to neighbours do when the router is offline."""
         kept_open = {key for key, peer in self._interface.planned.items() if peer.keepalive}
         direct = self._planner.wireguard_keys(self._planner.view.dialled).values()
-        self._trials.suspect(kept_open.difference(direct), now)
+        self._trials.suspect(sorted(kept_open.difference(direct)), now)
 
     def _update_udp_restored(self, now: float) -> None:
         restored = self._planner.wireguard_keys(self._udp.answering_by_udp - self._udp_restored)
         if restored and self.port.is_usable:
             # Large packets have to get through, too. Members of an older version do not answer probes.
-            older = self._decrypted_members()
+            older = self._decrypted(restored)
             restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in older}
         if restored:
             self._udp_restored |= restored.keys()
@@ -364,7 +365,7 @@ class TunnelMonitor:
         silent = self._endpoints.silences(self._trials.silent, planner.relayed, view)
         proven = self._use_answered_probes()
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
-        for key in {*view.detours, *view.silent_peers} & planner.relayed.keys() - proven:
+        for key in ({*view.detours, *view.silent_peers} - proven) & planner.relayed.keys():
             tunnel = stats.get(view.members[key].certified.wireguard)
             tcp_endpoint = Endpoint(LOCALHOST, planner.tcp.served.get(key, 0))
             if tunnel is not None and tunnel.endpoint == tcp_endpoint:
@@ -389,8 +390,8 @@ class TunnelMonitor:
 
     def _silent_through_relay(self) -> frozenset[NodeKey]:
         failing = {key for key, trial in self._trials.pending.items() if trial.retries >= RETRIES_BEFORE_REPORT}
-        relayed = self._planner.wireguard_keys(self._planner.relayed) if failing else {}
-        return frozenset(key for key, wireguard in relayed.items() if wireguard in failing)
+        members = map(self._planner.view.members.with_wireguard, failing)
+        return frozenset(member.key for member in members if member is not None and member.key in self._planner.relayed)
 
     def _report_traffic(self, active: frozenset[NodeKey]) -> list[Message]:
         """Report the members with which this host exchanges packets, if this node may need agreements with them."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.device.derived_paths import derive_paths
+from smeg.device.derived_paths import DerivedPaths
 from smeg.device.relays import Relays
 from smeg.documents.keys import NodeKey
 from tests.device.test_relays import NOBODY, clients, everybody, peers
@@ -22,7 +22,7 @@ def relays_of(client: NodeKey) -> tuple[NodeKey, NodeKey]:
 def test_a_spare_relay_that_has_lost_udp_reaches_the_client_as_it_reaches_the_clients_relay(client: NodeKey) -> None:
     known = everybody()
     relay, spare = relays_of(client)
-    assert derive_paths(known[spare], known, NOBODY, {}, ()).first(client) == client
+    assert DerivedPaths(known[spare], known, NOBODY, {}, ()).hops().first(client) == client
     other = next(key for key in peers() if key not in (relay, spare))
-    found = derive_paths(known[spare], known, NOBODY, {relay: other}, ())
+    found = DerivedPaths(known[spare], known, NOBODY, {relay: other}, ()).hops()
     assert found.first(relay) == found.first(client) == other

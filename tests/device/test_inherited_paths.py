@@ -7,7 +7,7 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.derived_paths import derive_paths
+from smeg.device.derived_paths import DerivedPaths
 from smeg.device.desired_state import View, desired_state
 from smeg.device.inherited_paths import inherited_paths
 from smeg.documents.keys import NodeKey
@@ -24,7 +24,7 @@ def agreements(draw: st.DrawFn) -> tuple[View, dict[NodeKey, NodeKey]]:
     """A node, and its possible agreements: tunnels where one end is a client, and relays between peers."""
     own = draw(st.sampled_from(peers() + clients()))
     members = draw(ANY_AGE)
-    derived = derive_paths(members[own], members, NOBODY, {}, ())
+    derived = DerivedPaths(members[own], members, NOBODY, {}, ()).hops()
     direct = [key for key in peers() + clients() if key != own and derived.first(key) != key]
     agreed = {key: key for key in (draw(st.sets(st.sampled_from(direct))) if direct else ())}
     if own in peers():
