@@ -48,6 +48,9 @@ from smeg.schedule import Schedule
 
 COUNT_EVERY = 2.0
 """Seconds between two reports of the counters."""
+COUNT_SLACK_SECONDS = 1.0
+QUIET_COUNT_SECONDS = 10.0
+"""The time between two reports while only the datagrams of heartbeats arrive."""
 MEASURE_EVERY = 1.0
 """Seconds between two measurements of the round-trip times of all connections. An upload makes a link slow at once, and
 the other actors have to know that before they give up its tunnel."""
@@ -105,7 +108,7 @@ class GossipActor(Actor):
         self._listen_problem = ""
         """The code of the problem that prevents listening at the configured address. Empty if there is none."""
         self._unknown_senders = 0
-        self._count_at = self._measure_at = self._settled_at = 0.0
+        self._counted_at = self._count_at = self._measure_at = self._settled_at = 0.0
         self._has_received = False
         """Whether a message has come since the last measurement. On idle connections the kernel measures nothing."""
         self._beats = Beats(self._switchboard)
@@ -137,7 +140,10 @@ class GossipActor(Actor):
 
     def _handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
+            case m.Readable(descriptors) if descriptors == {self._beats.descriptor}:
+                return self._beats.read(self.transport, now)
             case m.Readable():
+                self._count_at = min(self._count_at, self._counted_at + COUNT_EVERY)
                 self._addresses.check_kernel(now)
                 self._tunnels.forward_packets(now)
                 return [*self._read(now), *self._beats.read(self.transport, now)]
@@ -276,8 +282,8 @@ class GossipActor(Actor):
             self._measure_at = now + MEASURE_EVERY
             for curve, line in self.transport.lines().items():
                 self._lines.measured(curve, line)
-        if schedule.is_due(self._count_at):
-            self._count_at = now + COUNT_EVERY
+        if schedule.is_due(self._count_at, COUNT_SLACK_SECONDS):
+            self._counted_at, self._count_at = now, now + QUIET_COUNT_SECONDS
             out.append(self._counters())
         if self.transport.pending():
             schedule.wake_at(now)

@@ -12,18 +12,20 @@ import select
 import threading
 import time
 from contextlib import suppress
+from math import inf
 
 import pykka
 
 from actors.address import Address, Addressable
-from actors.inbox import Inbox
+from actors.inbox import WaitingMessages
 from actors.logs import log
 from smeg.core import Message
+from smeg.edges.system.timer import Timer
 from smeg.errors import LocalError
 from smeg.messages import Readable, Tick
 
 MAX_WAIT = 3600.0
-"""Seconds that the poller waits if no actor has a deadline."""
+"""Seconds that the poller waits at most."""
 ONE_SHOT = select.EPOLLIN | select.EPOLLONESHOT
 
 
@@ -39,7 +41,7 @@ class ThreadInbox:
         """None until the actor is started."""
         self._poller = poller
         self._lock = threading.Lock()
-        self._inbox = Inbox()
+        self._inbox = WaitingMessages()
 
     @property
     def waiting(self) -> int:
@@ -108,22 +110,27 @@ class Poller:
         self._deadlines: dict[ThreadInbox, float] = {}
         self._owners: dict[int, ThreadInbox] = {}
         """The actor that watches each descriptor."""
-        self._wakes_at = 0.0
+        self._timer = Timer()
+        self._wakes_at = inf
+        """The earliest deadline, to which the timer is set."""
         self._epoll = select.epoll()
-        self._wake = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
-        self._epoll.register(self._wake, select.EPOLLIN)
+        self._epoll.register(self._timer.descriptor, select.EPOLLIN)
         threading.Thread(target=self._run, name="poller", daemon=True).start()
 
     def arm(self, address: ThreadInbox, deadline: float | None) -> None:
         """Send one `Tick` at this time, in monotonic seconds, and none at the time that was set before."""
         with self._lock:
-            self._deadlines.pop(address, None)
+            before = self._deadlines.pop(address, inf)
             if deadline is None or address.tick_pending:
-                return
-            self._deadlines[address] = deadline
-            sooner = deadline < self._wakes_at
-        if sooner:
-            os.eventfd_write(self._wake, 1)
+                deadline = inf
+            else:
+                self._deadlines[address] = deadline
+            if deadline != before and min(deadline, before) <= self._wakes_at:
+                self._set_timer()
+
+    def _set_timer(self) -> None:
+        self._wakes_at = min(self._deadlines.values(), default=inf)
+        self._timer.set(max(0.0, min(self._wakes_at - time.monotonic(), MAX_WAIT)))
 
     def watch(self, address: ThreadInbox, descriptors: tuple[int, ...]) -> None:
         """Send a `Readable` when one of these descriptors can be read, and then none until `watch_again`."""
@@ -146,12 +153,11 @@ class Poller:
 
     def _run(self) -> None:
         while True:
-            for address in self._due():
-                address.tell(Tick())
             readable: dict[ThreadInbox, set[int]] = {}
-            for each, _ in self._epoll.poll(max(0.0, self._wakes_at - time.monotonic())):
-                if each == self._wake:
-                    os.eventfd_read(self._wake)
+            for each, _ in self._epoll.poll():
+                if each == self._timer.descriptor:
+                    for address in self._due():
+                        address.tell(Tick())
                 elif (owner := self._owners.get(each)) is not None:
                     readable.setdefault(owner, set()).add(each)
             for address, descriptors in readable.items():
@@ -165,7 +171,7 @@ class Poller:
             for address in due:
                 del self._deadlines[address]
                 address.tick_pending = True
-            self._wakes_at = min(self._deadlines.values(), default=now + MAX_WAIT)
+            self._set_timer()
         return due
 
 

@@ -24,14 +24,18 @@ class Schedule:
         self.acted = False
         """Whether a time was due. The core may have set a new one since, and has to ask again."""
 
-    def is_due(self, time: float | None) -> bool:
-        """Whether this time has come. Otherwise the core is woken then. None and `inf` never come."""
+    def is_due(self, time: float | None, slack: float = 0.0) -> bool:
+        """Whether this time has come. Otherwise the core is woken then. None and `inf` never come.
+
+        With `slack`, the core is woken that many seconds later. Often something else wakes it before, and one wake-up
+        serves both.
+        """
         if time is None or time == inf:
             return False
         if time <= self.now:
             self.acted = True
             return True
-        self.wake_at(time)
+        self.wake_at(time + slack)
         return False
 
     def wake_at(self, time: float | None) -> None:

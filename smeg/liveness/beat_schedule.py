@@ -1,10 +1,19 @@
 """Decides when this node sends heartbeats, and to which observers.
 
 In a quiet mesh they go to the primary observers only, and after a change to all. Every second observer gets its
-heartbeat half a second after the others. Times are monotonic seconds.
+heartbeat half a second after the others.
+
+Waking up is most of what a heartbeat costs, so sending and receiving share a wake-up. Each peer moves its heartbeats to
+the beat of the last epoch, which has reached all peers at about the same time, whatever their clocks say. And a
+heartbeat that is nearly due goes out when another one arrives. Clients keep their own beat, because the heartbeats of
+thousands must not reach a peer at once.
+
+Times are monotonic seconds.
 """
 
 from __future__ import annotations
+
+from math import remainder
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import BEAT_EVERY, METERED_EVERY
@@ -12,6 +21,11 @@ from smeg.liveness.recipients import Recipients
 from smeg.liveness.watched_member import STAGGER
 from smeg.schedule import Schedule
 
+EARLY_SECONDS = 0.08
+"""A heartbeat goes out up to this long before its time if the node is awake anyway."""
+MAX_SHIFT_SECONDS = 0.04
+"""One heartbeat moves at most this far towards the beat of the epoch. Together with `EARLY_SECONDS`, that is half of
+the delay after which an observer pings."""
 TO_ALL_FOR = 2.5 * BEAT_EVERY
 """Seconds after a change for which all observers get heartbeats, so that they notice if they have missed it."""
 TO_ALL_EVERY = 120.0
@@ -29,23 +43,42 @@ class BeatSchedule:
         """The digests in the last heartbeat, and the observers at that time."""
         self._to_all_until = 0.0
         self._stall = self._stalled_at = 0.0
+        self._epoch = 0
+        self._epoch_began: float | None = None
+
+    def follow(self, epoch: int, now: float) -> None:
+        """Note when the current epoch has reached this node."""
+        if epoch != self._epoch:
+            self._epoch, self._epoch_began = epoch, now
+
+    def is_due(self, schedule: Schedule) -> bool:
+        """Whether it is time for `first_half`."""
+        return _is_nearly_due(schedule, self.next_at)
 
     def first_half(self, digests: tuple[bytes, int], now: float) -> list[NodeKey]:
         """A heartbeat is due. Returns the observers that get it at once, and schedules the rest and the next one."""
         is_quiet = self._is_quiet(digests, now)
-        self.next_at = now + (METERED_EVERY if is_quiet and self._recipients.is_metered else BEAT_EVERY)
+        planned = max(now, self.next_at or now)
+        planned += self._shift(planned)
+        self.next_at = planned + (METERED_EVERY if is_quiet and self._recipients.is_metered else BEAT_EVERY)
         receivers = self._recipients.for_quiet_heartbeats() if is_quiet else self._recipients.for_heartbeats()
         staggered = self._recipients.staggered_observers
         self._second_half = tuple(key for key in receivers if key in staggered)
-        self._second_half_at = now + STAGGER if self._second_half else None
+        self._second_half_at = planned + STAGGER if self._second_half else None
         return [key for key in receivers if key not in staggered]
 
     def second_half(self, schedule: Schedule) -> tuple[NodeKey, ...]:
         """The other observers, when their time has come."""
-        if not schedule.is_due(self._second_half_at):
+        if not _is_nearly_due(schedule, self._second_half_at):
             return ()
         self._second_half_at = None
         return self._second_half
+
+    def _shift(self, planned: float) -> float:
+        """The seconds by which the next heartbeats move. Either half may fall on the beat of the epoch."""
+        if self._epoch_began is None or not self._recipients.is_peer:
+            return 0.0
+        return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, remainder(self._epoch_began - planned, STAGGER)))
 
     def _is_quiet(self, digests: tuple[bytes, int], now: float) -> bool:
         is_metered = self._recipients.is_metered
@@ -66,3 +99,7 @@ class BeatSchedule:
     def longest_stall(self, now: float) -> float:
         """In seconds. Heartbeats report it, so that observers use a longer timeout for this node."""
         return self._stall if now <= self._stalled_at + STALL_REPORTED_SECONDS else 0.0
+
+
+def _is_nearly_due(schedule: Schedule, time: float | None) -> bool:
+    return time is not None and schedule.is_due(time - EARLY_SECONDS, slack=EARLY_SECONDS)

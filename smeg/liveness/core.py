@@ -230,7 +230,8 @@ class Heartbeat(Scheduled):
 
     def _send_beats(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
-        if not schedule.is_due(self._beats.next_at):
+        self._beats.follow(self._refresh.epoch, now)
+        if not self._beats.is_due(schedule):
             second_half = self._beats.second_half(schedule)
             return self._recipients.send_all(second_half, self._own_beat(now)) if second_half else []
         first_half = self._beats.first_half((self._anti_entropy.root, self._states.digest), now)

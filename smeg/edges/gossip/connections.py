@@ -26,6 +26,8 @@ SWEEP_STRANGERS_EVERY = 0.25
 """Seconds between two checks of the connections that have not proved a member's key, while there are any."""
 SWEEP_ALL_EVERY = 2.0
 """Seconds between two checks of all connections."""
+SLACK_SECONDS = 0.6
+"""That check may wait this long for a heartbeat, which wakes the actor anyway."""
 _PING_BYTES_RATE = 64.0
 """Bytes a second that may arrive without being delivered: the ZeroMQ pings and pongs of older versions never are."""
 
@@ -199,7 +201,7 @@ class Connections:
     def sweep(self, schedule: Schedule) -> None:
         """Cut the connections that buffer too much, and those that stay too long without being a member's."""
         now = schedule.now
-        check_members = bool(self._open) and schedule.is_due(self._all_swept_at + SWEEP_ALL_EVERY)
+        check_members = bool(self._open) and schedule.is_due(self._all_swept_at + SWEEP_ALL_EVERY, SLACK_SECONDS)
         if check_members:
             self._all_swept_at = now
         elif not (self._of_strangers and schedule.is_due(self._strangers_swept_at + SWEEP_STRANGERS_EVERY)):
