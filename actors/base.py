@@ -9,14 +9,14 @@ An actor that raises an exception is closed and reported to Node, which starts a
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from actors.address import ActorKind, Address
 from actors.runtime import Runtime
 from actors.wiring import STATES, UNCOMPARED, Directory, StateKey, state_key
 from smeg.core import Core, Message
 from smeg.errors import Problem, SmegError
-from smeg.messages import ActorFailed, ActorStopped, MeshStopped, Release, Stop
+from smeg.messages import ActorFailed, ActorStopped, MeshStopped, ProblemsChanged, Release, Reply, Stop
 from smeg.schedule import Scheduled
 
 
@@ -37,7 +37,7 @@ class Actor(Scheduled):
         self._states: dict[StateKey, Message] = {}
         """The newest state of each kind that this actor has sent."""
 
-    # Subclasses override these methods, and `act`.
+    # Subclasses override these methods, and `act` and `problems`.
 
     def begin(self, now: float) -> Iterable[Message]:
         """Called once, before `handle` and `act`, when the actor can reach the others."""
@@ -45,6 +45,10 @@ class Actor(Scheduled):
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         raise NotImplementedError
+
+    def problems_by_mesh(self) -> Mapping[str, Iterable[Problem]]:
+        """An actor of the daemon whose problems belong to single meshes overrides this instead of `problems`."""
+        return {self.mesh: self.problems()}
 
     def release(self) -> None:
         """Remove what the actor holds outside this process. A second call does no harm."""
@@ -78,7 +82,9 @@ class Actor(Scheduled):
                 self._deliver(message, now)
         if self._directory is not None:
             if not self.address.waiting:
-                self.emit(self.settle(now))
+                out = self.settle(now)
+                self._report_problems()
+                self.emit(out)
             self.address.arm(self.next_deadline())
 
     def _deliver(self, message: Message, now: float) -> None:
@@ -120,9 +126,16 @@ class Actor(Scheduled):
                 if type(message) not in UNCOMPARED and message == self._states.get(key):
                     continue
                 self._states[key] = message
+            elif type(message) is Reply:
+                # The user may ask for `status` next.
+                self._report_problems()
             if directory is not None:
                 for address in directory.addresses(message):
                     address.tell(message)
+
+    def _report_problems(self) -> None:
+        source = self.kind.value
+        self.emit([ProblemsChanged(mesh, source, tuple(found)) for mesh, found in self.problems_by_mesh().items()])
 
     def _use_directory(self, directory: Directory, now: float) -> None:
         """Use a newer directory. Actors that are new in it get the states that they missed."""
@@ -163,3 +176,6 @@ class CoreActor(Actor):
 
     def next_deadline(self) -> float | None:
         return self.core.next_deadline()
+
+    def problems(self) -> Iterable[Problem]:
+        return self.core.problems()

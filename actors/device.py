@@ -93,7 +93,6 @@ class DeviceActor(Actor):
             HostForwarding(config),
             LinkWatch(self._interface, self._descriptors.part()),
             FormerInterface(mesh, settings.former, spec, open_backend, runtime.wall),
-            self._hooks.problems,
         )
         self._released = False
         self._stopping = False
@@ -146,8 +145,10 @@ class DeviceActor(Actor):
             if self._stopping and not self._hooks.is_running:
                 self.address.tell(m.Stop())
             return []
-        opened = self._controller.open(now) if hook is Hook.PRE_UP and not self._interface.is_open else []
-        return opened + self._controller.report_warnings()
+        return self._controller.open(now) if hook is Hook.PRE_UP and not self._interface.is_open else []
+
+    def problems(self) -> Iterable[Problem]:
+        return [*self._controller.problems(), *self._hooks.failures.values()]
 
     def release(self) -> None:
         if self._released:
@@ -201,9 +202,6 @@ class DeviceHooks:
     @property
     def is_running(self) -> bool:
         return self._run is not None
-
-    def problems(self) -> tuple[Problem, ...]:
-        return tuple(self.failures.values())
 
     def configure(self, hooks: Hooks) -> None:
         """Use these hooks from now on. Undoing the effects of earlier hooks is left to the user."""

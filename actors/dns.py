@@ -110,6 +110,9 @@ class DnsActor(Actor):
             self._zone.remove_expired()
         return [*out, *self._report(schedule)]
 
+    def problems(self) -> Iterable[Problem]:
+        return (*self._unusable.values(), *(self._resolved.problems if self._resolved is not None else ()))
+
     def close(self) -> None:
         self.address.watch(())
         self._short_names.close()
@@ -159,11 +162,10 @@ class DnsActor(Actor):
         return self._short_names.report(decision.clashes)
 
     def _report(self, schedule: Schedule) -> Iterable[Message]:
-        """Report a change of the addresses, problems or zones immediately, and new queries every `REPORT_INTERVAL`."""
+        """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""
         endpoints = tuple(server.endpoint for server in self._servers.values())
-        problems = (*self._unusable.values(), *(self._resolved.problems if self._resolved is not None else ()))
         zones = tuple(zone for mesh in self._zone.started() for zone in self._zones(mesh))
         counts = self._responder.asked, self._responder.dropped
         if counts != self._counts and schedule.is_due(self._count_at):
             self._counts, self._count_at = counts, schedule.now + REPORT_INTERVAL
-        return [m.NamesServed(endpoints, *self._counts, problems, zones)]
+        return [m.NamesServed(endpoints, *self._counts, zones)]

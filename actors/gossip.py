@@ -39,7 +39,7 @@ from smeg.edges.gossip.events import (
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
 from smeg.edges.system.resolver import Resolver
-from smeg.errors import LocalError, RemoteError
+from smeg.errors import LocalError, Problem, RemoteError
 from smeg.liveness.line_times import LineTimes
 from smeg.liveness.watched_links import Outcome, WatchedLinks
 from smeg.local.settings import Keys
@@ -105,8 +105,8 @@ class GossipActor(Actor):
         self._reached_hosts: dict[str, frozenset[str]] = {}
         """The hosts at which other nodes were reached, by mesh."""
         self._addresses = OwnAddresses(self._switchboard, runtime.now())
-        self._listen_problem = ""
-        """The code of the problem that prevents listening at the configured address. Empty if there is none."""
+        self._listen_problem: Problem | None = None
+        """Why this actor does not listen at the configured address."""
         self._unknown_senders = 0
         self._counted_at = self._count_at = self._measure_at = self._settled_at = 0.0
         self._has_received = False
@@ -187,6 +187,9 @@ class GossipActor(Actor):
         self._settled_at = now
         return super().settle(now)
 
+    def problems(self) -> Iterable[Problem]:
+        return [*self.transport.problems(), *([self._listen_problem] if self._listen_problem is not None else [])]
+
     def close(self) -> None:
         self.address.watch(())
         self._addresses.close()
@@ -218,17 +221,16 @@ class GossipActor(Actor):
             self.transport.set_keepalive(CLIENT_LIMITS if fast else LIMITS, now)
 
     def _listen(self, message: m.ListenAt) -> Iterable[Message]:
-        over = [m.AlarmOver("", self._listen_problem)] if self._listen_problem else []
-        self._listen_problem = ""
+        self._listen_problem = None
         if (message.address, message.port) == self._bind:
-            return over
+            return []
         try:
             self.transport.listen(message.address, message.port)
         except LocalError as error:
-            self._listen_problem = error.problem.code
-            return [*over, m.Alarm("", error.problem)]
+            self._listen_problem = error.problem
+            return []
         self._bind = (message.address, message.port)
-        return [*over, m.GossipReady(self.transport.port, self._addresses.local)]
+        return [m.GossipReady(self.transport.port, self._addresses.local)]
 
     def _refresh_addresses(self, now: float) -> Iterable[Message]:
         if gone := self._addresses.refresh(now):
@@ -336,8 +338,6 @@ class GossipActor(Actor):
                         self._watched.disconnected(curve, now)
                 case ConnectFailed():
                     out += self._connect_failed(event, now)
-                case m.Alarm() | m.AlarmOver():
-                    out.append(event)
         return out
 
     def _ask_for_own_address(self, now: float) -> None:

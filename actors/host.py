@@ -29,7 +29,7 @@ from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import Problem
 from smeg.host.meshes import HostMeshes
-from smeg.host.outcome import CODES, NOT_SET_UP, Outcome
+from smeg.host.outcome import NOT_SET_UP, Outcome
 from smeg.host.plan import plan_host
 from smeg.model.enforced_rules import Instead
 from smeg.model.host_plan import HostSettings
@@ -80,15 +80,15 @@ class HostActor(Actor):
         self._new_filters: set[str] = set()
         self._without_table: set[str] = set()
         """The interfaces that are gone, and whose table for the rules was removed."""
-        self._reported: dict[str, Problem] = {}
+        self._problems: dict[str, Problem] = {}
+        """By code."""
         self._waiting: list[tuple[m.Request, float]] = []
         """The commands that wait for a reply, and when they came."""
         self._is_released = False
 
     def begin(self, now: float) -> Iterable[Message]:
         self.address.watch(self._watch.descriptors)
-        # An earlier actor may have reported these problems.
-        return [m.AlarmOver("", code) for code in CODES]
+        return []
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
@@ -120,6 +120,9 @@ class HostActor(Actor):
             self._schedule_check(schedule, is_due)
         yield from self._report(schedule)
         yield from self._reply(schedule)
+
+    def problems(self) -> Iterable[Problem]:
+        return self._problems.values()
 
     def release(self) -> None:
         """While an interface is left, packets of members still arrive, and everything stays."""
@@ -205,7 +208,7 @@ class HostActor(Actor):
     # Telling the others.
 
     def _report(self, schedule: Schedule) -> Iterator[Message]:
-        """Report the offers that were checked, and the problems that are new or solved."""
+        """Report the offers that were checked, and collect the problems."""
         problems: dict[str, Problem] = {}
         if self._outcome is not None:
             yield from (checked for checked, _ in self._outcome.offers)
@@ -215,9 +218,7 @@ class HostActor(Actor):
             problems[blocked.code] = blocked
         elif blocked is not None:
             schedule.wake_at(self._startup_ends)
-        before, self._reported = self._reported, problems
-        yield from (m.AlarmOver("", code) for code in before if code not in problems)
-        yield from (m.Alarm("", problem) for code, problem in problems.items() if before.get(code) != problem)
+        self._problems = problems
 
     def _reply(self, schedule: Schedule) -> Iterator[Message]:
         """Answer the commands that have changed the settings. By now the host follows them, unless the reply says

@@ -15,7 +15,7 @@ from smeg.core import Message
 from smeg.edges.system.host_routes import routed_ipv4
 from smeg.edges.system.hosts_file import HostsFile
 from smeg.edges.system.short_names import Network
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
 from smeg.names.hosts_file import without_addresses_in
 from smeg.names.short_names import Decision
 from smeg.names.zone import Zone
@@ -51,7 +51,8 @@ class HostsActor(Actor):
         self._written_version = 0
         self._write_at = runtime.now() + FIRST_WRITE_DELAY
         self._earliest_write = 0.0
-        self._has_failed = False
+        self._problem: Problem | None = None
+        """The first failure since the file was written last."""
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         self._zone.update(message)
@@ -62,6 +63,9 @@ class HostsActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         return self._write(schedule.now) if schedule.is_due(self._write_at) else []
+
+    def problems(self) -> Iterable[Problem]:
+        return [self._problem] if self._problem is not None else []
 
     def release(self) -> None:
         try:
@@ -84,20 +88,17 @@ class HostsActor(Actor):
         self._written_version = self._zone.version
         self._write_at = now + CHECK_INTERVAL
         self._earliest_write = now + MIN_WRITE_INTERVAL_SECONDS
-        had_failed = self._has_failed
         try:
             is_written = self._write_names(decision, now)
         except LocalError as error:
-            self._has_failed = True
-            return [] if had_failed else [m.Alarm("", error.problem)]
-        self._has_failed = False
-        out: list[Message] = [m.AlarmOver("", "hosts-unwritten")] if had_failed else []
-        if is_written:
-            out += self._short_names.report(self._clashes(decision))
-        else:
+            self._problem = self._problem or error.problem
+            return []
+        self._problem = None
+        if not is_written:
             # Another program has the file open.
             self._write_at = self._earliest_write
-        return out
+            return []
+        return self._short_names.report(self._clashes(decision))
 
     def _write_names(self, decision: Decision, now: float) -> bool:
         """Returns False if another program has the file open. Raises `LocalError`."""

@@ -14,7 +14,7 @@ from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.serving.metrics_server import MetricsServer
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
@@ -31,6 +31,7 @@ class MetricsActor(Actor):
         self._bind = (address, port)
         self._server: MetricsServer | None = None
         self._open_at = 0.0
+        self._problem: Problem | None = None
         self._page_deadline: float | None = None
         """Set while Control is making a page."""
 
@@ -57,6 +58,9 @@ class MetricsActor(Actor):
         self._server.act(schedule)
         return []
 
+    def problems(self) -> Iterable[Problem]:
+        return [self._problem] if self._problem is not None else []
+
     def close(self) -> None:
         self.address.watch(())
         if self._server is not None:
@@ -67,7 +71,9 @@ class MetricsActor(Actor):
             self._server = MetricsServer(*self._bind)
         except LocalError as error:
             self._open_at = now + RETRY_INTERVAL
-            return [m.MetricsServed("", error.problem)]
+            self._problem = error.problem
+            return [m.MetricsServed("")]
+        self._problem = None
         self.address.watch((self._server.descriptor,))
         self.runtime.log("info", "metrics are served", at=self._server.endpoint)
         return [m.MetricsServed(self._server.endpoint)]

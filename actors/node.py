@@ -105,6 +105,9 @@ class Node(Actor):
         self._problems.act(schedule)
         return [*self._publish_state(now), *out]
 
+    def problems(self) -> Iterable[Problem]:
+        return [*self._problems.all(), *self._supervisor.problems()]
+
     def _handle(self, message: Message, now: float) -> list[Message]:
         match message:
             case m.Request():
@@ -156,7 +159,7 @@ class Node(Actor):
             self._use_directory(directory, now)
             for address in running.values():
                 address.tell(directory)
-        return [m.SupervisorReport(self._supervisor.states(), self._problems.all())]
+        return [m.SupervisorReport(self._supervisor.states())]
 
     # Starting.
 

@@ -52,6 +52,7 @@ class PortMappingActor(Actor):
         self._is_waiting = False
         self._backoff = Backoff(None, FIRST_RETRY, LONGEST_RETRY, inf)
         self._problem: Problem | None = None
+        """The first failure since the router opened the ports last."""
 
     def begin(self, now: float) -> Iterable[Message]:
         if self._announcements is not None:
@@ -84,6 +85,9 @@ class PortMappingActor(Actor):
             self._ask_router(self._gossip)
         return []
 
+    def problems(self) -> Iterable[Problem]:
+        return [self._problem] if self._problem is not None else []
+
     def release(self) -> None:
         self._thread.submit(self._mappings.close)
 
@@ -108,20 +112,14 @@ class PortMappingActor(Actor):
             opened = answer.call.result()
         except LocalError as error:
             self._request_at = min(self._request_at, now + self._backoff.failed(now))
-            return [*(m.PortsOpened(mesh, None) for mesh in self._tunnels), *self._report(error.problem)]
+            self._problem = self._problem or error.problem
+            return [m.PortsOpened(mesh, None) for mesh in self._tunnels]
+        self._problem = None
         self._backoff.succeeded()
         self._request_at = min(self._request_at, now + self._mappings.seconds_until_check())
         # A port that has been wanted only since the router was asked is missing. The next request has it.
-        out = [
+        return [
             m.PortsOpened(mesh, (opened[self._gossip], opened[port]))
             for mesh, port in self._tunnels.items()
             if self._gossip in opened and port in opened
         ]
-        return [*out, *self._report(None)]
-
-    def _report(self, problem: Problem | None) -> list[Message]:
-        """Raise the alarm at the first failure, and end it at the next success."""
-        before, self._problem = self._problem, problem
-        if problem is not None:
-            return [m.Alarm("", problem)] if before is None else []
-        return [m.AlarmOver("", before.code)] if before is not None else []

@@ -6,7 +6,7 @@ It connects to the targets of `exitProbe`, and checks that the host has routes t
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from ipaddress import IPv6Network
 
 from actors.address import ActorKind
@@ -17,7 +17,9 @@ from smeg.config.values import PublicEndpoint
 from smeg.core import Message
 from smeg.edges.system.host_routes import reaches
 from smeg.edges.system.tcp_probe import TcpProbe
+from smeg.errors import Problem
 from smeg.routing.probing import EVERY, TIMEOUT, OfferedNetworks, Probing
+from smeg.routing.problems import UPLINK_LOST, networks_lost
 from smeg.schedule import Schedule
 
 POLL_EVERY = 0.1
@@ -48,6 +50,12 @@ class ProberActor(Actor):
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         return []
+
+    def problems(self) -> Iterator[Problem]:
+        if self._probing.reached is False:
+            yield UPLINK_LOST
+        if lost := self._offered.lost:
+            yield networks_lost(lost)
 
     def close(self) -> None:
         if self._probe is not None:

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from actors.address import ActorKind
 from actors.base import CoreActor
+from smeg.errors import Problem
+from smeg.routing.core import RoutingTable
 
 
 class RoutingTableActor(CoreActor):
     kind = ActorKind.ROUTING
+    core: RoutingTable
+
+    def problems_by_mesh(self) -> dict[str, list[Problem]]:
+        return self.core.problems_by_mesh()

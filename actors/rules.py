@@ -29,9 +29,10 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import Setting
+from smeg.errors import Problem
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.host.rules_filter import open_filter, rules_filter
-from smeg.model.enforced_rules import SETTING, Instead, equal_but_for_reports
+from smeg.model.enforced_rules import SETTING, Instead, equal_but_for_reports, not_enforced
 from smeg.model.ipv4 import network_of, static_client_network
 from smeg.model.members import Members
 from smeg.model.standing import NO_CLOCK, SettingsClock, standing_of
@@ -149,7 +150,10 @@ class RulesActor(Actor):
             if schedule.is_due(mesh.report_at):
                 mesh.report_at = None
                 mesh.reported = mesh.enforced
-                yield m.RulesEnforced(mesh.id, *mesh.enforced)
+                yield m.RulesEnforced(mesh.id, *mesh.enforced[:2])
+
+    def problems_by_mesh(self) -> dict[str, list[Problem]]:
+        return {mesh.id: not_enforced(*mesh.enforced) for mesh in self._meshes.values()}
 
     def _mesh(self, mesh_id: str) -> _Mesh:
         return self._meshes.setdefault(mesh_id, _Mesh(mesh_id))

@@ -103,6 +103,15 @@ class Supervisor:
             for slot, child in self._children.items()
         )
 
+    def problems(self) -> list[Problem]:
+        """One for each actor that waits for its restart."""
+        hint = "smeg-node restarts it automatically"
+        return [
+            Problem("actor-down", f"{short_name(slot)} is restarting: {child.last_error}", hint)
+            for slot, child in self._children.items()
+            if child.restart_at is not None
+        ]
+
     def _children_in(self, slots: Iterable[Slot]) -> list[Child]:
         return [self._children[slot] for slot in slots if slot in self._children]
 

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, Protocol
 
+from smeg.errors import Problem
+
 Message = Any
 """One of the immutable dataclasses in `messages`."""
 
@@ -26,3 +28,6 @@ class Core(Protocol):
 
     def next_deadline(self) -> float | None:
         """When the core needs a `Tick`, in monotonic seconds; None for never."""
+
+    def problems(self) -> Iterable[Problem]:
+        """All problems that the core has now, for `status`. Called after each `settle`, so it has to be cheap."""

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from math import inf
 
 from smeg.core import Message
+from smeg.errors import Problem
 
 MOST_ROUNDS = 100
 """How often `act` is called in a row. Then the inbox has its turn, so a time that is always due blocks nothing."""
@@ -63,6 +64,10 @@ class Scheduled:
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         """Do what is due, and what the last messages have made necessary. Returns the messages to send."""
+        return ()
+
+    def problems(self) -> Iterable[Problem]:
+        """All problems that there are now, for `status`. Called after each `settle`, so it has to be cheap."""
         return ()
 
     def settle(self, now: float) -> Iterable[Message]:

@@ -50,6 +50,8 @@ class SimulatedStage:
         self._script = script
         self._groups = dict(script.names(nodes))
         self._nodes = nodes
+        self._problem_codes: dict[tuple[str, str, str], set[str]] = {}
+        """By host, mesh and kind of actor."""
         self._warm_up = WARM_UP * min(2, len(script.meshes))
         self.limits = list(limits(script))
         with_nats = script.uses(a.Block, e.ByPath) or any(group.has_special_network for group in script.hosts)
@@ -194,8 +196,13 @@ class SimulatedStage:
                 self._liveness_changed(host.name, host.mesh_views.get(message.mesh) or MeshReports(), message)
             case m.DeviceApplied():
                 self._device_applied(host.name, message.mesh, message.plan)
-            case m.MeshStopped(_, Problem(code)) | m.Alarm(_, Problem(code)) | m.DeviceFailed(_, Problem(code)):
+            case m.MeshStopped(_, Problem(code)):
                 self._observer.noticed(host.name, code)
+            case m.ProblemsChanged(mesh, source, problems):
+                codes = {problem.code for problem in problems}
+                for code in sorted(codes - self._problem_codes.get((host.name, mesh, source), set())):
+                    self._observer.noticed(host.name, code)
+                self._problem_codes[host.name, mesh, source] = codes
             case m.SupervisorReport():
                 for actor in message.actors:
                     if actor.state != "running":

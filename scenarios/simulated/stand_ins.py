@@ -18,9 +18,10 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret
 from smeg.documents.signing import document_hash
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
 from smeg.model.stored import Ended, StoredMesh
 from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
+from smeg.routing.problems import UPLINK_LOST
 from smeg.tunnels.relaying import Flow
 from smeg.tunnels.underlay import WireGuardPort
 
@@ -157,7 +158,11 @@ class Prober(Actor):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if not isinstance(message, ProbeResult):
             return []
+        self._reached = message.reached
         return [m.UplinkChanged(message.reached)]
+
+    def problems(self) -> Iterable[Problem]:
+        return () if self._reached else (UPLINK_LOST,)
 
 
 class NoPort:

@@ -110,6 +110,7 @@ class Dashboard:
                 view.update(message, self.node, wall)
                 if paths_affected:
                     events += self._journal.compare_paths(view, self.node, wall)
+        self._counters.count_problems(events)
         if view is not None and view.id in self.meshes:
             self._counters.count_events(view.id, events)
         return events
@@ -123,10 +124,9 @@ class Dashboard:
         if "prober" in ended:
             self._uplink = None
             self._unrouted = frozenset()
-            self._journal.problems.forget("networks")
         for actor in ended:
             self._short_names.pop(actor, None)
-            self._journal.problems.forget(actor)
+            self._journal.problems.forget_actor(actor)
 
     def find(self, text: str) -> MeshView:
         """The mesh with this name or id, or with a unique beginning of either. Raises `LocalError`."""

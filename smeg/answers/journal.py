@@ -66,10 +66,12 @@ class Journal:
     def update(self, message: Message, view: MeshView | None, wall: int) -> list[Event]:
         """Record and return the events that follow from a message. `view` is the mesh before this message."""
         events = list(self._events_of(message, view))
-        begun, solved = self.problems.update(message)
-        mesh = view.name if view is not None else ""
-        for kind, problems in (("problem", begun), ("solved", solved)):
-            events += [Event(kind, mesh, text=problem.message, code=problem.code) for problem in problems]
+        if isinstance(message, m.MeshStopped):
+            self.problems.forget_mesh(message.mesh)
+        elif isinstance(message, m.ProblemsChanged) and (view is not None or not message.mesh):
+            mesh = view.name if view is not None else ""
+            for kind, problems in zip(("problem", "solved"), self.problems.update(message), strict=True):
+                events += [Event(kind, mesh, text=problem.message, code=problem.code) for problem in problems]
         self._add(events, wall)
         return events
 

@@ -36,7 +36,7 @@ ALARMS = (
     "membership-usurping", "name-doubled", "no-port-mapping", "route-refused", "second-daemon", "silent-connections",
     "token-overdrawn", "too-many-offers",
 )  # fmt: skip
-"""The codes of alarms. Their counters start at 0."""
+"""The codes of problems whose counters start at 0."""
 MAX_LABEL_VALUES = 64
 """Values of a label that other nodes can influence. Further ones are counted as `other`."""
 RECENT_HANDSHAKE = 180.0
@@ -114,13 +114,14 @@ class EventCounters:
     def count(self, message: Message, view: MeshView | None) -> None:
         """`view` is the mesh before this message, if this node is in that mesh."""
         match message:
-            case m.Alarm():
-                code = message.problem.code
-                self.alarms[code if code in self.alarms or len(self.alarms) < MAX_LABEL_VALUES else "other"] += 1
             case m.MeshStopped():
                 self.meshes.pop(message.mesh, None)
             case _ if view is not None:
                 self.meshes[view.id].count(message, view)
+
+    def count_problems(self, events: Iterable[Event]) -> None:
+        for code in (event.code for event in events if event.kind == "problem"):
+            self.alarms[code if code in self.alarms or len(self.alarms) < MAX_LABEL_VALUES else "other"] += 1
 
     def count_events(self, mesh: str, events: Iterable[Event]) -> None:
         self.meshes[mesh].events.update(event.kind for event in events)
@@ -203,7 +204,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
         lambda daemon: daemon.status["healthy"],
     Family("smegmesh_problems", "gauge", "Problems that `status` shows now, by code.", labels=("code",)):
         lambda daemon: Counter(problem["code"] for problem in daemon.status["problems"]),
-    Family("smegmesh_alarms_total", "counter", "Alarms raised, by code.", labels=("code",)):
+    Family("smegmesh_alarms_total", "counter", "Problems that have begun or changed, by code.", labels=("code",)):
         lambda daemon: daemon.counters.alarms,
     Family("smegmesh_mesh_state", "gauge", "1 for the state that a mesh of this node is in: starting, active, "
            "restarting.", labels=("mesh", "state")):

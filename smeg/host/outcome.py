@@ -16,8 +16,7 @@ from smeg.model.host_plan import HostPlan, MeshOnHost, Sysctls
 from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.nftables_hint import nftables_hint
-from smeg.model.openings import PACKET_FILTER, Opening
-from smeg.routing.problems import EXIT_GONE, IPV4_CLASH
+from smeg.model.openings import Opening
 
 EXIT_OPEN = "exit-open"
 """The code of the problem that traffic can bypass the exit."""
@@ -27,11 +26,6 @@ UNTRANSLATED = "exit-untranslated"
 NO_FORWARDING = "no-forwarding"
 NOT_SET_UP = "host-not-set-up"
 NO_PERMISSION = "no-permission"
-CODES = (
-    EXIT_GONE, EXIT_OPEN, EXIT_STAYS, UNTRANSLATED, NO_FORWARDING, NOT_SET_UP, NO_PERMISSION, IPV4_CLASH, PACKET_FILTER,
-    MESH_ADDRESSES_OPEN, TABLES_NOT_HELD,
-)  # fmt: skip
-"""The codes of the problems that are found here."""
 _IPV6_HINT = (
     "set `forwarding: host` in the configuration, or run `sysctl net.ipv6.conf.all.forwarding=1` (first set "
     "net.ipv6.conf.NAME.accept_ra=2 for the interface that gets its default route from a router)"

@@ -16,7 +16,7 @@ from random import Random
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.errors import RemoteError
+from smeg.errors import Problem, RemoteError
 from smeg.liveness.anti_entropy import EMPTY_ROOT, AntiEntropy
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.beat_schedule import BeatSchedule
@@ -98,6 +98,10 @@ class Heartbeat(Scheduled):
     def settle(self, now: float) -> Iterable[Message]:
         self._excuse_own_stall(now)
         return super().settle(now)
+
+    def problems(self) -> Iterable[Problem]:
+        problem = self._dissemination.alarm.problem
+        return () if problem is None else (problem,)
 
     # Messages from other members.
 

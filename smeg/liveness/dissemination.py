@@ -44,7 +44,7 @@ class Dissemination:
         """By member: when its latest update came, and the update. The oldest is the first."""
         self._partition_until = 0.0
         self._damping = FlapDamping()
-        self._alarm = FalseDeathAlarm()
+        self.alarm = FalseDeathAlarm()
 
     def forget(self, member: NodeKey) -> None:
         self._damping.forget(member)
@@ -62,7 +62,8 @@ class Dissemination:
         for update in self._damping.take_expired(schedule):
             self._apply(update, None, now)
         out = self._flood(now) if self._queue and schedule.is_due(self._flooded_at + FLOOD_EVERY) else []
-        return out + self._alarm.update(self._recipients.mesh, self._recipients.members, now)
+        self.alarm.update(self._recipients.members, now)
+        return out
 
     # Updates about other members.
 
@@ -124,7 +125,7 @@ class Dissemination:
         """Answer an update about this node."""
         if update.state is MemberState.ALIVE:
             return []
-        self._alarm.count(sender, update.raw, now)
+        self.alarm.count(sender, update.raw, now)
         if self._refresh.epoch > update.last_epoch_alive or update.incarnation >= MAX_INCARNATION:
             # This node's answer to a later epoch refutes the update.
             return []

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from collections import Counter, deque
 
-from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
@@ -23,36 +21,38 @@ MAX_REPORTS = 256
 
 
 class FalseDeathAlarm:
-    __slots__ = ("_reports", "culprit")
+    __slots__ = ("_reports", "culprit", "problem")
 
     def __init__(self) -> None:
         self._reports: deque[tuple[float, bytes, NodeKey]] = deque(maxlen=MAX_REPORTS)
         self.culprit: NodeKey | None = None
         """The member that the alarm names. None while there is no alarm."""
+        self.problem: Problem | None = None
 
     def count(self, sender: NodeKey, report: bytes, now: float) -> None:
         if all(report != known for _, known, _ in self._reports):
             self._reports.append((now, report, sender))
 
-    def update(self, mesh: str, members: Members, now: float) -> list[Message]:
+    def update(self, members: Members, now: float) -> None:
         """Raise the alarm or end it. It lasts until all reports of the culprit have expired."""
         while self._reports and self._reports[0][0] < now - REPORT_WINDOW:
             self._reports.popleft()
         if self.culprit is None and len(self._reports) < FALSE_REPORTS:
-            return []
+            return
         counts = Counter(sender for _, _, sender in self._reports)
         if self.culprit in counts:
-            return []
+            return
         before = self.culprit
         self.culprit = next((sender for sender, count in counts.most_common(1) if count >= FALSE_REPORTS), None)
         if self.culprit == before:
-            return []
+            return
         member = members.get(self.culprit) if self.culprit is not None else None
         if member is None:
-            return [m.AlarmOver(mesh, ALARM_CODE)]
+            self.problem = None
+            return
         message = f"{member.record.name} {node_id(member.key)[:12]} keeps telling the others that this node is dead"
         hint = (
             "they wait for this node's answer before they believe it again; check the network between the two, and if "
             "its program may have been changed, have an admin evict it"
         )
-        return [m.Alarm(mesh, Problem(ALARM_CODE, message, hint))]
+        self.problem = Problem(ALARM_CODE, message, hint)

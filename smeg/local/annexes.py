@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.annexes import MAX_ANNEXES, Annex, read_annex, seal_annex
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import MAX_COUNTER
@@ -67,7 +66,6 @@ class OwnAnnexes:
         self._publish_at = 0.0
         self._left_out = 0
         """How many advertisements there was no room for."""
-        self._left_out_reported = False
 
     def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
         """Start publishing after this node was admitted."""
@@ -134,17 +132,13 @@ class OwnAnnexes:
             self._publish_at = now + MIN_INTERVAL
         return documents
 
-    def alarms(self) -> list[Message]:
-        """Report advertisements and annexes that could not be published, each once."""
-        if self._writer is None:
-            return []
-        problems, self._writer.problems = self._writer.problems, []
-        was_reported, self._left_out_reported = self._left_out_reported, self._left_out > 0
-        if self._left_out and not was_reported:
+    def problems(self) -> list[Problem]:
+        """The advertisements and annexes that could not be published."""
+        problems = list(self._writer.problems) if self._writer is not None else []
+        if self._left_out:
             message = f"this node has too many routes to advertise into the mesh: {self._left_out} are left out"
             problems.append(Problem(TOO_MANY, message, "choose which to leave out with importRoutes or exportRoutes"))
-        out: list[Message] = [m.Alarm(self._mesh, problem) for problem in problems]
-        return [*out, m.AlarmOver(self._mesh, TOO_MANY)] if was_reported and not self._left_out else out
+        return problems
 
 
 class AnnexWriter:
@@ -156,9 +150,8 @@ class AnnexWriter:
         self._record = record
         self._newest: dict[str, Annex] = {}
         """The newest annex with each label, on disk or about to be saved. Withdrawn ones are included."""
-        self._refused: set[str] = set()
         self.problems: list[Problem] = []
-        """Annexes that could not be written, since the caller last took this list."""
+        """One for each of the wanted annexes that cannot be written."""
         self.merge(on_disk)
 
     @property
@@ -209,19 +202,16 @@ class AnnexWriter:
         return document.raw
 
     def _writable(self, bodies: Mapping[str, bytes]) -> dict[str, bytes]:
-        """The bodies that can be written as annexes. Each of the others is reported as a problem once."""
+        """The bodies that can be written as annexes. Each of the others is a problem."""
         wanted: dict[str, bytes] = {}
-        refused: set[str] = set()
+        self.problems = []
         for label, body in bodies.items():
             try:
                 self._check(label, body)
             except LocalError as error:
-                refused.add(label)
-                if label not in self._refused:
-                    self.problems.append(error.problem)
+                self.problems.append(error.problem)
             else:
                 wanted[label] = body
-        self._refused = refused
         return wanted
 
     def _check(self, label: str, body: bytes) -> None:

@@ -33,8 +33,6 @@ class Confirming(Behaviour):
         self._invited_at_last_check: set[NodeKey] = set()
         self._check_at: float | None = None
         """None until the members are current."""
-        self._reported: frozenset[NodeKey] = frozenset()
-        """The nodes that were in quarantine at the last `_report_quarantine`."""
         self._just_quarantined: set[NodeKey] = set()
         """Nodes that have gone from member to quarantine since the last `act`."""
 
@@ -51,7 +49,7 @@ class Confirming(Behaviour):
             nodes |= self._long_standing_members()
         if nodes and self._directory.first_admin_up() == self._directory.own and self._context.authority.is_admin():
             self._confirm(nodes)
-        return self._report_quarantine()
+        return []
 
     def _long_standing_members(self) -> set[NodeKey]:
         """The members that have joined by a token, and were there at the last check, too. Empty if this node is no
@@ -61,20 +59,18 @@ class Confirming(Behaviour):
         before, self._invited_at_last_check = self._invited_at_last_check, invited
         return invited & before
 
-    def _report_quarantine(self) -> list[Message]:
-        """On an admin: report which nodes are in quarantine, and what to do about it."""
-        before, self._reported = self._reported, frozenset(self._directory.quarantined)
-        if before == self._reported or self._directory.own not in self._directory.admin_nodes():
+    def problems(self) -> list[Problem]:
+        """On an admin: which nodes are in quarantine, and what to do about it."""
+        quarantined = self._directory.quarantined
+        if not quarantined or self._directory.own not in self._directory.admin_nodes():
             return []
-        if not self._reported:
-            return [m.AlarmOver(self._context.mesh, ALARM)]
-        members = [self._directory.quarantined[node] for node in sorted(self._reported)]
+        members = [quarantined[node] for node in sorted(quarantined)]
         names = ", ".join(f"{member.record.name} {node_id(member.key)[:12]}" for member in members[:5])
         more = f" and {len(members) - 5} more" if len(members) > 5 else ""
         message = f"a token of {self._directory.mesh_name} was used too often, so these get no traffic: {names}{more}"
         evict = f"smeg-cli evict {self._directory.mesh_name} {node_id(members[0].key)[:12]}"
         hint = f"remove each with `{evict}`, then invite those that belong to the mesh again"
-        return [m.Alarm(self._context.mesh, Problem(ALARM, message, hint))]
+        return [Problem(ALARM, message, hint)]
 
     def _confirm(self, nodes: set[NodeKey]) -> None:
         parts: defaultdict[int, set[NodeKey]] = defaultdict(set)

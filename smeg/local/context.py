@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from random import Random
 
 from smeg.core import Message
 from smeg.documents.keys import Entropy, node_key
 from smeg.documents.verifier import Verifier
+from smeg.errors import Problem
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
 from smeg.local.progress import Progress
@@ -52,5 +53,9 @@ class Behaviour:
         already."""
 
     def act(self, schedule: Schedule) -> list[Message]:
-        """Do what is due. Returns the messages to send."""
+        """Do what is due. Returns the messages to send. A `SmegError` becomes a problem (`unasked_work`)."""
         return []
+
+    def problems(self) -> Iterable[Problem]:
+        """All problems that this behaviour has now."""
+        return ()

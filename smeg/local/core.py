@@ -6,7 +6,7 @@ disk. `MeshStopped` says that the mesh has ended on this node, and why. Then the
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from random import Random
 
@@ -30,6 +30,7 @@ from smeg.local.requests import Requests
 from smeg.local.restored import Restored
 from smeg.local.saving import Change
 from smeg.local.settings import Keys, Origin
+from smeg.local.unasked_work import UnaskedWork
 from smeg.model.arrival import Arrival
 from smeg.model.record_settings import MeshSettings
 from smeg.model.stored import StoredMesh
@@ -71,6 +72,7 @@ class Mesh(Scheduled):
         self._relay = OwnRelay(context.directory.own)
         self._restored = Restored(context)
         self._behaviours = Behaviours(context, settings)
+        self._unasked = UnaskedWork(stored.name)
         self._requests = Requests(self._behaviours)
 
     def begin(self, now: float) -> list[Message]:
@@ -131,7 +133,7 @@ class Mesh(Scheduled):
                 self._introduction.members_changed(message.members, self._saving.stored.contacts)
             if self._progress.state is State.SETTLING:
                 self._activate_at = now
-        return self._behaviours.alarms.report_verdict()
+        return []
 
     def act(self, schedule: Schedule) -> list[Message]:
         progress = self._progress
@@ -141,14 +143,24 @@ class Mesh(Scheduled):
             return out
         if progress.active:
             for behaviour in self._behaviours.in_order:
-                out += behaviour.act(schedule)
+                out += self._unasked.run(behaviour.act, schedule)
         # A member publishes its documents even while it still waits for the other members' records.
         if progress.is_member:
-            out += self._introduction.poll(self._saving.stored, self._publishing.record, schedule)
-            self._behaviours.role.update_record()
-            self._relay.update_record(self._publishing.writer, schedule)
-            out += self._publishing.act(schedule)
+            out += self._unasked.run(self._publish, schedule)
         return out + self._saving.act(schedule)
+
+    def _publish(self, schedule: Schedule) -> list[Message]:
+        out = self._introduction.poll(self._saving.stored, self._publishing.record, schedule)
+        self._behaviours.role.update_record()
+        self._relay.update_record(self._publishing.writer, schedule)
+        self._publishing.act(schedule)
+        return out
+
+    def problems(self) -> Iterator[Problem]:
+        for behaviour in self._behaviours.in_order:
+            yield from behaviour.problems()
+        yield from self._publishing.problems()
+        yield from self._unasked.problems()
 
     def _advance(self, schedule: Schedule) -> list[Message]:
         """Go on to the next state, if it is time."""

@@ -82,11 +82,8 @@ def cancel_token(context: MeshContext, arguments: Arguments) -> Change:
     directory = context.directory
     key = _find(directory, str(arguments.get("token", "")))
     users = _current_users(directory).get(key, [])
-    # Nodes that have left are listed, too, because the credentials of the members that they admitted depend on theirs.
-    credentials = (each for member in directory.everybody().values() for each in member.certified.with_ancestors())
-    staying = {member.key for member in users} | {each.node for each in credentials if each.invite == key}
     answer = {"id": _token_id(key), "used_by": sorted(member.record.name for member in users)}
-    return Change(documents=_sign_end(context, key, staying), answer=answer)
+    return Change(documents=_sign_end(context, key, _needed_users(directory, key)), answer=answer)
 
 
 class TokenExpiry(Behaviour):
@@ -131,9 +128,12 @@ class TokenExpiry(Behaviour):
         expired = [key for key, end_time in end_times.items() if end_time <= now]
         users = directory.users_by_invite() if expired else {}
         for key in expired:
-            # A token without uses left does not have to be ended: another node that used it would be quarantined.
-            if len(users.get(key, ())) < invites[key].uses:
-                context.saving.commit(Change(documents=_sign_end(context, key, users.get(key, ()))))
+            used_by = users.get(key, set())
+            staying = used_by if len(used_by) <= MAX_ADMITTED else _needed_users(directory, key)
+            # A token without uses left does not have to be ended: another node that used it would be quarantined. One
+            # with more members than a list can hold only expires.
+            if len(used_by) < invites[key].uses and len(staying) <= MAX_ADMITTED:
+                context.saving.commit(Change(documents=_sign_end(context, key, staying)))
         return min((end_time for end_time in end_times.values() if end_time > now), default=None)
 
     def _end_time(self, invitation: InviteCertificate, now: float) -> float:
@@ -141,6 +141,14 @@ class TokenExpiry(Behaviour):
         end_time = now + (invitation.deadline + EXPIRY_GRACE - self._context.wall())
         is_from_earlier_start = self._started_wall is not None and invitation.serial < self._started_wall
         return max(end_time, self._grace_ends_at) if is_from_earlier_start else end_time
+
+
+def _needed_users(directory: MemberDirectory, key: bytes) -> set[NodeKey]:
+    """The nodes that have joined with this invitation, and are in the mesh or have admitted a node that is. The
+    credentials of that node depend on theirs."""
+    users = {member.key for member in _current_users(directory).get(key, [])}
+    credentials = (each for member in directory.everybody().values() for each in member.certified.with_ancestors())
+    return users | {each.node for each in credentials if each.invite == key}
 
 
 def _sign_end(context: MeshContext, key: bytes, staying: Collection[NodeKey]) -> tuple[bytes, ...]:

@@ -72,11 +72,9 @@ def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, ou
 class MembershipAlarms(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._mesh = context.mesh
         self._name = context.directory.mesh_name
         self._verdict = Verdict.MEMBER
         """This node's membership, according to the documents of the mesh."""
-        self._reported_verdict = Verdict.MEMBER
         self._warning: Problem | None = None
         self._check_at: float | None = None
         self.has_left = False
@@ -110,29 +108,15 @@ class MembershipAlarms(Behaviour):
         certified, wall = self._context.publishing.certified, self._context.wall()
         # A node that is already out has another alarm.
         if certified.expires - wall >= WARNING_PERIOD or self._verdict is not Verdict.MEMBER:
-            return self._set_warning(None)
-        if not schedule.is_due(self._check_at):
-            return []
-        self._check_at = schedule.now + CHECK_INTERVAL
-        directory = self._context.directory
-        time_limited = directory.is_time_limited(certified)
-        return self._set_warning(
-            expiry_warning(
+            self._warning = None
+        elif schedule.is_due(self._check_at):
+            self._check_at = schedule.now + CHECK_INTERVAL
+            directory = self._context.directory
+            time_limited = directory.is_time_limited(certified)
+            self._warning = expiry_warning(
                 self._name, certified.expires, wall, time_limited=time_limited, outdated=directory.outdated()
             )
-        )
+        return []
 
-    def _set_warning(self, warning: Problem | None) -> list[Message]:
-        if warning == self._warning:
-            return []
-        self._warning = warning
-        return [m.Alarm(self._mesh, warning) if warning is not None else m.AlarmOver(self._mesh, ENDING)]
-
-    def report_verdict(self) -> list[Message]:
-        """Report each change of the verdict on this node once. Other nodes do not report it."""
-        if self._verdict is self._reported_verdict:
-            return []
-        before, problem = problem_of(self._reported_verdict, self._name), problem_of(self._verdict, self._name)
-        self._reported_verdict = self._verdict
-        out: list[Message] = [m.AlarmOver(self._mesh, before.code)] if before is not None else []
-        return out if problem is None else [*out, m.Alarm(self._mesh, problem)]
+    def problems(self) -> list[Problem]:
+        return [each for each in (problem_of(self._verdict, self._name), self._warning) if each is not None]

@@ -50,7 +50,7 @@ class Publishing:
         self._saving = saving
         self._writer: OwnRecordWriter | None = None
         self._name_check = NameConflictCheck(directory.own)
-        self._second_daemon = SecondDaemon(self._mesh, directory.mesh_name)
+        self._second_daemon = SecondDaemon(directory.mesh_name)
         self._next_record_at = 0.0
         self.annexes = OwnAnnexes(self._mesh, directory.own, identity)
         self.paused = False
@@ -107,7 +107,7 @@ class Publishing:
                 if self.annexes.adapt_to_replica(message, now) and self._second_daemon.is_past_startup(now):
                     self._second_daemon.note_conflict(now)
 
-    def act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> None:
         writer, now = self.writer, schedule.now
         members, is_catching_up = self._directory.members, self._directory.is_catching_up
         earlier_holders = self._name_check.poll(writer.wanted.name, members, schedule, is_catching_up)
@@ -122,7 +122,10 @@ class Publishing:
         if schedule.is_due(self._record_at()):
             self._saving.commit(Change(documents=(self.sign_record(),), retry=True))
             self._next_record_at = now + RECORD_INTERVAL
-        return self.annexes.alarms() + self._second_daemon.alarms(schedule)
+        self._second_daemon.act(schedule)
+
+    def problems(self) -> list[Problem]:
+        return self.annexes.problems() + self._second_daemon.problems()
 
     def _annexes_at(self) -> float | None:
         """When to sign the next annexes. None if nothing has changed, or if they have to wait."""
@@ -140,16 +143,14 @@ class Publishing:
 
 
 class SecondDaemon:
-    """Detects a second daemon by its conflicts with this one. `mesh` is the id of the mesh, and `name` its name."""
+    """Detects a second daemon by its conflicts with this one. `name` is the name of the mesh."""
 
-    def __init__(self, mesh: str, name: str) -> None:
-        self._mesh = mesh
+    def __init__(self, name: str) -> None:
         self._name = name
         self._startup_ends_at: float | None = None
         self._backoff = Backoff(None, FIRST_PAUSE, LONGEST_PAUSE, ALARM_LASTS)
         self._last_conflict_at: float | None = None
         """When others last knew a document that this daemon had not written; None if the problem is over."""
-        self._reported = False
         self.paused_until = 0.0
         """Nothing may be published before this time."""
 
@@ -166,20 +167,16 @@ class SecondDaemon:
         self._last_conflict_at = now
         self.paused_until = now + self._backoff.failed(now)
 
-    def alarms(self, schedule: Schedule) -> list[Message]:
-        """Report the problem once, and report when it is over."""
-        if self._last_conflict_at is None:
-            return []
-        if schedule.is_due(self._last_conflict_at + ALARM_LASTS):
+    def act(self, schedule: Schedule) -> None:
+        if self._last_conflict_at is not None and schedule.is_due(self._last_conflict_at + ALARM_LASTS):
             self._last_conflict_at = None
-            was_reported, self._reported = self._reported, False
-            return [m.AlarmOver(self._mesh, SECOND_DAEMON)] if was_reported else []
-        if self._reported or not self.is_past_startup(self._last_conflict_at):
+
+    def problems(self) -> list[Problem]:
+        if self._last_conflict_at is None or not self.is_past_startup(self._last_conflict_at):
             return []
-        self._reported = True
         message = f"another daemon publishes documents in {self._name} with the keys of this node"
         hint = (
             "if a copy of the state folder is in use elsewhere, stop smeg-node there and give it an empty stateDir;"
             " if this host was restored from a backup, just wait"
         )
-        return [m.Alarm(self._mesh, Problem(SECOND_DAEMON, message, hint))]
+        return [Problem(SECOND_DAEMON, message, hint)]

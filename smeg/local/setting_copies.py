@@ -7,7 +7,7 @@ dated in the future, so that members with different clocks agree. A change that 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 
 from smeg import messages as m
@@ -41,28 +41,33 @@ class SettingCopies(Behaviour):
         self._wanted: list[Callable[[], Signed]] = []
         self._due_at: float | None = None
         self._paused_until = 0.0
-        self._reported: dict[str, Problem] = {}
+        self._conflicts: dict[str, Problem] = {}
+        """By code."""
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.AuthorityChanged | m.MembersChanged):
             self._is_outdated = True
 
     def act(self, schedule: Schedule) -> list[Message]:
-        out = self._examine(schedule.now) if self._is_outdated else []
+        if self._is_outdated:
+            self._examine(schedule.now)
         saving = self._context.saving
         is_ready = self._due_at is not None and not (saving.has_unpublished_documents or self._directory.is_catching_up)
         if is_ready and schedule.is_due(self._due_at):
             self._due_at, self._paused_until = None, schedule.now + PAUSE
             for sign in self._wanted if self._context.authority.is_admin() else ():
                 saving.commit(Change(documents=sign().documents, retry=True))
-        return out
+        return []
 
-    def _examine(self, now: float) -> list[Message]:
+    def problems(self) -> Iterable[Problem]:
+        return self._conflicts.values()
+
+    def _examine(self, now: float) -> None:
         directory = self._directory
         self._is_outdated = False
         values = directory.admin_documents, directory.admins, directory.settings_clock, len(directory.members)
         if values == self._examined:
-            return []
+            return
         self._examined = values
         all_standings = directory.settings()
         self._signer.forget_arrived(all_standings)
@@ -75,7 +80,7 @@ class SettingCopies(Behaviour):
             self._due_at = None
         elif self._due_at is None:
             self._due_at = max(self._paused_until, now + self._delay(standings))
-        return self._report(conflicts(directory, standings))
+        self._conflicts = {each.code: each for each in conflicts(directory, standings)}
 
     def _copies(self, standings: Mapping[str, Standing]) -> Iterator[Callable[[], Signed]]:
         for standing in (standings[name] for name in TIMED if name in standings):
@@ -105,11 +110,6 @@ class SettingCopies(Behaviour):
             return 0.0
         up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]
         return PAUSE + TURN * (up.index(self._directory.own) if self._directory.own in up else len(up))
-
-    def _report(self, problems: list[Problem]) -> list[Message]:
-        before, self._reported = self._reported, {each.code: each for each in problems}
-        out: list[Message] = [m.AlarmOver(self._context.mesh, code) for code in before if code not in self._reported]
-        return out + [m.Alarm(self._context.mesh, each) for each in problems if before.get(each.code) != each]
 
 
 def _is_simple(standing: Standing) -> bool:

@@ -9,9 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from statistics import median_high, median_low
 
-from smeg import messages as m
 from smeg.clock import NTP_ADVICE, TOLERATED_SKEW, how_to_set, skew_text
-from smeg.core import Message
 from smeg.documents.certificates import MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem, RemoteError
@@ -54,18 +52,17 @@ class ClockError:
 class Clocks:
     """In all methods `wall` is in seconds since 1970, and `now` in monotonic seconds."""
 
-    def __init__(self, mesh: str) -> None:
-        self._mesh = mesh
+    def __init__(self) -> None:
         self._samples: dict[NodeKey, _Sample] = {}
         """By member, the oldest first."""
         self._wall_at_zero = 0.0
         """The time on this host's clock when the monotonic clock was at 0."""
-        self._alarm_is_on = False
+        self.problem: Problem | None = None
+        """Set while this host's clock is wrong."""
         self._has_several_samples = False
 
-    def compare(self, sender: NodeKey, items: list[bytes], wall: int, now: float) -> list[Message]:
-        """Compare this clock with the time that another member has sent. Returns the alarm if it begins, changes or
-        ends. Raises `RemoteError`."""
+    def compare(self, sender: NodeKey, items: list[bytes], wall: int, now: float) -> None:
+        """Compare this clock with the time that another member has sent. Raises `RemoteError`."""
         (encoded,) = expect(items, _BYTES)
         theirs = int.from_bytes(encoded, "big")
         if theirs > MAX_TIME:
@@ -78,7 +75,7 @@ class Clocks:
         self._samples[sender] = _Sample(now, wall - theirs)
         newest = list(self._samples.items())[-MAX_SAMPLES:]
         self._samples = {node: sample for node, sample in newest if sample.received_at > now - SAMPLE_LIFETIME_SECONDS}
-        return self._update_alarm()
+        self._update_problem()
 
     def error(self, wall: int, now: float, others: int) -> ClockError:
         """`others` is the number of other members."""
@@ -89,20 +86,16 @@ class Clocks:
         is_checked = high - low <= TOLERATED_SKEW or len(self._samples) >= min(others, MAX_SAMPLES)
         return ClockError(max(low, min(high, 0)), high, is_checked)
 
-    def _update_alarm(self) -> list[Message]:
+    def _update_problem(self) -> None:
         differences = [sample.ahead for sample in self._samples.values()]
-        # An even number of values has two medians. The value between them that is nearest to 0 counts. So the alarm
+        # An even number of values has two medians. The value between them that is nearest to 0 counts. So a problem
         # needs more than half of the other clocks to differ in the same direction.
         ahead = max(median_low(differences), min(median_high(differences), 0))
-        was_on = self._alarm_is_on
-        had_several_samples = self._has_several_samples
-        self._alarm_is_on = abs(ahead) > TOLERATED_SKEW
-        self._has_several_samples = len(differences) > 1
-        if not self._alarm_is_on:
-            return [m.AlarmOver(self._mesh, CODE)] if was_on else []
-        if was_on and self._has_several_samples == had_several_samples:
-            return []
-        return [m.Alarm(self._mesh, self._problem(ahead))]
+        had_several_samples, self._has_several_samples = self._has_several_samples, len(differences) > 1
+        if abs(ahead) <= TOLERATED_SKEW:
+            self.problem = None
+        elif self.problem is None or self._has_several_samples != had_several_samples:
+            self.problem = self._problem(ahead)
 
     def _problem(self, ahead: int) -> Problem:
         if not self._has_several_samples:

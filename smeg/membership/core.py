@@ -30,13 +30,13 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, Secret, base64
 from smeg.documents.presence_reports import DAY
 from smeg.documents.removes import NodeEviction, Revocation
-from smeg.errors import RemoteError
+from smeg.errors import Problem, RemoteError
 from smeg.membership import history
 from smeg.membership.admission import Admission, refusal_payloads
 from smeg.membership.clocks import Clocks
 from smeg.membership.first_state import FirstState, Part, read_numbers, read_part
 from smeg.membership.introductions import MAX_INTRODUCTION_ITEMS, current_records, introduced_member, proof_of_removal
-from smeg.membership.ledger import DOUBLE_COUNTER, Ledger, LedgerChanges
+from smeg.membership.ledger import Ledger, LedgerChanges
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.repair_rounds import RepairRounds
 from smeg.membership.rumours import Rumours
@@ -83,7 +83,7 @@ class Membership(Scheduled):
         self._from_disk = list(documents)
         self.ledger = ledger
         self._admission = Admission(ledger.chain, ledger.replica, ledger.roster, ledger.verifier, identity, curve, wall)
-        self._clocks = Clocks(mesh)
+        self._clocks = Clocks()
         self._settings_watch = SettingsWatch(self._clocks, wall)
         self._answer_rates = TokenBuckets(ANSWER_RATE, ANSWER_BURST, None, MAX_ASKERS)
         self._flood_answers = TokenBuckets(1 / FLOOD_ANSWER_INTERVAL, 1.0, None, MAX_ASKERS)
@@ -95,6 +95,7 @@ class Membership(Scheduled):
         """Members that are thought dead, or whose daemons are down."""
         self._day = wall() // DAY
         """In days since 1970, as of the last repair round."""
+        self._double_counter: Problem | None = None
         self._alarm_over_at: float | None = None
         self._replies: list[m.Reply] = []
         """Answers to commands. They are sent after the snapshots that show the effects of these commands."""
@@ -152,12 +153,14 @@ class Membership(Scheduled):
             out += self._poll_wall_clock()
             out += self._rounds.begin_round(self._announced_members, self._offline, self._wall(), schedule.now)
         if schedule.is_due(self._alarm_over_at):
-            self._alarm_over_at = None
-            out.append(m.AlarmOver(self._mesh, DOUBLE_COUNTER))
+            self._double_counter = self._alarm_over_at = None
         if certificates := self.ledger.chain.pop_new():
             # These come from requests to join. `_react` sends all other documents to the Store actor.
             out.append(m.Learned(self._mesh, tuple(certificates)))
         return out + self._announce(schedule)
+
+    def problems(self) -> list[Problem]:
+        return [each for each in (self._double_counter, self._clocks.problem) if each is not None]
 
     def _poll_wall_clock(self) -> list[Message]:
         self.ledger.roster.expire(self._wall())
@@ -207,7 +210,8 @@ class Membership(Scheduled):
         if message.sender is None:
             raise RemoteError("not-a-member", "the node that asks for a repair is not a member")
         if kind is PayloadKind.CLOCK:
-            return self._clocks.compare(message.sender, items, self._wall(), now)
+            self._clocks.compare(message.sender, items, self._wall(), now)
+            return []
         answer = self.ledger.repair.answer(kind, items)
         if kind is PayloadKind.ROOT_DIGEST and not answer and not self._first_state.arrival.is_awaited:
             self._first_state.completed()
@@ -245,9 +249,9 @@ class Membership(Scheduled):
 
     def _react(self, changes: LedgerChanges, sender: NodeKey | None, now: float) -> list[Message]:
         """Raise alarms, request missing certificates, notify evicted nodes, and have the new documents saved."""
-        out: list[Message] = [m.Alarm(self._mesh, problem) for problem in changes.alarms]
+        out: list[Message] = []
         if changes.alarms:
-            self._alarm_over_at = now + ALARM_LASTS
+            self._double_counter, self._alarm_over_at = changes.alarms[-1], now + ALARM_LASTS
         if changes.incomplete and sender is not None:
             out += self._send(sender, [self.ledger.repair.need(sorted(changes.incomplete))])
         statements = [statement for of_node in changes.changed.values() for statement in of_node]

@@ -68,14 +68,6 @@ class DeviceFailed:
 
 
 @dataclass(frozen=True, slots=True)
-class DeviceWarned:
-    """The reasons why traffic does not pass although the interface is as planned. Empty if all is well."""
-
-    mesh: str
-    problems: tuple[Problem, ...]
-
-
-@dataclass(frozen=True, slots=True)
 class EndpointsWorked:
     """Endpoints at which WireGuard answered after other endpoints had not, the latest first. The Store keeps them."""
 

@@ -68,10 +68,19 @@ class ActorState:
 
 @dataclass(frozen=True, slots=True)
 class SupervisorReport:
-    """The states of all actors of the daemon, and the problems that Node has found."""
+    """The states of all actors of the daemon."""
 
     actors: tuple[ActorState, ...]
-    problems: tuple[Problem, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class ProblemsChanged:
+    """All problems that one actor has now, in one mesh or, if `mesh` is empty, with the daemon."""
+
+    mesh: str
+    source: str
+    """The kind of the actor."""
+    problems: tuple[Problem, ...]
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,10 +10,8 @@ from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member
 from smeg.documents.removes import AdminDocument
-from smeg.errors import Problem
 from smeg.messages.people import Reply
 from smeg.model.arrival import Arrival
-from smeg.model.enforced_rules import Instead
 from smeg.model.members import Members
 from smeg.model.standing import NO_CLOCK, SettingsClock
 
@@ -73,8 +71,6 @@ class RulesEnforced:
     """0 if the mesh has no rules."""
     problem: str = ""
     """Why this host cannot enforce rules. Empty if it can."""
-    instead: Instead = Instead.OPEN
-    """The way the host filters while it has that problem."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,22 +138,6 @@ class MayAdmit:
 
     mesh: str
     credential: bytes
-
-
-@dataclass(frozen=True, slots=True)
-class Alarm:
-    """A problem that a person should see, such as a counter that was used twice, a collision, or a refused claim."""
-
-    mesh: str
-    problem: Problem
-
-
-@dataclass(frozen=True, slots=True)
-class AlarmOver:
-    """The problem of an `Alarm` is over."""
-
-    mesh: str
-    code: str
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,12 +32,11 @@ class Reply:
 
 @dataclass(frozen=True, slots=True)
 class NamesServed:
-    """The state of the DNS server: where it answers, how many questions it got, and the problems with it."""
+    """The state of the DNS server: where it answers, and how many questions it got."""
 
     endpoints: tuple[str, ...]
     asked: int
     dropped: int
-    problems: tuple[Problem, ...]
     zones: tuple[str, ...] = ()
     """The zones for which resolvers have to ask this server."""
 
@@ -75,10 +74,9 @@ class ShortNamesDecided:
 
 @dataclass(frozen=True, slots=True)
 class MetricsServed:
-    """The address of the metrics page, or the problem with it."""
+    """The address of the metrics page. Empty while it cannot be served."""
 
     endpoint: str
-    problem: Problem | None = None
 
 
 @dataclass(frozen=True, slots=True)

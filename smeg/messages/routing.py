@@ -8,7 +8,6 @@ from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.errors import Problem
 from smeg.model.advertised_routes import Advertisement
 from smeg.model.exit_chains import ExitChain
 from smeg.model.shares import Share
@@ -33,14 +32,6 @@ class RoutesChanged:
     """The networks that are reached through other members, without their ranges."""
     forbidden: frozenset[IPv6Network] = frozenset()
     """The offers of this node that its certificate or `exportRoutes` do not allow here. IPv4 networks are mapped."""
-
-
-@dataclass(frozen=True, slots=True)
-class RouteProblems:
-    """The present problems with the routes of a mesh. Each of them was an `Alarm` when it began."""
-
-    mesh: str
-    problems: tuple[Problem, ...]
 
 
 @dataclass(frozen=True, slots=True)

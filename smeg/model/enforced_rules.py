@@ -9,6 +9,8 @@ import orjson
 
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.model.nftables_hint import nftables_hint
 
 SETTING = "rules"
 """The name of the setting with the rules that admins have signed: see `smeg.documents.signed_settings`."""
@@ -27,6 +29,25 @@ class Instead(Enum):
     EARLIER_RULES = auto()
     """It enforces the rules that it has loaded last, for the members that it knew then."""
     UNKNOWN = auto()
+
+
+_INSTEAD_OF_RULES = {
+    Instead.OPEN: ("rules-open", "lets in everybody"),
+    Instead.CLOSED: ("rules-closed", "lets in nobody"),
+    Instead.EARLIER_RULES: ("rules-outdated", "still lets in those whom earlier rules allowed, and nobody else"),
+    Instead.UNKNOWN: ("rules-open", "may let in everybody"),
+}
+"""The code and the words for what a host does while it cannot load the rules."""
+
+
+def not_enforced(version: int, error: str, instead: Instead) -> list[Problem]:
+    """The problem, if any, after the rules of this version were to be loaded. In a mesh without rules, it is no problem
+    that a host lets in everybody."""
+    if not error or (not version and instead in (Instead.OPEN, Instead.UNKNOWN)):
+        return []
+    code, state = _INSTEAD_OF_RULES[instead]
+    failed = "enforce the rules of the mesh" if version else "change its table of nftables"
+    return [Problem(code, f"this host {state}, because it cannot {failed}: {error}", nftables_hint(error))]
 
 
 def body(version: int, problem: str) -> bytes:

@@ -111,13 +111,13 @@ class RoutingTable(Scheduled):
                 routed.name = message.name
                 if routed.started_at is None:
                     routed.started_at = now
-                return self._set_policies()
+                self._set_policies()
             case m.MeshStopped():
                 self._meshes.pop(message.mesh, None)
                 self._table.leave(message.mesh)
                 for routed in self._meshes.values():
                     routed.withdraw_routes_through(message.mesh)
-                return self._set_policies()
+                self._set_policies()
             case m.UplinkChanged():
                 self._reached.uplink = message.reached
                 self._update_behind()
@@ -130,28 +130,27 @@ class RoutingTable(Scheduled):
             case m.OffersChecked(mesh):
                 self._early_reports[mesh] = message
             case m.Reconfigured():
-                return self._reconfigure(message.routes)
+                self._reconfigure(message.routes)
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        out = self._receive_all(schedule.now)
+        self._receive_all(schedule.now)
         self._changed_meshes = self._meshes_to_recheck(schedule)
-        out += self._check_bridges()
+        self._bridged_by_others = bridged_by_others(self._meshes.values())
         self._update_own_tables()
         changed = self._table.settle(schedule)
         self._update_routes(changed | self._update_offers())
         for routed in self._meshes.values():
             routed.update_own_routes(schedule, self._policy.shard_bits)
         meshes = sorted(self._meshes)
+        out: list[Message] = []
         for mesh in meshes:
             out += self._send_routes(mesh, schedule)
         for mesh in meshes:
             out += self._send_advertisements(mesh, schedule)
-            out += self._meshes[mesh].alarms()
-            out += self._report_problems(mesh)
         return out
 
-    def _reconfigure(self, policy: RoutePolicy) -> list[Message]:
+    def _reconfigure(self, policy: RoutePolicy) -> None:
         # If probing is only turned on now, the uplink counts as working until a probe fails.
         if not (self._policy.probed and policy.probed):
             self._reached.uplink = True
@@ -165,7 +164,7 @@ class RoutingTable(Scheduled):
         self._update_behind()
         self._table.set_weight(policy.weight)
         self._table.set_chained_exit(policy.is_chained_exit)
-        return self._set_policies()
+        self._set_policies()
 
     def _restore_distances(self, own: Mapping[str, Annex], now: float) -> None:
         """Take over the distances in this node's advertisements from before its start. Other nodes use them until they
@@ -201,7 +200,7 @@ class RoutingTable(Scheduled):
                 self._meshes[mesh].offers.set_report(report)
         return self._meshes[mesh]
 
-    def _set_policies(self) -> list[Message]:
+    def _set_policies(self) -> None:
         """Find the policy of each mesh."""
         ambiguous = ambiguous_names(self._meshes.values(), self._policy.meshes)
         for mesh, routed in self._meshes.items():
@@ -209,9 +208,6 @@ class RoutingTable(Scheduled):
             if policy != routed.policy:
                 routed.policy = policy
                 self._changed_meshes.add(mesh)
-        return [
-            m.Alarm(mesh, name_doubled(routed.name, mesh)) for mesh, routed in self._meshes.items() if mesh in ambiguous
-        ]
 
     def _meshes_to_recheck(self, schedule: Schedule) -> set[str]:
         """The meshes whose advertisements have to be checked again now, although nothing has come from them."""
@@ -227,27 +223,25 @@ class RoutingTable(Scheduled):
 
     # Received advertisements.
 
-    def _receive_all(self, now: float) -> list[Message]:
+    def _receive_all(self, now: float) -> None:
         """Check the advertisements in the meshes that have changed."""
         overlays = frozenset(map(overlay_prefix, self._meshes))
         if overlays != self._overlays:
             # No route may cover an own mesh, so joining or leaving one affects all others.
             self._overlays = overlays
             self._changed_meshes |= self._meshes.keys()
-        out: list[Message] = []
         for mesh in sorted(self._changed_meshes & self._meshes.keys()):
-            out += self._receive(mesh, now)
+            self._receive(mesh, now)
         if any(routed.received.proofs_changed for routed in self._meshes.values()):
             for routed in self._meshes.values():
                 routed.received.proofs_changed = False
                 # Advertisements that are passed on may need the new certificates.
                 routed.must_publish = True
-        return out
 
-    def _receive(self, mesh: str, now: float) -> list[Message]:
+    def _receive(self, mesh: str, now: float) -> None:
         routed = self._meshes[mesh]
         if not routed.is_member:
-            return []
+            return
         routed.position = part_of(routed.received.members[self._own].address)
         self._table.join(mesh, routed.position, routed.policy.bridge)
         routed.update_static_clients(self._wall())
@@ -258,18 +252,11 @@ class RoutingTable(Scheduled):
             self._table.receive(mesh, node, advertisements)
             if routed.own_table is not None:
                 routed.own_table.receive(mesh, node, advertisements)
-        problems, routed.received.problems = routed.received.problems, []
-        return [m.Alarm(mesh, problem) for problem in problems]
 
     def _grant(self, mesh: str, node: NodeKey) -> Grant | None:
         """The permissions of a member of one of this node's own meshes."""
         routed = self._meshes.get(mesh)
         return routed.grant(node) if routed is not None else None
-
-    def _check_bridges(self) -> list[Message]:
-        """Raise an alarm when other nodes begin to bridge meshes that this node keeps apart."""
-        before, self._bridged_by_others = self._bridged_by_others, bridged_by_others(self._meshes.values())
-        return [m.Alarm(pair[0], self._bridge_problem(*pair)) for pair in sorted(self._bridged_by_others - before)]
 
     def _bridge_problem(self, apart: str, bridged: str) -> Problem:
         return bridged_around(self._meshes[apart].name, self._meshes[bridged].name)
@@ -355,8 +342,11 @@ class RoutingTable(Scheduled):
             )
         ]
 
-    def _report_problems(self, mesh: str) -> list[Message]:
-        """Report the present problems if they have changed, but no more than a person would read."""
+    def problems_by_mesh(self) -> dict[str, list[Problem]]:
+        return {mesh: self._problems_in(mesh) for mesh in self._meshes}
+
+    def _problems_in(self, mesh: str) -> list[Problem]:
+        """The present problems, but no more than a person would read."""
         routed = self._meshes[mesh]
         found = [*routed.ipv4.problems(), *map(advertise_refused, sorted(routed.refused))]
         found += [advertise_refused(network) for network in sorted(routed.ipv4.refused)]
@@ -367,11 +357,7 @@ class RoutingTable(Scheduled):
             found.append(name_doubled(routed.name, mesh))
         if routed.received.looping and self._lacks_exit():
             found.append(exit_loop(routed.received.members[node].record.name for node in routed.received.looping))
-        problems = (*found, *routed.received.refused())[:MOST_PROBLEMS]
-        if problems == routed.problems:
-            return []
-        routed.problems = problems
-        return [m.RouteProblems(mesh, problems)]
+        return [*found, *routed.received.refused()][:MOST_PROBLEMS]
 
     def _may_publish(self, routed: RoutedMesh, schedule: Schedule) -> bool:
         """Whether all meshes have started, or `GRACE` is over."""

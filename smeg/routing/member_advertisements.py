@@ -85,16 +85,16 @@ class MemberAdvertisements:
         own_grant: OwnGrant,
         wall: int,
         now: float,
-    ) -> Problem | None:
-        """Check the advertisements with everything that is known now. `overlays` are the prefixes of all own meshes.
-        Each problem is returned only once."""
+    ) -> None:
+        """Check the advertisements with everything that is known now. `overlays` are the prefixes of all own
+        meshes."""
         self.check_at = None
         has_new_annexes = annexes is not self._annexes
         if has_new_annexes and not self._allowance.has(now):
             self.check_at = now + self._allowance.seconds_until_token()
             has_new_annexes = False
         if not has_new_annexes and self._is_current(member.certified, overlays, wall):
-            return None
+            return
         changed = set[str]()
         if has_new_annexes:
             cost, changed = self._read_changes(annexes)
@@ -106,7 +106,7 @@ class MemberAdvertisements:
             changed |= self._read.keys()
         self._checked = member.certified, overlays, wall
         self.until = self.foreign_proofs.next_expiry(wall)
-        return self._validate(changed, member, overlays, own_grant, wall)
+        self._validate(changed, member, overlays, own_grant, wall)
 
     def _is_current(self, certified: CertifiedNode, overlays: frozenset[IPv6Network], wall: int) -> bool:
         """Whether the results of the last check still hold."""
@@ -155,7 +155,7 @@ class MemberAdvertisements:
 
     def _validate(
         self, labels: Iterable[str], member: Member, overlays: frozenset[IPv6Network], own_grant: OwnGrant, wall: int
-    ) -> Problem | None:
+    ) -> None:
         """Check the advertisements with these labels. Nothing has changed for the others."""
 
         def allowed(mesh: str, node: NodeKey) -> Grant | None:
@@ -179,8 +179,6 @@ class MemberAdvertisements:
         before, self._refused = self._refused, dict(sorted(refused.items()))
         if refused != before:
             self.problem = self._problem(member, list(self._refused)) if refused else None
-        new = [label for label, why in self._refused.items() if before.get(label) != why]
-        return self._problem(member, new) if new else None
 
     def _problem(self, member: Member, refused: list[str]) -> Problem:
         """One problem for all rejected advertisements, because a member may have a thousand of them."""

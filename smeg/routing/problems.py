@@ -12,6 +12,11 @@ from smeg.model.load_sharing import DEFAULT
 EXIT_GONE = "exit-gone"
 EXIT_LOOP = "exit-loop"
 IPV4_CLASH = "ipv4-clash"
+UPLINK_LOST = Problem(
+    "uplink-lost",
+    "no target of exitProbe accepts a connection, so this node does not advertise what is behind it",
+    "repair the connection to the targets; the node then advertises again by itself",
+)
 
 
 def advertise_refused(prefix: IPv4Network | IPv6Network) -> Problem:

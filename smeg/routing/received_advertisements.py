@@ -57,8 +57,6 @@ class ReceivedAdvertisements:
         self._valid: dict[NodeKey, Advertisements] = {}
         self._returned: dict[NodeKey, float] = {}
         """The nodes that have come back, and when all of their routes count again."""
-        self.problems: list[Problem] = []
-        """Problems with advertisements that were rejected since this list was last emptied."""
         self.proofs_changed = False
         """Whether the certificates of any member have changed since this was last set to False."""
 
@@ -149,9 +147,7 @@ class ReceivedAdvertisements:
         if verified is None:
             verified = self._verified[node] = MemberAdvertisements(self._mesh, node, self._verifier)
         proofs_before = verified.foreign_proofs
-        problem = verified.check(member, annexes, overlays, own_grant, wall, now)
-        if problem is not None:
-            self.problems.append(problem)
+        verified.check(member, annexes, overlays, own_grant, wall, now)
         if verified.foreign_proofs is not proofs_before:
             self.proofs_changed = True
         if node in self.pruned:

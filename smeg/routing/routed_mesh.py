@@ -12,7 +12,6 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.documents.verifier import Verifier
-from smeg.errors import Problem
 from smeg.model.advertised_routes import Advertisement, may_advertise
 from smeg.model.exit_chains import ExitChain
 from smeg.model.ipv4 import network_of, plain
@@ -24,7 +23,6 @@ from smeg.model.withheld_offers import Withheld
 from smeg.routing.mesh_ipv4 import MeshIpv4
 from smeg.routing.own_offers import OwnOffers, Reached
 from smeg.routing.path_vector import PathVector
-from smeg.routing.problems import advertise_refused
 from smeg.routing.received_advertisements import ReceivedAdvertisements
 from smeg.schedule import Schedule
 
@@ -65,10 +63,6 @@ class RoutedMesh:
         """The exits that this node uses while it is one in this mesh."""
         self.refused: set[IPv6Network] = set()
         """Prefixes behind this node that its certificate does not allow."""
-        self._alarmed: set[IPv6Network] = set()
-        """The refused prefixes for which an alarm was sent."""
-        self.problems: tuple[Problem, ...] = ()
-        """The problems that were reported last."""
         self._static_client_routes: Routes = {}
         """Routes to static clients, through the peers that vouch for them."""
         self.ipv4 = MeshIpv4(mesh, own)
@@ -205,12 +199,6 @@ class RoutedMesh:
         else:
             self.refused.discard(prefix)
         return allowed and not (is_behind and prefix in self.offers.held_back)
-
-    def alarms(self) -> list[m.Alarm]:
-        """An alarm for each prefix that was refused since the last call."""
-        new = sorted(self.refused - self._alarmed)
-        self._alarmed = set(self.refused)
-        return [m.Alarm(self.id, advertise_refused(prefix)) for prefix in new]
 
     def set_advertisement(self, prefix: IPv6Network, advertisement: Advertisement | None) -> None:
         """Set this node's advertisement for a prefix."""

@@ -12,7 +12,7 @@ each message would cost more than verifying the members. So the larger the mesh,
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Iterable
 from math import inf
 
 from smeg import messages as m
@@ -47,7 +47,6 @@ class InterfaceController:
         host: HostForwarding,
         watch: LinkWatch,
         former: FormerInterface,
-        hook_problems: Callable[[], tuple[Problem, ...]],
     ) -> None:
         self._mesh = planner.view.mesh
         self._interface = interface
@@ -56,7 +55,6 @@ class InterfaceController:
         self._host = host
         self._watch = watch
         self._former = former
-        self._hook_problems = hook_problems
         self._reopen_at = inf
         self._check_at = inf
         self._paused_until = -inf
@@ -66,9 +64,9 @@ class InterfaceController:
         self._awaited: set[type[Message]] = {m.RoutesChanged, m.StaticClientsServed}
         """The messages that an adopted interface still waits for."""
         self._has_applied = False
-        self._warned: m.DeviceWarned | None = None
-        self._relay_problems: tuple[Problem, ...] = ()
-        """The problems with relaying that were reported last."""
+        self._failure: Problem | None = None
+        """Why the last attempt to open or change the interface has failed."""
+        self._endpoint_problems: Iterable[Problem] = ()
 
     def handle(self, message: Message, now: float) -> list[Message]:
         self._awaited.discard(type(message))
@@ -104,9 +102,11 @@ class InterfaceController:
         for message in self._monitor.act(schedule):
             self._planner.handle(message)
             out.append(message)
-        if self._monitor.port.problems != self._relay_problems:
-            out += self.report_warnings()
         return out
+
+    def problems(self) -> list[Problem]:
+        failure = [self._failure] if self._failure is not None else []
+        return [*failure, *self._endpoint_problems, *self._monitor.port.problems]
 
     # Creating and removing the interface. The actor runs the user's hooks around these steps.
 
@@ -117,7 +117,9 @@ class InterfaceController:
             backend, state = interface.open()
         except LocalError as error:
             self._reopen_at = now + RETRY_AFTER
+            self._failure = error.problem
             return [m.DeviceFailed(self._mesh, error.problem)]
+        self._failure = None
         self._retry_at = -inf
         self._check_at = now + CHECK_INTERVAL
         self._keep_adopted_until = None if state.peers else -inf
@@ -179,7 +181,9 @@ class InterfaceController:
             operations, added = interface.apply(state)
         except LocalError as error:
             self._plan_failed(now)
+            self._failure = error.problem
             return [m.DeviceFailed(self._mesh, error.problem)]
+        self._failure = None
         if key_is_published:
             self._former.mirror(planner.reported_state(), planner.view, now)
         self._monitor.plan_applied(added, now)
@@ -210,16 +214,6 @@ class InterfaceController:
         return self._update_host()
 
     def _update_host(self) -> list[Message]:
-        need = self._host.report(self._planner.view) if self._planner.view.members else []
-        return [*need, *self.report_warnings()]
-
-    def report_warnings(self) -> list[Message]:
-        """Report the problems that may block or slow down traffic, if they have changed."""
-        self._relay_problems = self._monitor.port.problems
-        of_endpoints = self._planner.endpoints.problems(self._planner.view)
-        problems = (*of_endpoints, *self._hook_problems(), *self._relay_problems)
-        last = self._warned
-        if last is not None and last.problems == problems:
-            return []
-        self._warned = m.DeviceWarned(self._mesh, problems)
-        return [self._warned]
+        view = self._planner.view
+        self._endpoint_problems = self._planner.endpoints.problems(view)
+        return self._host.report(view) if view.members else []

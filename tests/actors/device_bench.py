@@ -179,5 +179,5 @@ class Bench:
 
 
 def warnings(bench: Bench) -> list[list[str]]:
-    found = [message for message in bench.received if isinstance(message, m.DeviceWarned)]
+    found = [message for message in bench.received if isinstance(message, m.ProblemsChanged)]
     return [[problem.code for problem in message.problems] for message in found]

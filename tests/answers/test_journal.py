@@ -61,8 +61,8 @@ def test_no_event_is_reported_twice(all_events: list[tuple[str, str]]) -> None:
     assert all_events.count(("daemon-down", "host2")) == 1
 
 
-def alarm(number: int) -> m.Alarm:
-    return m.Alarm("", Problem("code", f"problem {number}", ""))
+def alarm(number: int) -> m.ProblemsChanged:
+    return m.ProblemsChanged("", "dns", (Problem("code", f"problem {number}", ""),))
 
 
 @settings(deadline=None)
@@ -98,9 +98,9 @@ def test_dropped_events_are_counted_and_a_new_run_is_read_from_its_start() -> No
 
 
 def test_a_problem_of_an_actor_has_an_event_when_it_begins_and_when_it_is_solved() -> None:
-    journal, down = Journal("run"), m.ActorState("device", "failed", 1, "gone")
-    for actors in ((down,), (down,), (m.ActorState("device", "running", 1, "gone"),)):
-        journal.update(m.SupervisorReport(actors), None, 0)
+    journal, problem = Journal("run"), Problem("port-in-use", "no port")
+    for problems in ((problem,), (problem,), ()):
+        journal.update(m.ProblemsChanged("", "dns", problems), None, 0)
     assert [row["kind"] for row in journal.since("", None, 9, "")["events"]] == ["problem", "solved"]
 
 
@@ -108,7 +108,7 @@ def test_a_problem_with_a_new_message_is_reported_again_but_not_solved() -> None
     journal = Journal("run")
     for words in (["2 packets lost"], ["3 packets lost"], ["3 packets lost"], []):
         problems = tuple(Problem("lossy", text, "") for text in words)
-        journal.update(m.DeviceWarned("mesh", problems), None, 0)
+        journal.update(m.ProblemsChanged("", "gossip", problems), None, 0)
         assert journal.problems.of(["mesh"]) == list(problems)
     rows = journal.since("", None, 9, "")["events"]
     expected = [("problem", "2 packets lost"), ("problem", "3 packets lost"), ("solved", "3 packets lost")]

@@ -139,7 +139,7 @@ def test_every_counter_is_there_before_it_counts() -> None:
     assert set(values(before, "smegmesh_messages_total") + values(before, "smegmesh_messages_dropped_total")) == {0}
     assert world.run(30.0, lambda: set(world.hosts[0].members("demo").values()) == {"alive"})
     dashboard.update(m.GossipCounted({"messages-in:heartbeat": 5, "dropped-guest-rate": 1, "handshakes-deny": 1}))
-    dashboard.update(m.Alarm("", Problem("accept-failed", "no connection can be accepted")))
+    dashboard.update(m.ProblemsChanged("", "gossip", (Problem("accept-failed", "no connection can be accepted"),)))
     dashboard.update(m.DeviceFailed(dashboard.find("demo").id, Problem("device-failed", "no")))
     after = page_of(dashboard)
     assert values(after, "smegmesh_device_failures_total") == [1]

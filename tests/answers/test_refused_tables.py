@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Any
 
 import pytest
 
 from scenarios.simulated.simulation import World
 from smeg import messages as m
-from smeg.core import Message
 from smeg.errors import Problem
-from smeg.model.enforced_rules import Instead
+from smeg.model.enforced_rules import Instead, not_enforced
 from smeg.model.forwarding import SLOW_RELAY
 from smeg.tunnels.relaying import Flow
 from tests.tunnels.test_relaying import ALICE, BOB, KEYS, ONE, B, data
@@ -29,9 +28,9 @@ def world() -> World:
     return world
 
 
-def status_after(world: World, kind: type[Message], *fields: object) -> dict[str, Any]:
+def status_with(world: World, problems: Iterable[Problem]) -> dict[str, Any]:
     dashboard = world.hosts[0].dashboard
-    dashboard.update(kind(dashboard.find("demo").id, *fields))
+    dashboard.update(m.ProblemsChanged(dashboard.find("demo").id, "rules", tuple(problems)))
     return dashboard.status(None, 0.0)
 
 
@@ -46,17 +45,17 @@ def status_after(world: World, kind: type[Message], *fields: object) -> dict[str
     ],
 )
 def test_status_says_whom_the_host_lets_in(world: World, version: int, instead: Instead, code: str, words: str) -> None:
-    (problem,) = status_after(world, m.RulesEnforced, version, "Error: refused", instead)["problems"]
+    (problem,) = status_with(world, not_enforced(version, "Error: refused", instead))["problems"]
     assert problem["code"] == code
     assert words in problem["message"]
     assert problem["message"].endswith("Error: refused")
     assert "install" not in problem["hint"]
-    assert status_after(world, m.RulesEnforced, version)["healthy"]
+    assert status_with(world, not_enforced(version, "", Instead.OPEN))["healthy"]
 
 
 def test_a_host_without_nftables_is_healthy_until_the_mesh_has_rules(world: World) -> None:
-    assert status_after(world, m.RulesEnforced, 0, "nft is not installed")["healthy"]
-    (problem,) = status_after(world, m.RulesEnforced, 1, "nft is not installed")["problems"]
+    assert status_with(world, not_enforced(0, "nft is not installed", Instead.OPEN))["healthy"]
+    (problem,) = status_with(world, not_enforced(1, "nft is not installed", Instead.OPEN))["problems"]
     assert "apt install nftables" in problem["hint"]
 
 
@@ -67,7 +66,7 @@ def test_a_relay_whose_kernel_refuses_has_a_note_while_it_relays(world: World) -
     bench = Bench()
     bench.port.offload = refusing
     bench.passed(1.0, (B, data(ONE)))
-    status = status_after(world, m.DeviceWarned, bench.relay.problems)
+    status = status_with(world, bench.relay.problems)
     assert status["healthy"]
     assert SLOW_RELAY in [note["code"] for note in status["notes"]]
     bench.relay.end_sessions(KEYS[ALICE], KEYS[BOB])

@@ -20,7 +20,6 @@ from smeg.edges.gossip.events import Connected
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.listener import SILENT_FLOOD_SHOWN_FOR
 from smeg.edges.gossip.routers import Limits
-from smeg.messages import Alarm, AlarmOver
 from smeg.schedule import Schedule
 from tests.edges.transports import MESH, QUICK, Node, Outside, drained, resident, server_address, until
 from tests.nodes import GENEROUS
@@ -143,10 +142,10 @@ def test_silent_connections_of_one_address_keep_neither_strangers_nor_members_ou
     assert until(lambda: len(server.messages) == 2, server)
     elsewhere.settimeout(0.01)
     assert not drained(elsewhere)
-    (crowded,) = server.events_of(Alarm)
-    assert "127.0.0.1 " in crowded.problem.message
+    (crowded,) = server.transport.problems()
+    assert "127.0.0.1 " in crowded.message
     server.step(time.monotonic() + SILENT_FLOOD_SHOWN_FOR)
-    assert server.events_of(AlarmOver) == [AlarmOver("", crowded.problem.code)]
+    assert server.transport.problems() == []
 
 
 @pytest.mark.parametrize("files", [64, 1024, 4096, 65536])
@@ -187,7 +186,7 @@ def test_when_descriptors_run_out_accepting_pauses_and_comes_back(outside: Outsi
         for caller in callers:
             caller.setblocking(False)
             caller.connect_ex(server_address(server))
-        assert until(lambda: server.events_of(Alarm), server)
+        assert until(lambda: [each.code for each in server.transport.problems()] == ["accept-failed"], server)
         assert any(rests(server) for _ in range(50)), "it spins"
         for filler in fillers:
             os.close(filler)
@@ -197,7 +196,7 @@ def test_when_descriptors_run_out_accepting_pauses_and_comes_back(outside: Outsi
             caller.close()
     client.dial(server)
     assert until(lambda: client.events_of(Connected), server, client)
-    assert server.events_of(AlarmOver)[-1] == AlarmOver("", "accept-failed")
+    assert server.transport.problems() == []
 
 
 def rests(server: Node) -> bool:

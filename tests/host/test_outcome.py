@@ -7,7 +7,7 @@ from ipaddress import IPv4Network
 from random import Random
 
 from smeg.errors import Problem
-from smeg.host.outcome import CODES, Applied, Outcome
+from smeg.host.outcome import Applied, Outcome
 from smeg.model.exits import ExitSwitch
 from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
@@ -85,4 +85,3 @@ def test_every_offer_that_fails_has_its_problem_in_status() -> None:
         errors = {"table_error": NO_NFT} if random.random() < 0.3 else {}
         found = outcome(random_case(random), random.choice(["nothing", "ipv4", "ipv6"]), **errors)
         assert {problem for _, failed in found.offers for problem in failed.values()} <= set(found.problems)
-        assert {problem.code for problem in found.problems} <= set(CODES)

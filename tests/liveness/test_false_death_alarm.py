@@ -7,9 +7,8 @@ from collections import Counter
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.liveness.false_death_alarm import ALARM_CODE, FALSE_REPORTS, REPORT_WINDOW, FalseDeathAlarm
+from smeg.liveness.false_death_alarm import FALSE_REPORTS, REPORT_WINDOW, FalseDeathAlarm
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.wire import PayloadKind, pack
 from tests.builders import QUICK
@@ -24,10 +23,10 @@ def test_the_first_sender_of_many_false_reports_is_named_until_they_expire(repor
         alarm.count(sender, bytes([report]), 0.0)
         first.setdefault(report, sender)
     counts = Counter(first.values())
-    alarm.update("mesh", EVERYBODY, 1.0)
+    alarm.update(EVERYBODY, 1.0)
     assert (alarm.culprit is not None) == (max(counts.values(), default=0) >= FALSE_REPORTS)
     assert alarm.culprit is None or counts[alarm.culprit] == max(counts.values())
-    alarm.update("mesh", EVERYBODY, REPORT_WINDOW + 1.0)
+    alarm.update(EVERYBODY, REPORT_WINDOW + 1.0)
     assert alarm.culprit is None
 
 
@@ -37,8 +36,7 @@ def test_the_alarm_names_the_liar_and_ends_when_the_reports_expire() -> None:
     node = OneCore(SECOND, known)
 
     def alarms() -> list[str]:
-        reports = [message for message in node.emitted if isinstance(message, m.Alarm | m.AlarmOver)]
-        return [each.problem.message if isinstance(each, m.Alarm) else each.code for each in reports]
+        return [problem.message for problem in node.core.problems()]
 
     for incarnation in range(FALSE_REPORTS):
         assert alarms() == []
@@ -48,4 +46,4 @@ def test_the_alarm_names_the_liar_and_ends_when_the_reports_expire() -> None:
     (reports,) = alarms()
     assert reports.startswith(f"{known[liar].record.name} ")
     node.pass_time(REPORT_WINDOW + 10.0)
-    assert alarms() == [reports, ALARM_CODE]
+    assert alarms() == []

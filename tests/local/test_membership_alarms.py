@@ -28,7 +28,7 @@ def test_only_a_time_limited_member_is_warned_that_its_membership_ends() -> None
     assert "members stay" in warning(5)
 
 
-def test_the_warning_is_raised_once_and_ends_with_a_renewal_or_with_the_membership() -> None:
+def test_the_warning_ends_with_a_renewal_or_with_the_membership() -> None:
     mesh = MadeMesh("alarms")
     node, ledger = mesh.founder(), NodeLedger(mesh.id)
     ledger.take(node.documents())
@@ -39,12 +39,12 @@ def test_the_warning_is_raised_once_and_ends_with_a_renewal_or_with_the_membersh
     def reported(days_left: int, verdict: str = "member") -> list[str]:
         context.wall = lambda: certified.expires - days_left * DAY
         alarms.update(m.MembersChanged(mesh.id, ledger.members, {}, verdict), 0.0)
-        out = alarms.report_verdict() + alarms.act(Schedule(0.0))
-        return [each.problem.code if isinstance(each, m.Alarm) else f"{each.code} is over" for each in out]
+        alarms.act(Schedule(0.0))
+        return [problem.code for problem in alarms.problems()]
 
     assert reported(31) == []
     assert reported(29) == [ENDING]
-    assert reported(28) == []
-    assert reported(300) == [f"{ENDING} is over"]
+    assert reported(28) == [ENDING]
+    assert reported(300) == []
     assert reported(1) == [ENDING]
-    assert reported(0, "expired") == ["membership-expired", f"{ENDING} is over"]
+    assert reported(0, "expired") == ["membership-expired"]

@@ -152,7 +152,7 @@ def test_all_annexes_may_change_at_once() -> None:
     assert len(author.elsewhere.sorted_annexes(NODE.key)) == MAX_WITH_BODY
 
 
-def test_an_oversized_annex_is_reported_once_and_withdrawn_and_the_rest_is_published() -> None:
+def test_an_oversized_annex_is_reported_and_withdrawn_and_the_rest_is_published() -> None:
     author = Author()
     author.want({"grows": b"small", "other": b"1"})
     for _ in range(2):
@@ -186,8 +186,8 @@ def labels(documents: tuple[bytes, ...]) -> dict[str, bool]:
     return {annex.label: bool(annex.body) for annex in (read_annex(read(raw)) for raw in documents)}
 
 
-def alarm_codes(made: OwnAnnexes) -> list[str]:
-    return [each.problem.code if isinstance(each, m.Alarm) else f"{each.code} is over" for each in made.alarms()]
+def problem_codes(made: OwnAnnexes) -> list[str]:
+    return [problem.code for problem in made.problems()]
 
 
 OLD = read_annex(NODE.annex("offer:2001:db8:9::/48", 7))
@@ -251,23 +251,23 @@ def test_an_annex_that_cannot_be_published_is_reported() -> None:
         m.AdvertisementsChanged(MESH.id, ADVERTISED.advertisements, {(MESH.id, NODE.key): (bytes(8000),)})
     )
     assert labels(made.revise(0.0)) == {f"offer:{PREFIX}": True}
-    assert alarm_codes(made) == ["annex-too-large"]
-    assert made.alarms() == []
+    assert problem_codes(made) == ["annex-too-large"]
+    made.set_advertisements(ADVERTISED)
+    made.revise(1.0)
+    assert problem_codes(made) == []
 
 
-def test_more_than_there_is_room_for_is_reported_once_and_the_rest_is_published() -> None:
+def test_more_than_there_is_room_for_is_reported_and_the_rest_is_published() -> None:
     made, _ = advertisements()
     behind = list(IPv6Network("2001:db8::/32").subnets(new_prefix=43))[: MAX_WITH_BODY + 5]
     paths = (AdvertisedRoute((Hop("", NODE.key, 0, 3),)),)
-    codes: list[str] = []
     for turn in (0, 1):
         made.set_advertisements(
             m.AdvertisementsChanged(MESH.id, {prefix: Advertisement(prefix, paths) for prefix in behind[turn:]}, {}),
         )
         published = labels(made.revise(float(turn)))
-        codes += alarm_codes(made)
+        assert problem_codes(made) == ["too-many-offers"]
         assert turn or 0 < len(published) <= MAX_WITH_BODY
-    assert codes == ["too-many-offers"]
     made.set_advertisements(ADVERTISED)
     made.revise(2.0)
-    assert alarm_codes(made) == ["too-many-offers is over"]
+    assert problem_codes(made) == []

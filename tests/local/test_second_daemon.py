@@ -6,7 +6,6 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.local.publishing import ALARM_LASTS, LONGEST_PAUSE, SECOND_DAEMON, STARTUP_GRACE, SecondDaemon
@@ -22,11 +21,12 @@ CERTIFIED = LEDGER.members[NODE.key].certified
 
 
 def codes(second: SecondDaemon, now: float) -> list[str]:
-    return [each.problem.code if isinstance(each, m.Alarm) else "over" for each in second.alarms(Schedule(now))]
+    second.act(Schedule(now))
+    return [problem.code for problem in second.problems()]
 
 
 def test_a_conflict_is_reported_when_the_daemon_has_run_for_a_while() -> None:
-    second = SecondDaemon(MESH.id, "demo")
+    second = SecondDaemon("demo")
     second.begin(0.0)
     for at in (1.0, 2.0, STARTUP_GRACE - 1.0):
         second.note_conflict(at)
@@ -34,19 +34,18 @@ def test_a_conflict_is_reported_when_the_daemon_has_run_for_a_while() -> None:
     assert codes(second, STARTUP_GRACE + 1.0) == [], "time alone makes it no worse"
     second.note_conflict(STARTUP_GRACE + 2.0)
     assert codes(second, STARTUP_GRACE + 2.0) == [SECOND_DAEMON]
-    assert codes(second, STARTUP_GRACE + 3.0) == [], "once"
 
 
 def test_the_alarm_ends_without_conflicts_and_may_come_again() -> None:
-    second = SecondDaemon(MESH.id, "demo")
+    second = SecondDaemon("demo")
     second.begin(0.0)
     second.note_conflict(STARTUP_GRACE)
     assert codes(second, STARTUP_GRACE) == [SECOND_DAEMON]
     schedule, at = Schedule(STARTUP_GRACE), STARTUP_GRACE + ALARM_LASTS
-    second.alarms(schedule)
+    second.act(schedule)
     assert schedule.deadline == at
-    assert codes(second, at - 1.0) == []
-    assert codes(second, at) == ["over"]
+    assert codes(second, at - 1.0) == [SECOND_DAEMON]
+    assert codes(second, at) == []
     second.note_conflict(at + 1.0)
     assert codes(second, at + 1.0) == [SECOND_DAEMON]
 
@@ -55,7 +54,7 @@ def test_the_alarm_ends_without_conflicts_and_may_come_again() -> None:
 @given(st.floats(0.01, 1.0), st.floats(600.0, 7200.0))
 def test_two_conflicting_daemons_publish_few_records(late: float, lasts: float) -> None:
     """Each daemon answers as soon as it may, `late` seconds after the other one has published something."""
-    both = SecondDaemon(MESH.id, "demo"), SecondDaemon(MESH.id, "demo")
+    both = SecondDaemon("demo"), SecondDaemon("demo")
     for one in both:
         one.begin(0.0)
     records, now, turn = 0, 0.0, 0

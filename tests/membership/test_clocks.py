@@ -5,7 +5,6 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.membership.clocks import CODE, TOLERATED_SKEW, Clocks, time_payload
 from smeg.wire import unpack
@@ -16,14 +15,12 @@ from tests.local.worlds import UntracedWorld, codes
 @QUICK
 @given(st.lists(st.integers(-(10**6), 10**6), min_size=1, max_size=12))
 def test_a_clock_is_wrong_if_it_is_far_from_most_others(ahead: list[int]) -> None:
-    clocks, alarmed = Clocks("mesh"), False
+    clocks = Clocks()
     for node, each in enumerate(ahead):
         _, items = unpack(time_payload(WALL - each))
-        for message in clocks.compare(NodeKey(bytes([node]) * 32), items, WALL, float(node)):
-            assert alarmed or isinstance(message, m.Alarm)
-            alarmed = isinstance(message, m.Alarm)
+        clocks.compare(NodeKey(bytes([node]) * 32), items, WALL, float(node))
     far = max(sum(each > TOLERATED_SKEW for each in ahead), sum(each < -TOLERATED_SKEW for each in ahead))
-    assert alarmed == (far > len(ahead) / 2)
+    assert (clocks.problem is not None) == (far > len(ahead) / 2)
 
 
 def test_a_clock_that_is_a_day_off_raises_an_alarm_there_and_changes_nothing_else() -> None:

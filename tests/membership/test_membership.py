@@ -256,13 +256,14 @@ def test_an_alarm_about_two_documents_with_one_counter_is_over_when_no_other_com
             received(TALKER, pack(PayloadKind.DOCUMENTS, [TALKER.record(counter, OwnRecord(name)).raw])), now
         )
 
-    def ends(now: float) -> list[str]:
-        return [message.code for message in made.settle(now) if isinstance(message, m.AlarmOver)]
+    def codes(now: float) -> list[str]:
+        made.settle(now)
+        return [problem.code for problem in made.problems()]
 
     made = core()
     for counter, now in ((5, 1.0), (6, 500.0)):
-        out = [*deliver_record("one", counter, now), *deliver_record("two", counter, now)]
-        assert [message.problem.code for message in out if isinstance(message, m.Alarm)] == ["double-counter"]
-    assert ends(1.0 + ALARM_LASTS) == [], "there was another"
-    assert ends(500.0 + ALARM_LASTS) == ["double-counter"]
-    assert ends(501.0 + ALARM_LASTS) == []
+        deliver_record("one", counter, now)
+        deliver_record("two", counter, now)
+        assert codes(now) == ["double-counter"]
+    assert codes(1.0 + ALARM_LASTS) == ["double-counter"], "there was another"
+    assert codes(500.0 + ALARM_LASTS) == []

@@ -17,6 +17,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey, node_key
 from smeg.documents.signing import document_hash
+from smeg.errors import Problem
 from smeg.local.annexes import bodies_beside_routes
 from smeg.model.advertised_routes import Advertisement
 from smeg.model.members import Members
@@ -41,12 +42,18 @@ class Daemon:
     table: RoutingTable
     routes: dict[str, m.RoutesChanged] = field(default_factory=dict)
     advertisements: dict[str, m.AdvertisementsChanged] = field(default_factory=dict)
-    alarms: list[m.Alarm] = field(default_factory=list)
-    problems: dict[str, list[str]] = field(default_factory=dict)
-    """The codes of the current problems, by mesh."""
     admitted: dict[str, tuple[bytes, ...]] = field(default_factory=dict)
     """The daemon's own certificates that it has received, by mesh id."""
     alive: bool = True
+
+    @property
+    def problems(self) -> dict[str, list[str]]:
+        """The codes of the current problems, by mesh."""
+        return {mesh: [each.code for each in found] for mesh, found in self.table.problems_by_mesh().items()}
+
+    @property
+    def all_problems(self) -> list[Problem]:
+        return [problem for found in self.table.problems_by_mesh().values() for problem in found]
 
     @property
     def key(self) -> NodeKey:
@@ -132,8 +139,7 @@ class Meshes:
         assert isinstance(
             message, m.MembersChanged | m.LivenessChanged | m.OwnCertificates | m.MeshStarted | m.AnnexesChanged
         )
-        out = daemon.table.handle(message, self.now)
-        daemon.alarms += [alarm for alarm in out if isinstance(alarm, m.Alarm)]
+        daemon.table.handle(message, self.now)
 
     def _round(self) -> bool:
         has_published = False
@@ -148,10 +154,6 @@ class Meshes:
                     case m.AdvertisementsChanged():
                         daemon.advertisements[message.mesh] = message
                         has_published |= self._publish(daemon, message)
-                    case m.Alarm():
-                        daemon.alarms.append(message)
-                    case m.RouteProblems(mesh):
-                        daemon.problems[mesh] = [problem.code for problem in message.problems]
         return has_published
 
     def _publish(self, daemon: Daemon, message: m.AdvertisementsChanged) -> bool:

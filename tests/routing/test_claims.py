@@ -97,7 +97,7 @@ def test_the_later_member_takes_another_number(world: Rivals, earlier_is_lower: 
     world.settle()
     world.wait(2 * PATIENCE)
     assert world.numbers() == {earlier.key: 7, later.key: 8}
-    assert (earlier.problems.get(world.id), later.problems[world.id]) == (None, ["ipv4-changed"])
+    assert (earlier.problems[world.id], later.problems[world.id]) == ([], ["ipv4-changed"])
     assert not world.is_contested()
     world.wait(REPORTED_FOR)
     assert later.problems[world.id] == []
@@ -131,7 +131,7 @@ def test_a_member_gives_way_to_a_lower_key_of_release_3_and_says_so(world: Rival
     world.publish(world.id, newcomer.key, {ipv4.LABEL: b"7"})
     world.settle()
     assert world.number(earlier) == (7 if earlier_is_lower else 8)
-    assert earlier.problems.get(world.id) == (None if earlier_is_lower else ["ipv4-changed"])
+    assert earlier.problems[world.id] == ([] if earlier_is_lower else ["ipv4-changed"])
 
 
 def test_all_agree_with_release_3_if_the_later_member_has_died(world: Rivals) -> None:
@@ -171,7 +171,7 @@ def test_the_later_site_takes_another_range(earlier_is_lower: bool, is_mixed: bo
     world.wait(2 * PATIENCE)
     assert world.range(earlier) == before
     assert world.range(later) not in (0, before)
-    assert (earlier.problems.get(world.id), later.problems[world.id]) == (None, ["range-changed"])
+    assert (earlier.problems[world.id], later.problems[world.id]) == ([], ["range-changed"])
     assert not world.is_contested()
 
 
@@ -209,4 +209,4 @@ def test_a_newcomer_takes_nothing_before_it_knows_what_is_taken(world: Rivals) -
     earlier.alive, newcomer.alive = False, True
     world.settle()
     assert world.range(newcomer) != before
-    assert newcomer.problems.get(world.id) is None
+    assert not newcomer.all_problems

@@ -68,8 +68,8 @@ def test_a_member_cannot_attract_traffic_for_another_member() -> None:
     forge(world, liar, *(behind(liar, world["a"], prefix) for prefix in prefixes))
     world.settle()
     assert one.vias(world["a"]) == {}
-    (alarm,) = one.alarms
-    assert f"and {len(prefixes) - 1} others" in alarm.problem.message
+    (problem,) = one.all_problems
+    assert f"and {len(prefixes) - 1} others" in problem.message
 
 
 def test_an_advertisement_that_mixes_paths_into_a_mesh_and_behind_a_node_is_refused() -> None:
@@ -85,7 +85,7 @@ def test_an_advertisement_that_mixes_paths_into_a_mesh_and_behind_a_node_is_refu
     forge(world, liar, Advertisement(overlay_prefix(b), paths), credentials=credentials)
     world.settle()
     assert one.vias(world["a"]) == {}
-    assert "or kind" in one.alarms[0].problem.message
+    assert "or kind" in one.all_problems[0].message
 
 
 # Nonsense.
@@ -247,7 +247,7 @@ def test_a_thousand_false_offers_make_one_alarm_and_the_same_again_none() -> Non
         by_label = {**false, extra: b"something else"}
         world.publish(mesh, liar.key, by_label)
         world.settle()
-    assert len(one.alarms) == 1
+    assert len(one.all_problems) == 1
 
 
 # Certificates of other meshes.

@@ -162,7 +162,7 @@ def test_a_network_is_not_shared_in_a_mesh_to_which_it_is_not_exported() -> None
     gate = world.add("gate", "ab", policy, MAY)
     world.settle()
     assert [len(gate.advertisements[world[mesh].id].shares) for mesh in "ab"] == [0, 1]
-    assert not gate.problems
+    assert not gate.all_problems
 
 
 @pytest.mark.parametrize(("first", "second"), [("x", "y"), ("y", "x")])

@@ -44,9 +44,9 @@ def test_a_prefix_that_the_certificate_does_not_allow_is_not_advertised_and_rais
     gateway = world.add("gateway", "a", leading(IPv6Network("2001:db9::/48")))
     world.settle()
     assert world.daemons["one"].vias(world["a"]) == {}
-    (alarm,) = gateway.alarms
-    assert alarm.problem.code == "advertise-refused"
-    assert "--prefix 2001:db9::/48" in alarm.problem.hint
+    (problem,) = gateway.all_problems
+    assert problem.code == "advertise-refused"
+    assert "--prefix 2001:db9::/48" in problem.hint
 
 
 def lie(prefix: str, hop_mesh: str, given: Grant) -> tuple[Daemon, Meshes]:
@@ -81,8 +81,8 @@ def test_an_advertisement_that_is_not_allowed_or_not_proven_changes_nothing_and_
     given = grant(prefixes=("2001:db8::/32", "fe80::/10", "ff00::/8", *half))
     one, world = lie(prefix, hop_mesh, given)
     assert one.vias(world["a"]) == {}
-    assert {alarm.problem.code for alarm in one.alarms} == {"route-refused"}
-    assert "liar" in one.alarms[0].problem.message
+    assert {problem.code for problem in one.all_problems} == {"route-refused"}
+    assert "liar" in one.all_problems[0].message
     assert one.problems == {world["a"].id: ["route-refused"]}
     world.publish(world["a"].id, world.daemons["liar"].key, {})
     world.settle()
@@ -98,7 +98,7 @@ def test_a_prefix_inside_the_overlay_of_another_own_mesh_is_refused() -> None:
     forge(world, liar, Advertisement(inside, (AdvertisedRoute((Hop("", liar.key, 3, position),)),)))
     world.settle()
     assert inside not in two.vias(world["a"])
-    assert {alarm.problem.code for alarm in two.alarms} == {"route-refused"}
+    assert {problem.code for problem in two.all_problems} == {"route-refused"}
 
 
 # Default routes.
@@ -125,7 +125,7 @@ def test_an_exit_without_permission_is_not_advertised() -> None:
     keen = world.add("keen", "a", RoutePolicy(general=MeshPolicy(accept_defaults=True)))
     world.settle()
     assert keen.vias(world["a"]) == {}
-    assert "--exit" in gate.alarms[0].problem.hint
+    assert "--exit" in gate.all_problems[0].hint
 
 
 # Redundant exits.

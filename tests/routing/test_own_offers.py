@@ -59,7 +59,7 @@ def restart(world: Meshes, daemon: Daemon, policy: RoutePolicy) -> None:
     daemon.admitted.clear()
 
 
-def status(world: Meshes, daemon: Daemon, policy: RoutePolicy, *messages: m.Alarm) -> dict[str, Any]:
+def status(world: Meshes, daemon: Daemon, policy: RoutePolicy, *messages: m.ProblemsChanged) -> dict[str, Any]:
     board = Dashboard(daemon.key, daemon.label, 0.0, policy, 25)
     board.meshes = views(world, daemon)
     for message in messages:
@@ -174,7 +174,9 @@ def test_the_users_are_told_why() -> None:
     assert notes(world, user, USER) == [f"gate does not offer {OFFICE}, its exit in a at the moment: {REASON}"]
     assert notes(world, user, RoutePolicy()) == [f"gate does not offer {OFFICE} in a at the moment: {REASON}"]
     assert notes(world, gate, GATE)[0].startswith("this node does not offer")
-    (problem,) = status(world, user, USER, m.Alarm("", exit_gone("gate", blocks_ipv4=True)))["problems"]
+    (problem,) = status(world, user, USER, m.ProblemsChanged("", "exit", (exit_gone("gate", blocks_ipv4=True),)))[
+        "problems"
+    ]
     assert problem["message"].endswith(f"gate has withdrawn: {REASON}")
     known = views(world, user).values()
     listed, shared = exits(known, user.key, USER), shares_answer(known, user.key, USER, None)

@@ -28,7 +28,7 @@ def test_a_route_over_three_bridges_is_found_and_proven() -> None:
     middle = world.daemons["bc"]
     assert middle.vias(world["b"]) == {overlay_prefix(world["a"].id): world.daemons["ab"].key}
     assert middle.vias(world["c"]) == {overlay_prefix(world["d"].id): world.daemons["cd"].key}
-    assert not [alarm for daemon in world.daemons.values() for alarm in daemon.alarms]
+    assert not any(daemon.all_problems for daemon in world.daemons.values())
 
 
 def test_routes_that_change_twice_in_a_moment_are_sent_at_once_and_then_once_more() -> None:
@@ -225,10 +225,8 @@ def test_a_bridge_gets_an_alarm_if_others_bridge_a_mesh_that_it_keeps_apart() ->
     whole = world.add("whole", "abc", BRIDGE)
     none = world.add("none", "abc")
     world.settle()
-    assert {alarm.problem.code for alarm in apart.alarms} == {"bridged-around"}
-    assert {alarm.mesh for alarm in apart.alarms} == {world["c"].id}
-    assert len(apart.alarms) == 2
-    assert whole.alarms == none.alarms == []
+    assert apart.problems == {world["a"].id: [], world["b"].id: [], world["c"].id: ["bridged-around"] * 2}
+    assert whole.all_problems == none.all_problems == []
 
 
 def test_a_policy_set_by_mesh_name_does_not_apply_to_another_mesh_of_that_name() -> None:
@@ -243,7 +241,7 @@ def test_a_policy_set_by_mesh_name_does_not_apply_to_another_mesh_of_that_name()
     world.names[c] = "a"
     world.settle()
     assert {mesh for mesh, message in node.advertisements.items() if message.advertisements} == set()
-    assert {(alarm.mesh, alarm.problem.code) for alarm in node.alarms} == {(a, "name-doubled"), (c, "name-doubled")}
+    assert node.problems == {a: ["name-doubled"], b: [], c: ["name-doubled"]}
     node.table.handle(m.MeshStopped(c), world.now)
     del node.credentials[c]
     world.settle()

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from smeg.documents.endpoints import Endpoint
-from smeg.messages import Alarm, AlarmOver
 from smeg.model.round_trip import RoundTrip
 
 
@@ -104,6 +103,4 @@ Event = (
     | ClosedIdle
     | ConnectFailed
     | AddressReported
-    | Alarm
-    | AlarmOver
 )

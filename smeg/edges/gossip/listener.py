@@ -18,10 +18,8 @@ import zmq
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 from smeg.edges.gossip.connections import Connections
-from smeg.edges.gossip.events import Event
 from smeg.edges.gossip.routers import Limits, make_server, monitor_events, open_monitor
 from smeg.errors import LocalError, Problem
-from smeg.messages import Alarm, AlarmOver
 from smeg.schedule import Schedule
 
 ANY = "*"
@@ -30,9 +28,9 @@ SEGMENT = 1220
 links silently drop larger ones, and then a connection would stall until each side thinks that the other is
 dead."""
 SILENT_FLOOD = "silent-connections"
-"""The code of the alarm that one address holds too many silent connections."""
+"""The code of the problem that one address holds too many silent connections."""
 SILENT_FLOOD_SHOWN_FOR = 60.0
-"""Seconds for which the alarm lasts after the last such connection was cut."""
+"""Seconds for which the problem lasts after the last such connection was cut."""
 _MONITORED_EVENTS = (
     zmq.EVENT_LISTENING
     | zmq.EVENT_ACCEPTED
@@ -46,7 +44,7 @@ _NO_IPV6 = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL, errno.ENODEV, err
 
 class Listener:
     """Bound on construction. `address` is a literal address, or `*` for all IPv4 and IPv6 addresses. With `port` 0 a
-    free port is taken. Alarms are appended to `events`.
+    free port is taken.
 
     Raises `LocalError` with code `port-in-use`, `address-not-here`, `port-forbidden` or `cannot-listen`.
     """
@@ -58,12 +56,10 @@ class Listener:
         address: str,
         port: int,
         limits: Limits,
-        events: list[Event],
     ) -> None:
-        self._events = events
-        self._pause_alarms: set[str] = set()
-        """The codes of the problems that keep connections from being accepted."""
-        self._is_flooded = False
+        self._pause_problems: dict[str, Problem] = {}
+        """The problems that keep connections from being accepted, by code."""
+        self._flood: Problem | None = None
         self._limits = limits
         self.connections = Connections(limits)
         self.counts: Counter[str] = Counter()
@@ -121,18 +117,19 @@ class Listener:
 
     def _pause(self, problem: Problem, now: float) -> None:
         self._paused_until = now + self._limits.accept_pause
-        self._pause_alarms.add(problem.code)
-        self._events.append(Alarm("", problem))
+        self._pause_problems[problem.code] = problem
 
     def _resume(self) -> None:
         self._paused_until = None
-        self._events += [AlarmOver("", code) for code in sorted(self._pause_alarms)]
-        self._pause_alarms.clear()
+        self._pause_problems.clear()
+
+    def problems(self) -> list[Problem]:
+        return [*self._pause_problems.values(), *([self._flood] if self._flood is not None else [])]
 
     def act(self, schedule: Schedule) -> None:
         """Cut the connections that misuse this node, and accept connections again when a pause is over."""
         self.connections.sweep(schedule)
-        self._report_flood(schedule)
+        self._check_flood(schedule)
         if schedule.is_due(self._paused_until):
             try:
                 self.socket.bind(self._bound)
@@ -141,17 +138,15 @@ class Listener:
             else:
                 self._resume()
 
-    def _report_flood(self, schedule: Schedule) -> None:
+    def _check_flood(self, schedule: Schedule) -> None:
         ends_at = self.connections.flooded_at + SILENT_FLOOD_SHOWN_FOR
-        if not self._is_flooded and schedule.now < ends_at:
-            self._is_flooded = True
+        if self._flood is None and schedule.now < ends_at:
             source = self.connections.flooded_by
             message = f"{source} holds many connections to port {self.port} and says nothing on them"
             hint = "the oldest are closed, and others still get in; if you do not know that host, block it"
-            self._events.append(Alarm("", Problem(SILENT_FLOOD, message, hint)))
-        if self._is_flooded and schedule.is_due(ends_at):
-            self._is_flooded = False
-            self._events.append(AlarmOver("", SILENT_FLOOD))
+            self._flood = Problem(SILENT_FLOOD, message, hint)
+        if self._flood is not None and schedule.is_due(ends_at):
+            self._flood = None
 
 
 def _keep_packets_small(descriptor: int) -> None:

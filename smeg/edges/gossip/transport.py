@@ -45,7 +45,7 @@ from smeg.edges.gossip.routers import ZAP_DOMAIN, Limits, RouterInbox
 from smeg.edges.gossip.sender import Sender
 from smeg.edges.gossip.socket_poller import SocketPoller
 from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
-from smeg.errors import LocalError, RemoteError
+from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.round_trip import UNKNOWN, RoundTrip
 from smeg.schedule import Schedule
 
@@ -98,7 +98,7 @@ class Transport:
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         try:
             self._zap = ZapHandler(self._context, ZAP_DOMAIN, self._policy.decide)
-            self._listener = Listener(self._context, curve, address, port, limits, self._events)
+            self._listener = Listener(self._context, curve, address, port, limits)
             self._dialler = Dialler(self._context, curve, limits, rng, self._events)
         except BaseException:
             self._context.destroy(linger=0)
@@ -220,6 +220,10 @@ class Transport:
         if dialler.socket in ready:
             self._read_dialler(now, messages)
         return Batch(tuple(messages), self._take_events(), self.pending())
+
+    def problems(self) -> list[Problem]:
+        """The reasons why other nodes may not be able to connect at the moment."""
+        return self._listener.problems()
 
     def act(self, schedule: Schedule) -> tuple[Event, ...]:
         """Do everything that is due: dial again, give up attempts, close connections, accept connections again."""
