@@ -1,4 +1,4 @@
-"""The messages that wait for one actor. Both runtimes keep them in an `Inbox`.
+"""The messages that wait for one actor. Both runtimes keep them here.
 
 A state (`STATES` in `wiring.py`) is never dropped. A newer one replaces an older one of the same kind, unless another
 sort of message lies between the two. That message may depend on the older state, as a `Reply` does, or undo it, as
@@ -17,7 +17,7 @@ from smeg.core import Message
 from smeg.messages import MembersChanged
 
 
-class Inbox:
+class WaitingMessages:
     """It has no lock of its own."""
 
     __slots__ = ("_newest_states", "_queue", "dropped")

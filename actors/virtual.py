@@ -18,7 +18,7 @@ from random import Random
 from typing import Any
 
 from actors.address import Address, Addressable
-from actors.inbox import Inbox
+from actors.inbox import WaitingMessages
 from smeg.core import Message
 from smeg.messages import Tick
 
@@ -59,7 +59,7 @@ class VirtualInbox:
         """When the runtime next calls `_fire` for this inbox, by the same clock."""
         self._scheduled = False
         """Whether this inbox is in the runtime's list of those that have messages."""
-        self._waiting = Inbox()
+        self._waiting = WaitingMessages()
 
     @property
     def waiting(self) -> int:
