@@ -3,7 +3,7 @@
 1. The rules are a setting of the mesh that an admin has signed. Gossip delivers it, in `AuthorityChanged`. That
    message also comes when a trial is over.
 2. `rules_of` unpacks it: the YAML text, and the id that each name had when it was signed.
-3. `known_entities` lists the members, phones and networks, and `targets` computes which of their addresses may reach
+3. `KnownEntities` lists the members, phones and networks, and `targets` computes which of their addresses may reach
    which ports here. This is repeated when members or annexes change.
 4. `rules_filter` makes chains and sets of that. The Host actor loads them, restores them when another program has
    changed nftables, and answers with `FilterLoaded`.
@@ -37,7 +37,7 @@ from smeg.model.ipv4 import network_of, static_client_network
 from smeg.model.members import Members
 from smeg.model.standing import NO_CLOCK, SettingsClock, standing_of
 from smeg.rules.access import Targets, targets
-from smeg.rules.entities import Network, known_entities
+from smeg.rules.entities import KnownEntities, Network
 from smeg.rules.senders import Senders, senders
 from smeg.rules.signed_rules import SignedRules, rules_of
 from smeg.schedule import Schedule
@@ -56,6 +56,7 @@ class _Mesh:
     """The table of one mesh, and everything that it is computed from."""
 
     id: str
+    entities: KnownEntities
     members: Members = field(default_factory=Members)
     annexes: Mapping[NodeKey, Mapping[str, Annex]] = field(default_factory=dict)
     admin_documents: Mapping[NodeKey, AdminDocument] = field(default_factory=dict)
@@ -156,7 +157,9 @@ class RulesActor(Actor):
         return {mesh.id: not_enforced(*mesh.enforced) for mesh in self._meshes.values()}
 
     def _mesh(self, mesh_id: str) -> _Mesh:
-        return self._meshes.setdefault(mesh_id, _Mesh(mesh_id))
+        if mesh_id not in self._meshes:
+            self._meshes[mesh_id] = _Mesh(mesh_id, KnownEntities(mesh_id))
+        return self._meshes[mesh_id]
 
     def _mark_changed(self, mesh_id: str) -> _Mesh:
         """Mark a mesh for an update, and return it."""
@@ -209,7 +212,7 @@ class RulesActor(Actor):
     def _targets(self, mesh: _Mesh, signed: SignedRules) -> Targets:
         """The result is cached, because most changes of members and annexes do not affect it."""
         admin_documents = mesh.admin_documents.values()
-        entities = known_entities(mesh.id, mesh.members, mesh.annexes, admin_documents, self.runtime.wall())
+        entities = mesh.entities.update(mesh.members, mesh.annexes, admin_documents, self.runtime.wall())
         networks = overlay_prefix(mesh.id), network_of(mesh.id, admin_documents).network, static_client_network(mesh.id)
         if mesh.inputs != (signed, entities, networks):
             mesh.inputs = signed, entities, networks

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address
-from typing import Any
 
 from smeg.answers.mesh_view import MeshView, find_memberships
 from smeg.answers.path_reports import PathReport, no_relay_reason, pruned_reason
 from smeg.answers.route_reports import RouteReports, Views
 from smeg.answers.withheld import why_withheld
+from smeg.commands.routes import Step, Trace
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import host_prefix, overlay_prefix
 from smeg.documents.certificates import Role
@@ -37,7 +37,7 @@ class Tracer:
         self._wall = routes.wall
         self._now = now
 
-    def why(self, text: str) -> dict[str, Any]:
+    def why(self, text: str) -> Trace:
         """For a member, the answer also has the quality of the path and the endpoints that were tried. Raises
         `LocalError` if the text is no destination."""
         if (address := _ipv4_address(text)) is not None:
@@ -51,8 +51,8 @@ class Tracer:
                 return {**answer, **paths.fields(key), "endpoints": paths.endpoints(key)}
         return answer
 
-    def _why_ipv6(self, to: IPv6Address, name: str) -> dict[str, Any]:
-        answer: dict[str, Any] = {"destination": str(to), "name": name, "reached": True, "steps": [], "problem": ""}
+    def _why_ipv6(self, to: IPv6Address, name: str) -> Trace:
+        answer = _trace(str(to), name)
         view = next((view for view in self._views.values() if to in overlay_prefix(view.id)), None)
         try:
             if view is not None:
@@ -64,18 +64,17 @@ class Tracer:
             return {**answer, "reached": False, "problem": str(error)}
         return answer
 
-    def _why_ipv4(self, to: IPv4Address) -> dict[str, Any]:
+    def _why_ipv4(self, to: IPv4Address) -> Trace:
         """The steps to a member's IPv4 address, to a machine in a shared network, or through an exit."""
-        answer: dict[str, Any] = {"destination": str(to), "name": "", "reached": False, "steps": [], "problem": ""}
         routes = [
             (network.prefixlen, view.id, network, route.via)
             for view in self._views.values()
-            for route in (view.routes.ipv4 if view.routes is not None else ())
+            for route in (view.routes.all_ipv4() if view.routes is not None else ())
             if isinstance(network := plain(route.prefix), IPv4Network) and to in network
             if route.via in view.table and (network.prefixlen or is_public(to))
         ]
         if not routes:
-            return {**answer, "problem": self._why_no_share(to)}
+            return {**_trace(str(to), ""), "reached": False, "problem": self._why_no_share(to)}
         _, mesh, network, via = max(routes)
         view = self._views[mesh]
         sharer = view.table[via].address
@@ -98,7 +97,7 @@ class Tracer:
                     )
         return f"no member shares a network with {to}; see `smeg-cli shares`"
 
-    def _check_first_hop(self, steps: list[dict[str, str]], to: IPv6Address) -> None:
+    def _check_first_hop(self, steps: list[Step], to: IPv6Address) -> None:
         """Raise `_Unreached` if the first tunnel on the path does not answer."""
         for view in self._views.values():
             owner = self._tunnel_owner(view, to) if steps and view.name == steps[0]["mesh"] else None
@@ -148,7 +147,7 @@ class Tracer:
                 return f"{view.display_name(key)} in {view.name}"
         return ""
 
-    def _steps_within(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
+    def _steps_within(self, view: MeshView, to: IPv6Address) -> list[Step]:
         """The steps to an address inside one of this node's meshes."""
         key = view.table.at_current_or_former(to)
         if key is None:
@@ -159,7 +158,7 @@ class Tracer:
             raise _Unreached(pruned_reason(view, key))
         return self._steps_to_member(view, to, key, f"{view.display_name(key)} has the address {to}")
 
-    def _steps_to_static_client(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
+    def _steps_to_static_client(self, view: MeshView, to: IPv6Address) -> list[Step]:
         """The steps to a static client, through the peer that serves it."""
         prefix = host_prefix(to)
         peers = view.plan.peers.values() if view.plan is not None else ()
@@ -174,7 +173,7 @@ class Tracer:
         steps = self._steps_to_member(view, to, via, f"the device with the address {to} connects to {name}")
         return [*steps, _step(view.name, name, str(to), f"its tunnel leads to {name}")]
 
-    def _steps_to_member(self, view: MeshView, to: IPv6Address, key: NodeKey, rule: str) -> list[dict[str, str]]:
+    def _steps_to_member(self, view: MeshView, to: IPv6Address, key: NodeKey, rule: str) -> list[Step]:
         """The steps to a member: one if there is a tunnel to it, more if other peers relay."""
         if key not in view.table:
             # The routes are reported a moment after the members.
@@ -207,7 +206,7 @@ class Tracer:
             return None
         return next((key for key, member in view.table.items() if member.certified.wireguard == longest[1]), None)
 
-    def _steps_beyond(self, to: IPv6Address) -> list[dict[str, str]]:
+    def _steps_beyond(self, to: IPv6Address) -> list[Step]:
         """The steps to an address in another mesh, or behind a member."""
         routes = [
             (route.prefix.prefixlen, view.id, route)
@@ -281,5 +280,10 @@ class _Unreached(Exception):
     """Raised with the reason why a packet does not arrive, in words."""
 
 
-def _step(mesh: str, at: str, to: str, rule: str) -> dict[str, str]:
+def _step(mesh: str, at: str, to: str, rule: str) -> Step:
     return {"mesh": mesh, "from": at, "to": to, "rule": rule}
+
+
+def _trace(destination: str, name: str) -> Trace:
+    """The answer before any step is known."""
+    return Trace(destination=destination, name=name, reached=True, steps=[], problem="", tried=[], endpoints=[])

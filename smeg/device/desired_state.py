@@ -63,7 +63,7 @@ class View:
     behind: tuple[IPv6Network, ...] = ()
     """The networks outside its meshes that this node offers to members. Sorted."""
     ipv4: tuple[Route, ...] = ()
-    """IPv4 prefixes that are reached through members, as mapped IPv6 prefixes. They only become allowed IPs of peers:
+    """IPv4 networks that are reached through members, as mapped IPv6 prefixes. They only become allowed IPs of peers:
     the Host actor makes the routes."""
     ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
     """The same for the IPv4 address of each other member."""
@@ -198,6 +198,14 @@ def _is_free(prefix: IPv6Network, view: View) -> bool:
     return view.members.at(prefix.network_address) is None
 
 
+def _kept_from_routes(view: View) -> set[IPv6Network]:
+    """The addresses of this node's static clients, and the former addresses of members. Another peer may list their
+    keys as its static clients, but a prefix that is planned twice would block every change of the interface."""
+    formers = (view.members[key].certified.former for key in view.rekeyed if key in view.members)
+    keys = (*(client.wireguard for client in view.static_clients), *(each.wireguard for each in formers if each))
+    return {host_prefix(overlay_address(view.mesh, key)) for key in keys}
+
+
 def routes_of(
     view: View, hops: Hops, neighbours: Container[NodeKey], underlay: Sequence[int]
 ) -> tuple[Tables, Prefixes]:
@@ -213,7 +221,7 @@ def routes_of(
             behind.setdefault(route.via, []).append(route.prefix)
     if not view.routes and not view.own_routes:
         return tables, behind
-    assigned: set[IPv6Network] = set()
+    assigned = _kept_from_routes(view)
     for routes, are_own in ((view.routes, False), (view.own_routes, True)):
         for route in routes:
             prefix, via = route.prefix, route.via

@@ -101,7 +101,8 @@ class InterfacePlanner:
             case m.MembersFoundAt():
                 self.is_outdated |= self.endpoints.set_code_endpoints(message.endpoints, view.members)
             case m.RoutesChanged():
-                self._set_view(replace(view, routes=message.routes, own_routes=message.own_routes, ipv4=message.ipv4))
+                view = replace(view, routes=message.routes, own_routes=message.own_routes)
+                self._set_view(replace(view, ipv4=message.ipv4, ipv4_addresses=message.ipv4_addresses))
             case m.DeviceConfigured():
                 self._set_view(replace(view, mtu=message.mtu, keepalive=message.keepalive, behind=message.behind))
             case m.DialBacksExpected():

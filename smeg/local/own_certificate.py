@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from typing import Any
 
 from smeg import messages as m
 from smeg.core import Message
@@ -22,6 +23,7 @@ from smeg.local.rekeying import Rekeying
 from smeg.local.remembered import verify_admission
 from smeg.local.renewing import LABEL, offered_certificates, renewed_at
 from smeg.local.saving import RETRY_AFTER, Change
+from smeg.model.annex_table import labelled
 from smeg.schedule import Schedule
 
 
@@ -54,7 +56,7 @@ class OwnCertificate(Behaviour):
                 self._saving.commit(replace(self._adopt(offer), on_failed=self._keep_old))
         return []
 
-    def _adopt(self, offer: _Offer) -> Change:
+    def _adopt(self, offer: _Offer) -> Change[Any]:
         if offer.certified.wireguard != self._publishing.certified.wireguard:
             return self._rekeying.switch_key(offer.admission, offer.certified)
         self._publishing.writer.certified = offer.certified
@@ -100,7 +102,7 @@ class OwnCertificate(Behaviour):
         """The valid certificates by current admins that contain this node's key."""
         admins = {admin.document.hash: admin for admin in self._directory.admins}
         own_key = base64(self._directory.own).encode()
-        bodies = (annexes[LABEL].body for annexes in self._directory.annexes.values() if LABEL in annexes)
+        bodies = (annex.body for annex in labelled(self._directory.annexes, LABEL).values())
         for raw in (raw for body in bodies if body for raw in offered_certificates(body, own_key)):
             with suppress(RemoteError):
                 certificate = self._verifier.read(raw)

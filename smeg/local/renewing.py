@@ -23,6 +23,7 @@ from smeg.documents.records import Member
 from smeg.errors import LocalError, RemoteError
 from smeg.local.admins import renew_admins
 from smeg.local.context import Behaviour, MeshContext
+from smeg.model.annex_table import labelled
 from smeg.model.new_keys import LABEL as KEY_REQUEST
 from smeg.model.new_keys import KeyRequest, read_request
 from smeg.schedule import Schedule
@@ -90,7 +91,7 @@ class Renewing(Behaviour):
     def update(self, message: Message, now: float) -> None:
         match message:
             case m.AnnexesChanged():
-                requests = (each[KEY_REQUEST] for each in message.annexes.values() if KEY_REQUEST in each)
+                requests = labelled(message.annexes, KEY_REQUEST).values()
                 bodies = {request.node: request.body for request in requests if request.body}
                 if bodies != self._key_requests:
                     self._key_requests = bodies

@@ -21,12 +21,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from random import Random
 
-from immutables import Map
-
 from smeg import messages as m
 from smeg.allowance import TokenBuckets
 from smeg.core import Message
-from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, Secret, base64
 from smeg.documents.presence_reports import DAY
 from smeg.documents.removes import NodeEviction, Revocation
@@ -41,12 +38,11 @@ from smeg.membership.range_digest import EMPTY
 from smeg.membership.repair_rounds import RepairRounds
 from smeg.membership.rumours import Rumours
 from smeg.membership.settings_watch import SettingsWatch
+from smeg.model.annex_table import AnnexTable
 from smeg.model.members import Members
 from smeg.schedule import Schedule, Scheduled
 from smeg.wire import PayloadKind, pack, unpack
 
-HISTORY = "history"
-"""The only command that this core answers."""
 LOAD_BATCH = 512
 """Documents from disk that are parsed together. During that, they take several times as much memory as afterwards."""
 ANSWER_RATE = 64 * 1024.0
@@ -102,7 +98,7 @@ class Membership(Scheduled):
         self._announced_members = Members()
         self._announced_basis: object = None
         """The versions and states from which the last `MembersChanged` was made."""
-        self._announced_annexes: Map[NodeKey, Map[str, Annex]] = Map()
+        self._announced_annexes = AnnexTable()
         self._announced_authority = m.AuthorityChanged(mesh, {}, (), {})
 
     def begin(self, now: float) -> list[Message]:

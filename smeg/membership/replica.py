@@ -36,6 +36,7 @@ from smeg.documents.records import MAX_STEP, Record
 from smeg.documents.removes import AdminChange, AdminDocument, Leave, NodeEviction, Remove, read_as_eviction
 from smeg.errors import RemoteError
 from smeg.membership.range_digest import DIGEST_BYTES, RangeDigest
+from smeg.model.annex_table import AnnexTable
 
 V = TypeVar("V")
 
@@ -67,8 +68,7 @@ class Replica:
         self.admin_documents: Map[NodeKey, AdminDocument] = Map()
         self.admin_changes: Map[NodeKey, AdminChange] = Map()
         """A subset of `admin_documents`."""
-        self.annexes: Map[NodeKey, Map[str, Annex]] = Map()
-        """By node and label. Nodes without annexes have no entry."""
+        self.annexes = AnnexTable()
         self.fallbacks: Map[NodeKey, AdminDocument] = Map()
         """Documents that another admin has replaced, or whose admin was removed. They may count again after the next
         admin change. They are not in the digest."""
@@ -200,12 +200,13 @@ class Replica:
         if outcome.is_stored:
             by_label: Map[str, Annex] = self.annexes.get(annex.node, Map())
             replaced = by_label.get(annex.label)
+            changed: dict[str, Annex | None] = {annex.label: annex}
             if replaced is None and len(by_label) >= MAX_ANNEXES:
                 replaced = oldest(by_label)
-                by_label = by_label.delete(replaced.label)
+                changed[replaced.label] = None
             if replaced is not None:
                 self._obsolete.append(replaced.hash)
-            self.annexes = self.annexes.set(annex.node, by_label.set(annex.label, annex))
+            self.annexes = self.annexes.with_annexes(annex.node, changed)
             self._stale.add(annex.node)
         return outcome
 
@@ -214,8 +215,7 @@ class Replica:
         by_label: Map[str, Annex] = self.annexes.get(node, Map())
         dropped = [annex for annex in by_label.values() if annex.counter < below]
         if dropped:
-            rest = Map({label: annex for label, annex in by_label.items() if annex.counter >= below})
-            self.annexes = _set_or_delete(self.annexes, node, rest or None)
+            self.annexes = self.annexes.with_annexes(node, {annex.label: None for annex in dropped})
             self._obsolete += sorted(annex.hash for annex in dropped)
             self._stale.add(node)
 

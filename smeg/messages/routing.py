@@ -23,7 +23,7 @@ class RoutesChanged:
     own_routes: tuple[Route, ...] = ()
     """The routes for packets from this node's own address in the mesh, if these take another route."""
     ipv4: tuple[Route, ...] = ()
-    """The IPv4 prefixes that are reached through members, as mapped IPv6 prefixes."""
+    """The IPv4 networks that are reached through members, as mapped IPv6 prefixes."""
     address: IPv4Interface | None = None
     """This node's IPv4 address, and the IPv4 network of the mesh. None if this node has no IPv4 address there."""
     shares: tuple[Share, ...] = ()
@@ -32,6 +32,12 @@ class RoutesChanged:
     """The networks that are reached through other members, without their ranges."""
     forbidden: frozenset[IPv6Network] = frozenset()
     """The offers of this node that its certificate or `exportRoutes` do not allow here. IPv4 networks are mapped."""
+    ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
+    """The IPv4 address of each other member, as a mapped prefix. Empty if this node has none."""
+
+    def all_ipv4(self) -> list[Route]:
+        """The routes to IPv4 networks, and those to the addresses of members."""
+        return [*self.ipv4, *(Route(prefix, member) for member, prefix in self.ipv4_addresses.items())]
 
 
 @dataclass(frozen=True, slots=True)

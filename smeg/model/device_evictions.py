@@ -19,6 +19,7 @@ from smeg.documents.certificates import AdminCertificate, read_certificate
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, base64, from_base64, sign, verify
 from smeg.documents.signing import parse
 from smeg.errors import RemoteError
+from smeg.model.annex_table import labelled
 
 LABEL = "static-evicted"
 """The label of the annex."""
@@ -46,9 +47,9 @@ def evicted(
     """The WireGuard keys of all static clients that are evicted by annexes of `members`. `wall` is in seconds since
     1970."""
     found: set[bytes] = set()
-    for node, by_label in annexes.items():
-        if LABEL in by_label and node in members:
-            keys, expires = read_evictions(mesh, by_label[LABEL].body)
+    for node, annex in labelled(annexes, LABEL).items():
+        if node in members:
+            keys, expires = read_evictions(mesh, annex.body)
             if expires > wall:
                 found |= keys
     return frozenset(found)

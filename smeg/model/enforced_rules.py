@@ -11,6 +11,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.nftables_hint import nftables_hint
+from smeg.model.tracked_map import changed_keys
 
 SETTING = "rules"
 """The name of the setting with the rules that admins have signed: see `smeg.documents.signed_settings`."""
@@ -77,6 +78,4 @@ def equal_but_for_reports(before: Annexes, after: Annexes) -> bool:
     def others(annexes: Annexes, author: NodeKey) -> dict[str, Annex]:
         return {label: annex for label, annex in annexes.get(author, {}).items() if label != LABEL}
 
-    changed = [author for author, own in after.items() if before.get(author) is not own]
-    removed = [author for author in before if author not in after]
-    return all(others(before, author) == others(after, author) for author in (*changed, *removed))
+    return all(others(before, author) == others(after, author) for author in changed_keys(before, after))

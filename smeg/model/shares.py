@@ -25,6 +25,7 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model import ipv4, seniority
+from smeg.model.annex_table import labelled
 from smeg.model.members import Members
 
 LABEL = "shares"
@@ -144,7 +145,7 @@ def may_share(grant: Grant, share: Share) -> bool:
 def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> bool:
     """Whether all members need IPv4 addresses, because a member that may share networks has published the annex. With
     an empty list it only asks for IPv4."""
-    asking = (members.get(node) for node, own in annexes.items() if LABEL in own and own[LABEL].body)
+    asking = (members.get(node) for node, annex in labelled(annexes, LABEL).items() if annex.body)
     return any(may_ask_for_ipv4(member.certified.grant) for member in asking if member is not None)
 
 
@@ -165,7 +166,7 @@ def may_ask_for_ipv4(grant: Grant) -> bool:
 def shares(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, tuple[Share, ...]]:
     """The networks that each member shares, as far as its certificate allows them."""
     found: dict[NodeKey, tuple[Share, ...]] = {}
-    for node in sorted(node for node, by_label in annexes.items() if LABEL in by_label and node in members):
+    for node in sorted(node for node in labelled(annexes, LABEL) if node in members):
         grant = members.table[node].certified.grant
         allowed = tuple(each for each in read_body(annexes[node][LABEL].body) if may_share(grant, each))
         if allowed and seniority.LABEL in annexes[node] and seniority.counts(members):

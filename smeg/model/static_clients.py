@@ -23,12 +23,13 @@ from typing import Any
 import orjson
 
 from smeg.clock import check_clock
-from smeg.dns_labels import LABEL_RULE, did_you_mean, label_or_text
+from smeg.dns_labels import LABEL_RULE, did_you_mean
 from smeg.documents.addresses import overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import MAX_TIME, Role
 from smeg.documents.keys import KEY_BYTES, NodeKey, from_wireguard_text, wireguard_text
 from smeg.errors import LocalError
+from smeg.model.annex_table import labelled
 from smeg.model.device_evictions import evicted
 from smeg.model.members import Members
 
@@ -38,8 +39,6 @@ MAX_STATIC = 64
 """Static clients of one peer."""
 LIFETIME = 365 * 24 * 3600
 """Seconds for which a static client is valid by default."""
-MAX_STATIC_LIFETIME = 10 * 365 * 24 * 3600
-"""Seconds for which a static client can be valid."""
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
@@ -106,7 +105,7 @@ def static_clients(
     the peer with the lower key gets the static client.
     """
     found: dict[IPv6Address, tuple[NodeKey, StaticClient]] = {}
-    vouching = sorted(key for key, by_label in annexes.items() if LABEL in by_label)
+    vouching = sorted(labelled(annexes, LABEL))
     gone = evicted(mesh, members, annexes, wall) if vouching else frozenset()
     for node in vouching:
         member = members.get(node)
@@ -120,27 +119,14 @@ def static_clients(
     return found
 
 
-def clients_after_command(
-    clients: tuple[StaticClient, ...], command: str, arguments: Mapping[str, Any], wall: int, until: int
+def with_client(
+    clients: tuple[StaticClient, ...], name: str, wireguard: str, wall: int, expires: int
 ) -> tuple[StaticClient, ...]:
-    """The static clients of this node after a command. `until` is when the node's own membership ends. Raises
-    `LocalError`."""
-    name = label_or_text(str(arguments.get("name", "")))
-    if command == "delete-static":
-        return _without_client(clients, name)
+    """The static clients of this node with one more, which comes last. Raises `LocalError`."""
     check_clock(wall)
     clients = still_valid(clients, wall)
-    lifetime = arguments.get("expires", LIFETIME)
-    if type(lifetime) is not int or not 0 < lifetime <= MAX_STATIC_LIFETIME:
-        raise LocalError(
-            "bad-argument",
-            f"a device can be valid for 1 to {MAX_STATIC_LIFETIME} seconds",
-            "give --expires, such as 30d",
-        )
     try:
-        client = StaticClient(
-            name, from_wireguard_text(str(arguments.get("wireguard", ""))), min(wall + lifetime, until)
-        )
+        client = StaticClient(name, from_wireguard_text(wireguard), expires)
     except ValueError as error:
         raise LocalError("bad-argument", f"cannot add the device: {error}", "choose another name") from error
     if any(each.name == name for each in clients):
@@ -152,7 +138,7 @@ def clients_after_command(
     return (*clients, client)
 
 
-def _without_client(clients: tuple[StaticClient, ...], name: str) -> tuple[StaticClient, ...]:
+def without_client(clients: tuple[StaticClient, ...], name: str) -> tuple[StaticClient, ...]:
     others = tuple(client for client in clients if client.name != name)
     if others == clients:
         known = ", ".join(client.name for client in clients) or "none"

@@ -16,7 +16,7 @@ from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label, label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, base32
 from smeg.documents.records import PREFIX_BYTES, Member
-from smeg.documents.removes import AdminDocument
+from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.errors import LocalError
 from smeg.model.standing import Standing, standings
 from smeg.model.tag_merging import Merged, merge, read_tags, write_tags
@@ -92,6 +92,15 @@ def merged_tags(member: Member, settings: Mapping[str, Standing]) -> Merged:
     invited = settings.get(of_invitation(entrance)) if entrance is not None else None
     setting = invited.setting if invited is not None else None
     return Merged.of_invitation((read_tags(setting.value, None) if setting is not None else None) or NONE)
+
+
+def tag_documents(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
+    """The hashes of the documents on which the tags of members depend."""
+    return frozenset(
+        each.hash
+        for each in admin_documents
+        if isinstance(each, AdminChange) or (isinstance(each, SettingPart) and each.setting.startswith(_PREFIX))
+    )
 
 
 def tags_of_members(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Generic, TypeVar
+from typing import Generic, Self, TypeVar
 
 from immutables import Map
 
@@ -39,7 +39,7 @@ class TrackedMap(Mapping[K, V]):
         """The same object if it is tracked already."""
         return entries if isinstance(entries, TrackedMap) else cls(entries)
 
-    def change(self, changed: Mapping[K, V | None]) -> TrackedMap[K, V]:
+    def change(self, changed: Mapping[K, V | None]) -> Self:
         """A map in which these entries are added or replaced. Those with the value None are removed. It is the same
         object if nothing differs."""
         keys = tuple(key for key, new in changed.items() if (old := self.table.get(key)) is not new and old != new)
@@ -52,7 +52,7 @@ class TrackedMap(Mapping[K, V]):
                 del table[key]
             else:
                 table[key] = value
-        result: TrackedMap[K, V] = TrackedMap()
+        result = type(self)()
         result.table = table.finish()
         result._steps = (*self._steps[1 - KEPT_STEPS :], _Step(keys))
         return result

@@ -17,6 +17,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
 from smeg.model.advertised_routes import may_advertise
+from smeg.model.annex_table import labelled
 from smeg.model.members import Members
 
 LABEL = "withheld"
@@ -60,7 +61,7 @@ def _legible(reason: str) -> str:
 def withheld_offers(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, Withheld]:
     """The offers that each member withholds, as far as its certificate allows them."""
     found: dict[NodeKey, Withheld] = {}
-    for node in sorted(node for node, by_label in annexes.items() if LABEL in by_label and node in members):
+    for node in sorted(node for node in labelled(annexes, LABEL) if node in members):
         grant, listed = members.table[node].certified.grant, read_body(annexes[node][LABEL].body)
         if allowed := {prefix: reason for prefix, reason in listed.items() if may_advertise(grant, prefix)}:
             found[node] = allowed

@@ -24,8 +24,9 @@ from smeg.documents.records import Member
 from smeg.membership.device_names import DeviceNames
 from smeg.membership.name_conflicts import name_keepers
 from smeg.model.ipv4 import network_of
+from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.model.members import Members
-from smeg.model.shares import held_range, holders, member_addresses, shares
+from smeg.model.shares import held_range, holders, is_ipv4_wanted, shares
 
 MAX_MEMBERS = 16
 """Members in an answer, if several share a name or offer a service. The members with the lowest keys are taken."""
@@ -48,9 +49,9 @@ class MeshNames:
 
     def set_members(self, members: Members) -> bool:
         """Set the members, and index the changed ones again. Returns whether anything has changed."""
-        old, new = self.members.table, members.table
-        removed = [member for key, member in old.items() if new.get(key) is not member]
-        added = [member for key, member in new.items() if old.get(key) is not member]
+        changed = members.changed_since(self.members)
+        removed = [self.members[key] for key in changed if key in self.members]
+        added = [members[key] for key in changed if key in members]
         for member in removed:
             self._forget(member)
         for member in added:
@@ -164,14 +165,20 @@ class Ipv4Names:
     def __init__(self, mesh: str) -> None:
         self.mesh = network_of(mesh)
         """The IPv4 network of the mesh. Admins can choose another one."""
-        self._addresses: Mapping[NodeKey, IPv4Address] = {}
+        self._all_numbers = Ipv4Numbers()
+        self._numbers: Mapping[NodeKey, int] = {}
+        """Empty if only exits and their users have an address."""
+        self._network = self.mesh.network
+        """The network at the last update."""
         self._ranges: dict[tuple[str, IPv4Network], IPv4Network] = {}
         """The range of each shared network in the mesh, by site and network."""
 
     def update(self, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> bool:
         """Set the members and their annexes. Returns whether anything has changed."""
-        before = self._addresses, self._ranges
-        self._addresses = member_addresses(self.mesh, members, annexes)
+        before = self._network, self._numbers, self._ranges
+        is_for_all = self.mesh.for_all or is_ipv4_wanted(members, annexes)
+        self._numbers = self._all_numbers.update(members, annexes) if is_for_all else {}
+        self._network = self.mesh.network
         shared = shares(members, annexes)
         range_holders = holders(shared)
         self._ranges = {
@@ -180,10 +187,10 @@ class Ipv4Names:
             for share in of_member
             if (mesh_range := held_range(self.mesh.network, share, range_holders))
         }
-        return before != (self._addresses, self._ranges)
+        return before != (self._network, self._numbers, self._ranges)
 
     def of_members(self, keys: Collection[NodeKey]) -> tuple[IPv4Address, ...]:
-        return tuple(self._addresses[key] for key in keys if key in self._addresses)
+        return tuple(self._network[self._numbers[key]] for key in keys if key in self._numbers)
 
     def of_machine(self, label: str, site: str) -> IPv4Address | None:
         """The label `192-168-1-20` is the machine 192.168.1.20 at a site. The result is in the range of that site, so

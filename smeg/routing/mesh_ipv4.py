@@ -9,7 +9,6 @@ A newcomer takes a number or a range only when it knows those of the others. If 
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Container, Mapping
 from dataclasses import replace
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
@@ -20,10 +19,12 @@ from smeg.documents.records import Route
 from smeg.errors import Problem
 from smeg.model import ipv4, shares
 from smeg.model.arrival import Arrival
-from smeg.model.members import Members, Ranks
+from smeg.model.ipv4_numbers import Ipv4Numbers
+from smeg.model.members import Members
 from smeg.model.route_policy import PrefixFilter
 from smeg.model.seniority import number_claim, range_claim
 from smeg.model.shares import Location, Range, Share
+from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.routing import problems
 from smeg.routing.claims import Contest, OwnClaims
 
@@ -64,16 +65,12 @@ class MeshIpv4:
         """The addresses and ranges that it had to give up, each with the end of the report."""
         self._lacks: list[Problem] = []
         """The number and the chosen ranges that it cannot have."""
-        self._holders: Mapping[NodeKey, int] = {}
-        """The numbers that members keep, cached for `_ranks` and `_annexes`."""
-        self._published: Mapping[NodeKey, int] = {}
-        """The numbers that nodes have published, cached in the same way."""
-        self._publishers = Counter[int]()
-        """How many nodes have published each number."""
-        self._ranks: Ranks | None = None
-        self._annexes: Annexes = {}
+        self._all_numbers = Ipv4Numbers()
         self._numbers: Mapping[NodeKey, int] = {}
         """The numbers of the other members. Empty if this node has no address."""
+        self._addresses: TrackedMap[NodeKey, IPv6Network] = TrackedMap()
+        self._addressed: tuple[IPv4Network, Mapping[NodeKey, int]] = self._network, {}
+        """The network and the numbers from which `_addresses` was made."""
         self._gateways: Mapping[IPv4Network, NodeKey] = {}
         """The member that leads to each shared network."""
         self._down_since: dict[NodeKey, float] = {}
@@ -231,36 +228,25 @@ class MeshIpv4:
         return replace(share, range=0)
 
     def _choose_number(self, members: Members, annexes: Annexes, now: float) -> None:
-        if self._ranks is not members.ranks or self._annexes is not annexes:
-            self._ranks = members.ranks
-            self._annexes = annexes
-            self._published = ipv4.published(annexes)
-            self._holders = ipv4.kept(self._published, members, annexes)
-            self._publishers = Counter(self._published.values())
+        kept = self._all_numbers.update(members, annexes)
         if self.number and not self._keeps_number(members, annexes, now):
             self.number = 0
         if not self.number and (self.taken_numbers is not None or not self.arrival.is_awaited):
             # A node in quarantine, or one whose certificate has ended, may become a member again.
-            avoided = {*self._published.values(), *(self.taken_numbers or ())}
-            self.number = ipv4.choose(self._own, 0, avoided) or ipv4.choose(self._own, 0, {*self._holders.values()})
+            avoided = {*self._all_numbers.publishers, *(self.taken_numbers or ())}
+            self.number = ipv4.choose(self._own, 0, avoided) or ipv4.choose(self._own, 0, {*kept.values()})
             self._lacks += [] if self.number else [problems.ipv4_full(self._network)]
         # A rival that has the number for the moment gets no route, because the address is still this host's.
-        absent = (self._own, *self._rivals(members))
-        numbers = dict(self._holders)
-        for node in absent:
-            numbers.pop(node, None)
-        self._numbers = numbers
+        self._numbers = kept.change(dict.fromkeys((self._own, *self._rivals(members))))
 
     def _rivals(self, members: Members) -> list[NodeKey]:
         """The other members that have published this node's number."""
-        if self._publishers[self.number] == int(self._published.get(self._own) == self.number):
-            return []
-        same = (node for node, number in self._published.items() if number == self.number)
-        return [node for node in same if node != self._own and node in members]
+        publishers = self._all_numbers.publishers.get(self.number, ())
+        return sorted(node for node in publishers if node != self._own and node in members)
 
     def _keeps_number(self, members: Members, annexes: Annexes, now: float) -> bool:
         rivals = self._rivals(members)
-        holder = next((node for node in rivals if node in self._holders), None)
+        holder = next((node for node in rivals if node in self._all_numbers.kept), None)
         contest = Contest(number_claim(self.number), rivals, holder)
         if not rivals:
             return self._claims.keeps(contest, members, annexes, now)
@@ -276,11 +262,20 @@ class MeshIpv4:
         """The networks that are reached through other members, without their ranges."""
         return tuple(network for network in sorted(self._gateways) if not network.subnet_of(self._network))
 
-    def routes(self, exits: Collection[NodeKey]) -> tuple[Route, ...]:
-        """The IPv4 prefixes that lead to other members, as mapped IPv6 prefixes. `exits` are the exits in use."""
+    def addresses(self) -> Mapping[NodeKey, IPv6Network]:
+        """The addresses of the other members, as mapped IPv6 prefixes."""
+        (network, before), numbers = self._addressed, self._numbers
+        changed = changed_keys(before, numbers) if network == self._network else {*before, *numbers}
         first = int(self._network.network_address)
+        self._addresses = self._addresses.change(
+            {node: ipv4.mapped_host(first + numbers[node]) if node in numbers else None for node in changed}
+        )
+        self._addressed = self._network, numbers
+        return self._addresses
+
+    def routes(self, exits: Collection[NodeKey]) -> tuple[Route, ...]:
+        """The IPv4 networks that lie behind other members, as mapped IPv6 prefixes. `exits` are the exits in use."""
         return (
-            *(Route(ipv4.mapped_host(first + number), node) for node, number in self._numbers.items()),
             *(Route(ipv4.mapped(network), node) for network, node in sorted(self._gateways.items())),
             *(Route(ipv4.EVERYTHING, node) for node in exits if node in self._numbers),
         )

@@ -21,6 +21,7 @@ from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
 from smeg.model import exit_chains
 from smeg.model.advertised_routes import Advertisements
+from smeg.model.annex_table import authors, labelled
 from smeg.model.exit_chains import ExitChain
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
@@ -69,10 +70,9 @@ class ReceivedAdvertisements:
     def find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
         """Update `chains` and `looping`. The next `update` leaves these exits out."""
         self.chains = {
-            node: exit_chains.chain_of(annexes)
-            for node, annexes in (self.annexes.items() if is_chained_exit else ())
-            if exit_chains.LABEL in annexes and node != self._own
-            if node in self.members and self.members[node].certified.grant.exit
+            node: exit_chains.chain_of(self.annexes[node])
+            for node in (labelled(self.annexes, exit_chains.LABEL) if is_chained_exit else ())
+            if node != self._own and node in self.members and self.members[node].certified.grant.exit
         }
         self.looping = frozenset(
             node
@@ -89,9 +89,7 @@ class ReceivedAdvertisements:
         self._returned = {node: at for node, at in self._returned.items() if at > now}
         if self.annexes is not self._scanned:
             self._scanned = self.annexes
-            self._advertising = frozenset(
-                node for node, annexes in self.annexes.items() if any(map(is_for_routes, annexes))
-            )
+            self._advertising = authors(self.annexes, is_for_routes)
         for node in sorted(self._advertising | self._verified.keys()):
             advertisements = self._advertisements(node, policy, overlays, own_grant, wall, now)
             before = self._valid.get(node, {})

@@ -258,6 +258,7 @@ class RoutedMesh:
             self.ipv4.shares,
             self.ipv4.beyond(),
             self._forbidden,
+            self.ipv4.addresses(),
         )
 
 

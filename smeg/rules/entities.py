@@ -8,17 +8,19 @@ from enum import Enum
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from smeg.documents.addresses import node_id, overlay_address
-from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.documents.removes import AdminDocument
 from smeg.model import ipv4
+from smeg.model.annex_table import Annexes, authors
+from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
-from smeg.model.shares import first_sites, held_range, holders, shares
+from smeg.model.shares import Share, first_sites, held_range, holders, shares
 from smeg.model.static_clients import static_clients
-from smeg.model.tags import tags_of_members
-from smeg.routing.advertisement_labels import advertised, networks_behind
+from smeg.model.tags import tag_documents, tags_of_members
+from smeg.model.tracked_map import changed_keys
+from smeg.routing.advertisement_labels import advertised, is_for_routes, networks_behind
 from smeg.rules.network_index import NetworkIndex
 
 Network = IPv4Network | IPv6Network
@@ -80,37 +82,66 @@ INTERNET_ENTITY = Entity(Kind.INTERNET, "internet", "internet")
 def known_entities(
     mesh: str,
     members: Members,
-    annexes: Mapping[NodeKey, Mapping[str, Annex]],
+    annexes: Annexes,
     admin_documents: Collection[AdminDocument],
     wall: int,
 ) -> tuple[Entity, ...]:
     """All entities of a mesh, and the internet. Equal documents give equal entities on all nodes."""
-    tags = tags_of_members(members, admin_documents)
-    ipv4_network = ipv4.network_of(mesh, admin_documents).network
-    numbers = ipv4.numbers(members, annexes)
-    found = [
-        Entity(
-            Kind.MEMBER,
-            node_id(key)[:ID_LENGTH],
-            member.record.name,
-            (*_addresses(mesh, member, wall), *_ipv4(ipv4_network, numbers.get(key, 0))),
-            frozenset((key,)),
-            member.record.profile.alias,
-            tags.get(key, frozenset()),
+    return KnownEntities(mesh).update(members, annexes, admin_documents, wall)
+
+
+class KnownEntities:
+    """Gives the `known_entities` of one snapshot after another. It keeps those of unchanged members."""
+
+    def __init__(self, mesh: str) -> None:
+        self._mesh = mesh
+        self._members = Members()
+        self._numbers = Ipv4Numbers()
+        self._settings: object = None
+        """The settings of the mesh from which `_of_members` was made."""
+        self._of_members: dict[NodeKey, Entity] = {}
+
+    def update(
+        self, members: Members, annexes: Annexes, admin_documents: Collection[AdminDocument], wall: int
+    ) -> tuple[Entity, ...]:
+        network, before = ipv4.network_of(self._mesh, admin_documents).network, self._numbers.kept
+        numbers = self._numbers.update(members, annexes)
+        # A former address ends with time.
+        changed = members.changed_since(self._members).union(changed_keys(before, numbers), members.rekeyed)
+        if (settings := (network, tag_documents(admin_documents))) != self._settings:
+            changed.update(members.table)
+        self._members, self._settings = members, settings
+        present = {key: members[key] for key in changed if key in members}
+        tags = tags_of_members(present, admin_documents)
+        for key in changed - present.keys():
+            self._of_members.pop(key, None)
+        for key, member in present.items():
+            self._of_members[key] = Entity(
+                Kind.MEMBER,
+                node_id(key)[:ID_LENGTH],
+                member.record.name,
+                (*_addresses(self._mesh, member, wall), *_ipv4(network, numbers.get(key, 0))),
+                frozenset((key,)),
+                member.record.profile.alias,
+                tags.get(key, frozenset()),
+            )
+        advertisers = {key: annexes[key] for key in authors(annexes, is_for_routes) if key in members}
+        return (
+            *map(self._of_members.__getitem__, members),
+            *_phones(self._mesh, members, annexes, wall),
+            *_networks(network, shares(members, annexes), advertisers),
+            replace(
+                INTERNET_ENTITY, via=frozenset(key for key, own in advertisers.items() if DEFAULT in advertised(own))
+            ),
         )
-        for key, member in members.items()
-    ]
+
+
+def _phones(mesh: str, members: Members, annexes: Annexes, wall: int) -> Iterable[Entity]:
     for address, (peer, client) in static_clients(mesh, members, annexes, wall).items():
         alias = f"{client.name}.{members[peer].record.name}"
         # Only the phone's peer sees this IPv4 address. Other members see the address of the peer instead.
         own = IPv6Network(address), IPv4Network(ipv4.static_client_address(mesh, client.wireguard))
-        found.append(Entity(Kind.PHONE, wireguard_text(client.wireguard), client.name, own, frozenset((peer,)), alias))
-    return (*found, *_networks(ipv4_network, members, annexes), replace(INTERNET_ENTITY, via=_exits(members, annexes)))
-
-
-def _exits(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> frozenset[NodeKey]:
-    """The members through which others reach the internet."""
-    return frozenset(key for key in annexes.keys() & members.keys() if DEFAULT in advertised(annexes[key]))
+        yield Entity(Kind.PHONE, wireguard_text(client.wireguard), client.name, own, frozenset((peer,)), alias)
 
 
 def _addresses(mesh: str, member: Member, wall: int) -> Iterable[IPv6Network]:
@@ -124,9 +155,8 @@ def _ipv4(mesh: IPv4Network, number: int) -> tuple[IPv4Network, ...]:
     return (IPv4Network(mesh[number]),) if number else ()
 
 
-def _networks(mesh: IPv4Network, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> Iterable[Entity]:
+def _networks(mesh: IPv4Network, shared: Mapping[NodeKey, Collection[Share]], advertisers: Annexes) -> Iterable[Entity]:
     """The networks behind members. Members that share one network at the same site replace each other."""
-    shared = shares(members, annexes)
     ranges, first_site = holders(shared), first_sites(shared)
     both_ways = {share.location for found in shared.values() for share in found if share.both_ways}
     through: dict[tuple[str, tuple[Network, ...]], set[NodeKey]] = {}
@@ -135,8 +165,8 @@ def _networks(mesh: IPv4Network, members: Members, annexes: Mapping[NodeKey, Map
             part = held_range(mesh, share, ranges)
             networks: tuple[Network, ...] = (share.network, part) if part is not None else (share.network,)
             through.setdefault((share.site, networks), set()).add(node)
-    for node in annexes.keys() & members.keys():
-        for network in networks_behind(node, annexes[node]):
+    for node, annexes in advertisers.items():
+        for network in networks_behind(node, annexes):
             through.setdefault(("", (network,)), set()).add(node)
     for (site, networks), nodes in sorted(through.items(), key=str):
         name = str(networks[0])

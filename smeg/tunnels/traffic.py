@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from ipaddress import IPV6LENGTH, IPv6Address
+from itertools import chain
 
 from smeg.device.desired_state import View
-from smeg.documents.addresses import overlay_prefix
+from smeg.documents.addresses import host_prefix, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model.ipv4 import EVERYTHING
@@ -16,8 +17,10 @@ def members_at(addresses: Collection[IPv6Address], view: View) -> frozenset[Node
     """The other members that have these addresses, or share the IPv4 networks that contain them."""
     owners = {key for address in addresses if (key := view.members.at(address)) is not None}
     mapped = [address for address in addresses if address in EVERYTHING]
-    ipv4_routes = (route for route in view.ipv4 if route.prefix.prefixlen > EVERYTHING.prefixlen)
-    return frozenset(owners - {view.own}) | _longest_matches(mapped, ipv4_routes)
+    networks = (route for route in view.ipv4 if route.prefix.prefixlen > EVERYTHING.prefixlen)
+    hosts = set(map(host_prefix, mapped))
+    members = (Route(prefix, member) for member, prefix in view.ipv4_addresses.items() if prefix in hosts)
+    return frozenset(owners - {view.own}) | _longest_matches(mapped, chain(members, networks))
 
 
 def next_hops_to(addresses: Iterable[IPv6Address], view: View) -> frozenset[NodeKey]:

@@ -50,7 +50,7 @@ def test_all_members_have_ipv4_while_one_shares_a_network() -> None:
         str(ipv4.network_of(world["a"].id).network).replace(".0.0/16", f".{share.range}.0/24"),
     }
     assert through(world, gate) == {}
-    reach = {ipv4.plain(route.prefix) for route in gate.routes[world["a"].id].ipv4}
+    reach = {ipv4.plain(route.prefix) for route in gate.routes[world["a"].id].all_ipv4()}
     assert reach == {address for address in addresses(world) if address != addresses(world)[1]}
     gate.table.handle(m.Reconfigured("gate", 25, RoutePolicy()), world.now)
     world.wait()

@@ -1,0 +1,54 @@
+"""The annexes of all nodes of a mesh, with an index by label.
+
+With IPv4 or rules every member has an annex, but only a few share networks, serve phones or advertise routes. The index
+finds those few without a look at the others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from immutables import Map
+
+from smeg.documents.annexes import Annex
+from smeg.documents.keys import NodeKey
+from smeg.model.tracked_map import TrackedMap
+
+Annexes = Mapping[NodeKey, Mapping[str, Annex]]
+"""By node and label."""
+
+
+class AnnexTable(TrackedMap[NodeKey, Map[str, Annex]]):
+    """Immutable. Nodes without annexes have no entry."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.by_label: Map[str, Map[NodeKey, Annex]] = Map()
+
+    def with_annexes(self, node: NodeKey, changed: Mapping[str, Annex | None]) -> AnnexTable:
+        """A table in which these annexes of a node are added or replaced. Those with the value None are removed."""
+        own: Map[str, Annex] = self.get(node, Map())
+        by_label = self.by_label
+        for label, annex in changed.items():
+            by_node: Map[NodeKey, Annex] = by_label.get(label, Map())
+            own = own.delete(label) if annex is None else own.set(label, annex)
+            by_node = by_node.delete(node) if annex is None else by_node.set(node, annex)
+            by_label = by_label.set(label, by_node) if by_node else by_label.delete(label)
+        result = self.change({node: own or None})
+        if result is not self:
+            result.by_label = by_label
+        return result
+
+
+def labelled(annexes: Annexes, label: str) -> Mapping[NodeKey, Annex]:
+    """The annexes with this label, by node."""
+    if isinstance(annexes, AnnexTable):
+        return annexes.by_label.get(label, Map())
+    return {node: own[label] for node, own in annexes.items() if label in own}
+
+
+def authors(annexes: Annexes, is_wanted: Callable[[str], bool]) -> frozenset[NodeKey]:
+    """The nodes that have an annex with any label that `is_wanted`."""
+    if isinstance(annexes, AnnexTable):
+        return frozenset(node for label, by_node in annexes.by_label.items() if is_wanted(label) for node in by_node)
+    return frozenset(node for node, own in annexes.items() if any(map(is_wanted, own)))
