@@ -42,7 +42,7 @@ class Problems:
 
     def forget_actor(self, kind: str) -> None:
         """Forget the problems of an actor that the daemon no longer has."""
-        self._reported.pop(("", kind), None)
+        self._reported = {key: found for key, found in self._reported.items() if key[1] != kind}
 
 
 def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:

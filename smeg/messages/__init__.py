@@ -1,7 +1,7 @@
 """All messages between actors, as immutable values.
 
-A message that describes a state is a complete snapshot with a version. So a lost or repeated one does no harm, and the
-newest counts. `mesh` is always a mesh id. Times are monotonic seconds, sizes are bytes.
+A message that describes a state is complete, and a newer one may replace it on its way (`actors/inbox.py`).
+`mesh` is always a mesh id. Times are monotonic seconds, sizes are bytes.
 
 A new message needs a class in one of the files below, and its receivers in `actors/wiring.py`. This module imports all
 classes by itself, so that they can be written as `m.Tick`.

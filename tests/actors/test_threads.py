@@ -299,7 +299,7 @@ def test_several_threads_may_tell_one_actor_and_nothing_is_lost_or_disordered(st
         assert own == list(range(500))
 
 
-def test_a_full_inbox_drops_counts_and_still_accepts_a_stop(start: Start) -> None:
+def test_a_full_inbox_drops_counts_and_still_accepts_states_and_a_stop(start: Start) -> None:
     probe, address = start()
     hold, held = threading.Event(), threading.Event()
 
@@ -314,11 +314,14 @@ def test_a_full_inbox_drops_counts_and_still_accepts_a_stop(start: Start) -> Non
     message = m.Resolved()
     for _ in range(MAX_INBOX_MESSAGES + 30):
         address.tell(message)
+    for why in ("older", "newer"):
+        address.tell(m.RoleReason("mesh", why))
     assert address.dropped == 30
     address.tell(m.Stop())
     hold.set()
     assert probe.closed.wait(TIMEOUT)
     assert probe.count(m.Resolved) == MAX_INBOX_MESSAGES
+    assert probe.got[MAX_INBOX_MESSAGES + 1 :] == [m.RoleReason("mesh", "newer")]
 
 
 def test_a_failing_actor_is_closed_logged_and_reported_to_its_supervisor(
