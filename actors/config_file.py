@@ -7,12 +7,11 @@ import socket
 from dataclasses import replace
 from pathlib import Path
 
+from actors.switches import with_switches
 from smeg.config.configuration import Config, defaults, parse
 from smeg.config.remarks import remarks
 from smeg.decoding import decode
-from smeg.edges.disk.exit_switch import read_switch
 from smeg.edges.disk.restored_name import read_name
-from smeg.edges.disk.shares_file import read_shared
 from smeg.edges.serving.known_meshes import known_meshes
 from smeg.edges.system.hook_run import check_trusted
 from smeg.errors import LocalError
@@ -59,7 +58,7 @@ class ConfigFile:
         if self._file is None:
             self._file = next(filter(os.path.exists, self._default_files), None)
         config = read_config(self._file, self._state_dir)
-        return replace(config, exit=read_switch(config.state_dir), shared=read_shared(config.state_dir))
+        return with_switches(config)
 
     def read_again(self) -> Config:
         """The configuration from the file. Raises `LocalError`, also if there is still no file (`no-configuration`)."""

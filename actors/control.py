@@ -24,6 +24,10 @@ from smeg.answers.journal import Event
 from smeg.answers.mesh_view import SHORT_ID_LENGTH
 from smeg.answers.metrics import Queue
 from smeg.answers.queries import QUERIES, Query, is_early, lacks_members
+from smeg.commands.catalogue import find
+from smeg.commands.checking import checked
+from smeg.commands.exits import EXIT_CHECK
+from smeg.commands.node import METRICS, MetricsText
 from smeg.config.configuration import Config
 from smeg.core import Message
 from smeg.documents.addresses import node_id
@@ -113,35 +117,36 @@ class ControlActor(Actor):
 
     def _request(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
         """Defer a request, answer it, or forward it."""
-        name, now = pending.command.name, schedule.now
-        query = Query(pending.command.arguments, now, self.runtime.wall())
+        arguments, now = pending.command.arguments, schedule.now
+        query, mesh = Query(self._dashboard, now, self.runtime.wall()), str(arguments.get("mesh") or "")
         try:
-            may_wait = len(self._deferred) < MAX_WAITING and is_early(self._dashboard, name, query)
+            command = find(pending.command.name, arguments)
+            may_wait = len(self._deferred) < MAX_WAITING and is_early(self._dashboard, command, mesh)
             if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
                 self._deferred.append(pending)
-            elif lacks_members(self._dashboard, name, query):
+            elif lacks_members(self._dashboard, command, mesh):
                 raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
-            elif name == "metrics":
-                self._reply(pending.client, {"text": self._metrics(now)})
-            elif name in QUERIES:
-                self._reply(pending.client, QUERIES[name](self._dashboard, query))
+            elif command is METRICS:
+                self._reply(pending.client, MetricsText(text=self._metrics(now)))
+            elif command in QUERIES:
+                self._reply(pending.client, QUERIES[command](query, checked(command, arguments)))
             else:
                 schedule.wake_at(now + REQUEST_TIMEOUT)
-                request = self._forward(pending, query)
-                if name != exit_check.COMMAND:
+                request = self._forward(pending, now)
+                if command is not EXIT_CHECK:
                     return [request]
                 self._exit_checker.check(query.wall, lambda answer: self.address.tell(m.Reply(request.ticket, answer)))
         except LocalError as error:
             self._reply(pending.client, error.problem)
         return []
 
-    def _forward(self, pending: _Pending, query: Query) -> m.Request:
+    def _forward(self, pending: _Pending, now: float) -> m.Request:
         """The request for the actor that has to answer. Raises `LocalError`."""
         if len(self._forwarded) >= MAX_WAITING:
             raise LocalError("busy", f"too many requests are waiting ({MAX_WAITING})", "try again in a moment")
         self._ticket += 1
-        self._forwarded[self._ticket] = replace(pending, since=query.now)
-        return m.Request(self._ticket, pending.command.name, query.arguments)
+        self._forwarded[self._ticket] = replace(pending, since=now)
+        return m.Request(self._ticket, pending.command.name, pending.command.arguments)
 
     def _metrics(self, now: float) -> str:
         addresses = self._directory.slots if self._directory is not None else {}

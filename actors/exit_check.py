@@ -2,24 +2,17 @@
 
 The daemon does the check, because the command line and `smeg-api` may lack the privileges, or run in another network.
 The snapshots say whether there is an exit and whether the rules allow it. Then a thread sends the packets.
-
-| Field of the answer | Meaning |
-|---|---|
-| `works` | True or false; null if that cannot be tested. |
-| `problem` | Why it does not work. |
-| `lasting` | Set if waiting would not help. |
-| `notes` | Warnings. |
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import asdict
 from threading import BoundedSemaphore, Thread
-from typing import Any
 
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.mesh_view import MeshView
+from smeg.commands.exits import ExitTest
+from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.edges.system.late_imports import late_imports
@@ -29,7 +22,6 @@ from smeg.model.exits import NO_ANSWER
 from smeg.model.load_sharing import DEFAULT
 from smeg.rules.reading import INTERNET
 
-COMMAND = "exit-check"
 MAX_PROBES = 8
 """Probes at the same time."""
 _NO_EXIT = Problem(NO_ANSWER, "no exit is reachable", "`smeg-cli status` may show why")
@@ -39,8 +31,6 @@ _NOT_TESTED = Problem(
     "run `smeg-cli exit offer` there",
 )
 
-Answer = dict[str, Any]
-
 
 class ExitChecker:
     def __init__(self, board: Dashboard, has_interfaces: bool) -> None:
@@ -48,10 +38,10 @@ class ExitChecker:
         self._has_interfaces = has_interfaces
         self._probes = BoundedSemaphore(MAX_PROBES)
 
-    def check(self, wall: int, done: Callable[[Answer], None]) -> None:
+    def check(self, wall: int, done: Callable[[ExitTest], None]) -> None:
         """Call `done` with the answer, at once or from another thread. `wall` is in seconds since 1970."""
         if not self._has_interfaces:
-            done({"works": None})
+            done({"works": None, "problem": None, "notes": []})
             return
         used = [(view, key) for view in self._board.meshes.values() for key in self._exits_in_use(view)]
         forbidden = [self._forbidden(view, wall) for view, _ in used]
@@ -61,7 +51,7 @@ class ExitChecker:
         elif all(forbidden) and forbidden[0] is not None:
             done({**_failure(forbidden[0]), "lasting": True})
         elif not with_ipv4:
-            done({"works": None, "notes": [asdict(_NOT_TESTED)]})
+            done({"works": None, "problem": None, "notes": [problem_row(_NOT_TESTED)]})
         elif not self._probes.acquire(blocking=False):
             done(_failure(Problem("busy", "too many tests of the exit are running", "try again in a moment")))
         else:
@@ -92,12 +82,12 @@ class ExitChecker:
         hint = f"an admin can add `{{from: {name}, to: internet{ports}}}` with `smeg-cli rules edit`"
         return Problem("exit-forbidden", message, hint)
 
-    def _run(self, versions: tuple[int, ...], exits: list[str], done: Callable[[Answer], None]) -> None:
+    def _run(self, versions: tuple[int, ...], exits: list[str], done: Callable[[ExitTest], None]) -> None:
         try:
             with late_imports():
                 from smeg.edges.system.exit_probe import ExitProbe
             warning = ExitProbe(versions, exits).run()
-            done({"works": True, "notes": [asdict(warning)] if warning is not None else []})
+            done({"works": True, "problem": None, "notes": [problem_row(warning)] if warning is not None else []})
         except LocalError as error:
             done(_failure(error.problem))
         except OSError as error:
@@ -106,5 +96,5 @@ class ExitChecker:
             self._probes.release()
 
 
-def _failure(problem: Problem) -> Answer:
-    return {"works": False, "problem": asdict(problem)}
+def _failure(problem: Problem) -> ExitTest:
+    return {"works": False, "problem": problem_row(problem), "notes": []}

@@ -227,7 +227,7 @@ class HostActor(Actor):
             problem, timeout = self._result(request)
             if not timeout or schedule.is_due(since + timeout):
                 self._waiting.remove((request, since))
-                yield m.Reply(request.ticket, problem=problem) if problem is not None else m.Reply(request.ticket, {})
+                yield m.Reply(request.ticket, None if problem else request.result, problem)
 
     def _result(self, request: m.Request) -> tuple[Problem | None, float]:
         """The problem of a command, and for how many seconds after its arrival a better result may still come."""

@@ -19,6 +19,8 @@ from actors.supervision import DAY, MAX_TICKETS, STOP_TIMEOUT, NodeProblems, Sup
 from actors.wiring import MESH_ACTORS, Directory, Slot
 from smeg import messages as m
 from smeg.answers.mesh_view import find_mesh
+from smeg.commands.meshes import LeftMesh, MadeMesh
+from smeg.commands.values import MeshName
 from smeg.core import Message
 from smeg.device.interface_names import interface_name
 from smeg.dns_labels import label_or_text
@@ -206,8 +208,10 @@ class Meshes(dict[str, MeshEntry]):
         entry.has_worked = True
         entry.origin = Origin.RESUMED
         entry.token = None
-        mesh = {"name": started.name, "id": started.mesh}
-        return entry.answer_tickets({"mesh": mesh, "address": started.address, "interface": started.interface})
+        mesh = MeshName(name=started.name, id=started.mesh)
+        return entry.answer_tickets(
+            MadeMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
+        )
 
     # Restarting.
 
@@ -307,8 +311,8 @@ class Meshes(dict[str, MeshEntry]):
             self._problems.add(Problem("authority-kept", message, hint))
         if entry.problem is not None:
             return entry.answer_tickets(None, entry.problem)
-        result = {"mesh": {"name": name, "id": mesh}}
-        return entry.answer_tickets({**result, "keys": keys_folder} if keys_folder else result)
+        result: LeftMesh = {"mesh": {"name": name, "id": mesh}, "changed": True}
+        return entry.answer_tickets(result | {"keys": keys_folder} if keys_folder else result)
 
     # The steps that wait until the actors of a mesh have ended.
 

@@ -6,7 +6,7 @@ their sockets, the meshes start. If an actor fails before that, the daemon ends.
 **Failure.** An actor of the daemon is started again alone, after a wait that grows with each failure. The actors of a
 mesh are restarted together (`meshes.py`). A command that the failed actor has not answered gets an error.
 
-**Commands** that change something arrive from Control. `_carry_out` handles them, or forwards them to another actor.
+**Commands** that change something arrive from Control. `node_commands.py` carries them out, or passes them on.
 
 **End.** `stop_order.py` stops the actors in stages.
 
@@ -25,29 +25,22 @@ from actors.base import Actor
 from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory
 from actors.meshes import MeshEntry, Meshes, MeshPhase
-from actors.reloading import SWITCHES, ReloadHandler
+from actors.node_commands import Task, carry_out
+from actors.reloading import ReloadHandler
 from actors.runtime import Runtime
 from actors.stop_order import StagedStop
 from actors.supervision import DAY, NodeProblems, Supervisor
 from actors.wiring import Directory
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.tokens import read_token
 from smeg.errors import LocalError, Problem
-from smeg.local.requests import COMMANDS as LOCAL_COMMANDS
 from smeg.local.settings import Keys, Origin
-from smeg.membership.core import HISTORY
 from smeg.model.restored import REPLACED
 from smeg.model.stored import StoredMesh
-from smeg.paths.evictions import COMMAND as EVICTED
 from smeg.schedule import Schedule
 
 STORE_FAILURE_SHOWN_FOR = 10.0
 """In seconds. Writes are tried again every 5 s, so by then another one would have failed."""
-ANSWERED_BY = {EVICTED: ActorKind.PATHS, HISTORY: ActorKind.MEMBERSHIP}
-"""The actor that answers a command about a mesh, where it is not `Mesh`."""
-MESH_COMMANDS = frozenset({*LOCAL_COMMANDS, *ANSWERED_BY})
-_NO_STORE = Problem("interrupted", "the state folder cannot be used at the moment", "see `smeg-cli status`")
 
 
 class Node(Actor):
@@ -242,74 +235,10 @@ class Node(Actor):
             if self._factory.keys is None or not self._is_ready:
                 self._deferred.append(request)
                 return []
-            return self._carry_out(request, self._factory.keys, now)
+            parts = self._factory, self._supervisor, self._meshes, self._reloading
+            return carry_out(Task(request, now, *parts, self._deferred.append))
         except LocalError as error:
             return [m.Reply(request.ticket, problem=error.problem)]
-
-    def _carry_out(self, request: m.Request, keys: Keys, now: float) -> list[Message]:
-        """Raises `LocalError`."""
-        ticket, arguments = request.ticket, request.arguments
-        match request.command:
-            case "new-mesh":
-                return self._create_mesh(request, keys)
-            case "join-mesh":
-                return self._join_mesh(request)
-            case "reload":
-                return self._reloading.reload(ticket, now)
-            case command if command in SWITCHES:
-                return self._reloading.switch(request, now)
-            case "backup":
-                return self._forward_to_store(m.TakeBackup(ticket))
-            case "backup-written":
-                return self._forward_to_store(m.NoteBackup(ticket, self._known_meshes(arguments.get("meshes"))))
-            case "root-exported":
-                entry = self._meshes.find_running(str(arguments.get("mesh", "")))
-                return self._forward_to_store(m.NoteExport(ticket, entry.stored.id))
-            case "rules-apply":
-                # The rules may name other meshes, which the actors of one mesh do not know.
-                return self._forward_to_mesh(replace(request, arguments={**arguments, "meshes": self._meshes.names()}))
-            case command if command in MESH_COMMANDS:
-                return self._forward_to_mesh(request)
-            case command:
-                raise LocalError("unknown-command", f"smeg-node does not know the command {command!r}")
-
-    def _known_meshes(self, meshes: object) -> tuple[str, ...]:
-        """The ids in this list that belong to meshes of this node."""
-        if not isinstance(meshes, list):
-            return ()
-        return tuple(mesh for mesh in meshes if isinstance(mesh, str) and mesh in self._meshes)
-
-    def _create_mesh(self, request: m.Request, keys: Keys) -> list[Message]:
-        if self._factory.config.is_client:
-            message = "this node is a client, so others could not connect to it to join its mesh"
-            raise LocalError("client-founds", message, "create the mesh on a peer, then join it from this node")
-        self._meshes.create(str(request.arguments.get("name", "")), keys, request.ticket)
-        return []
-
-    def _join_mesh(self, request: m.Request) -> list[Message]:
-        arguments = request.arguments
-        token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
-        entry = self._meshes.get(token.mesh)
-        if entry is not None and entry.is_ending:
-            self._deferred.append(request)
-        elif entry is not None and entry.has_worked:
-            return self._forward_to_mesh(replace(request, arguments={**arguments, "mesh": token.mesh}))
-        else:
-            self._meshes.join(token, request.ticket)
-        return []
-
-    def _forward_to_store(self, request: Message) -> list[Message]:
-        return self._supervisor.forward((ActorKind.STORE, ""), request, _NO_STORE)
-
-    def _forward_to_mesh(self, request: m.Request) -> list[Message]:
-        entry = self._meshes.find_running(str(request.arguments.get("mesh", "")))
-        slot = (ANSWERED_BY.get(request.command, ActorKind.MESH), entry.stored.id)
-        if request.command != "leave-mesh":
-            return self._supervisor.forward(slot, request, entry.interrupted)
-        # The answer is sent after the actors have ended, when the mesh is deleted.
-        entry.add_ticket(request.ticket)
-        self._supervisor.tell(slot, request)
-        return []
 
     # Failure and end.
 

@@ -2,7 +2,7 @@
 
 1. `reload` reads the file again (`config_file.py`). A file with a mistake changes nothing, and `status` shows the
    mistake until the next attempt. The same holds if the code for a new setting cannot be loaded (`optional.py`). The
-   commands in `SWITCHES` change the configuration without its file.
+   commands of `switches.py` change the configuration without its file.
 2. Keys that are marked with `restart` in `smeg/config/keys.py` keep their old values.
 3. The running actors get the new values as messages. An optional actor whose values have changed is stopped instead,
    and `Node` starts a new one.
@@ -18,19 +18,19 @@ from actors.factory import ActorFactory, host_settings
 from actors.meshes import Meshes
 from actors.runtime import Runtime
 from actors.supervision import NodeProblems, Supervisor
+from actors.switches import SWITCHES, save_switches
 from smeg import messages as m
+from smeg.commands.catalogue import find
+from smeg.commands.node import Reloaded
 from smeg.config.configuration import Config
 from smeg.config.reloading import Change, compare
 from smeg.core import Message
 from smeg.edges.disk.exit_switch import write_switch
-from smeg.edges.disk.shares_file import write_shared
 from smeg.errors import LocalError, Problem
-from smeg.model.exits import LONGEST_PAUSE
+from smeg.limits import LONGEST_PAUSE
 from smeg.model.mesh_settings import without_mesh
 from smeg.schedule import Schedule
 
-SWITCHES = ("exit", "share", "unshare", "ipv4")
-"""The commands for exits, shared networks and IPv4. Their settings are saved in the state folder."""
 _HOST_ACTOR = (ActorKind.HOST, "")
 _NOT_SET_UP = Problem(
     "actor-failed",
@@ -49,7 +49,7 @@ class ReloadHandler:
         self._problems = problems
         self._meshes = meshes
         self._unconfirmed: list[m.Request] = []
-        """Commands of `SWITCHES` that were saved, and are yet to be passed to the Host actor."""
+        """Commands of `switches.py` that were saved, and are yet to be passed to the Host actor."""
 
     def reload(self, ticket: int | None, now: float) -> list[Message]:
         """`ticket` is None after SIGHUP, when nobody waits for an answer."""
@@ -61,21 +61,20 @@ class ReloadHandler:
             self._report_failure(error.problem)
             return [m.Reply(ticket, problem=error.problem)] if ticket is not None else []
         out = self._apply(change, environment, now)
-        result = {"changed": list(change.at_once), "restart": list(change.restart)}
+        result = Reloaded(changed=list(change.at_once), restart=list(change.restart))
         return [*out, m.Reply(ticket, result)] if ticket is not None else out
 
     def switch(self, request: m.Request, now: float) -> list[Message]:
-        """Carry out one of `SWITCHES`. Raises `LocalError`, and then nothing has changed."""
+        """Carry out a command of `switches.py`. Raises `LocalError`, and then nothing has changed."""
         if self._factory.environment.for_config is None:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         config = self._factory.config
-        change = compare(config, _switched(config, request, self._runtime.wall()))
+        function = SWITCHES[find(request.command, request.arguments)]
+        switched, result = function(config, request.arguments, self._runtime.wall())
+        change = compare(config, switched)
         environment = self._environment_for(change)
-        if request.command == "exit":
-            write_switch(config.state_dir, change.effective.exit)
-        else:
-            write_shared(config.state_dir, change.effective.shared)
-        self._unconfirmed.append(request)
+        save_switches(config, switched)
+        self._unconfirmed.append(replace(request, result=result))
         if self._supervisor.restart_time(_HOST_ACTOR) is not None:
             # That actor has failed. `exit off` must not have to wait for its restart.
             self._supervisor.replace(_HOST_ACTOR, now)
@@ -85,7 +84,7 @@ class ReloadHandler:
         """Let the Host actor reply once it has set up the host. Until then, packets can bypass an exit."""
         requests, self._unconfirmed = self._unconfirmed, []
         if _HOST_ACTOR not in self._supervisor.slots:
-            return [m.Reply(request.ticket, {}) for request in requests]
+            return [m.Reply(request.ticket, request.result) for request in requests]
         return [reply for request in requests for reply in self._supervisor.forward(_HOST_ACTOR, request, _NOT_SET_UP)]
 
     def end_pause(self, schedule: Schedule) -> list[Message]:
@@ -159,17 +158,3 @@ def outdated_actors(before: ActorEnvironment, after: ActorEnvironment) -> list[A
         for kind, actor in before.optional.items()
         if kind not in after.optional or after.optional[kind].depends_on != actor.depends_on
     ]
-
-
-def _switched(config: Config, request: m.Request, wall: int) -> Config:
-    """The configuration with the setting of one of `SWITCHES`. Raises `LocalError`."""
-    match request.command:
-        case "exit":
-            return replace(config, exit=config.exit.after_request(request.arguments, wall))
-        case "share":
-            shared = config.shared.shared(request.arguments)
-        case "unshare":
-            shared = config.shared.unshared(request.arguments)
-        case _:
-            shared = replace(config.shared, ipv4_for_all=request.arguments.get("on") is True)
-    return replace(config, shared=shared)

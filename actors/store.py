@@ -21,6 +21,8 @@ from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
+from smeg.commands.node import Archive
+from smeg.commands.values import Changed
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.signing import document_hash
@@ -180,16 +182,18 @@ class StoreActor(Actor):
         self._write_pending(now)
         try:
             only_here = sorted(self.disk.only_here())
-            return [m.Reply(ticket, {"archive": str(self.disk.take_backup()), "meshes": only_here})]
+            return [m.Reply(ticket, Archive(archive=str(self.disk.take_backup()), meshes=only_here, changed=True))]
         except LocalError as error:
             return [m.Reply(ticket, problem=error.problem)]
 
     def _mark_keys_as_copied(self, ticket: int, write_mark: Callable[[], None]) -> Iterable[Message]:
         try:
+            before = self.disk.only_here(), self.disk.roots_only_here()
             write_mark()
+            changed = before != (self.disk.only_here(), self.disk.roots_only_here())
         except LocalError as error:
             return [m.Reply(ticket, problem=error.problem)]
-        return [m.Reply(ticket, {}), *self._report_keys_only_here()]
+        return [m.Reply(ticket, Changed(changed=changed)), *self._report_keys_only_here()]
 
     def _report_keys_only_here(self) -> Iterable[Message]:
         """Report which keys exist only on this node."""

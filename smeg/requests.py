@@ -25,13 +25,6 @@ TOKEN_HOURS = 24
 """How long a token from `invite` is valid by default."""
 OFFER_TIMEOUT = 45.0
 """seconds for which a program waits for the answer to an offer. The first one may have to reload firewalld."""
-VIEWING = frozenset(
-    {
-        *("converge", "events", "exits", "list-meshes", "members", "metrics", "plan"),
-        *("routes", "rules", "rules-check", "shares", "status", "why"),
-    }
-)
-"""Commands that change nothing, and whose answers contain no secrets."""
 _COMMAND = re.compile(r"[a-z][a-z0-9-]{0,63}")
 _CODE = re.compile(r"[a-z0-9][a-z0-9-]{0,63}")
 

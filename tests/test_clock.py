@@ -10,7 +10,7 @@ from smeg.clock import EARLIEST, check_clock
 from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.authority import Authority, create_mesh
-from smeg.model.static_clients import clients_after_command
+from smeg.model.static_clients import with_client
 from tests.builders import VERIFIER, WALL, secret
 
 KEYS = (secret("identity"), secret("curve"), secret("wireguard"))
@@ -19,11 +19,11 @@ KEYS = (secret("identity"), secret("curve"), secret("wireguard"))
 def refused(wall: int) -> list[str]:
     """The error codes of three attempts at this time: to make a mesh, an invitation and a static client."""
     stored = create_mesh("home", *KEYS, "smeg-home", 1, bytes, WALL)
-    phone = {"name": "phone", "wireguard": wireguard_text(node_key(secret("phone")))}
+    phone = wireguard_text(node_key(secret("phone")))
     attempts = (
         lambda: create_mesh("home", *KEYS, "smeg-home", 1, bytes, wall),
         lambda: Authority(stored, VERIFIER, bytes, lambda: wall).invite({}, ()),
-        lambda: clients_after_command((), "add-static", phone, wall, WALL),
+        lambda: with_client((), "phone", phone, wall, WALL),
     )
     codes = []
     for attempt in attempts:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
 
+from smeg.commands.rules import Judgement
 from smeg.config.yaml_causes import BREAK
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_prefix
@@ -25,7 +25,7 @@ class Question:
         self._mesh = meshes[mesh]
         self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
 
-    def answer(self, source: str, destination: str, port: str) -> dict[str, Any]:
+    def answer(self, source: str, destination: str, port: str) -> Judgement:
         """Raises `LocalError`."""
         try:
             services = read_service(port) if port else EVERYTHING

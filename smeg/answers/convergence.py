@@ -7,13 +7,12 @@ members is not known. They get every change by the same flood, and repair brings
 
 from __future__ import annotations
 
-from typing import Any
-
 from smeg.answers.mesh_view import MeshView
+from smeg.commands.meshes import Convergence
 from smeg.documents.keys import NodeKey
 
 
-def convergence(view: MeshView, own: NodeKey) -> dict[str, Any]:
+def convergence(view: MeshView, own: NodeKey) -> Convergence:
     offline = view.liveness.offline if view.liveness is not None else frozenset()
     alive = {key for key in view.table if key != own and key not in offline}
     agreed = view.agreed

@@ -6,9 +6,8 @@ The dashboard never asks an actor, so no stuck actor can delay an answer. Each m
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 from ipaddress import IPv6Network
-from typing import Any
 
 from smeg import __version__
 from smeg import messages as m
@@ -26,6 +25,11 @@ from smeg.answers.rules import RulesReport
 from smeg.answers.short_names import clashes_of_others, long_names, short_name_notes
 from smeg.answers.why import Tracer
 from smeg.answers.withheld import with_reasons, withheld_notes
+from smeg.commands.members import MemberList, MemberState
+from smeg.commands.meshes import MeshList
+from smeg.commands.node import ActorRow, DnsStatus, Events, GossipStatus, Status
+from smeg.commands.routes import InterfacePlan, Trace
+from smeg.commands.values import problem_row
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
@@ -136,24 +140,23 @@ class Dashboard:
         """The mesh of `find`, or all meshes if the text is empty. Raises `LocalError`."""
         return [self.find(text)] if text else self.meshes.values()
 
-    def list_meshes(self) -> dict[str, Any]:
+    def list_meshes(self) -> MeshList:
         return {"meshes": [mesh_row(view, self.node) for view in self.meshes.values()]}
 
-    def members(self, text: str, states: object = None, wall: int = 0, now: float = 0.0) -> dict[str, Any]:
-        """All members, or those in one of these `STATES`. Raises `LocalError` if `states` is not a list of them."""
-        view, wanted = self.find(text), _checked_states(states)
-        answer = {"mesh": view.reference, "members": member_rows(view, self.node, wanted, now, wall)}
-        statics = [row for row in static_client_rows(view, self.node, wall) if not states or row["state"] in wanted]
-        return {**answer, "statics": statics} if statics else answer
+    def members(self, text: str, states: Collection[MemberState] = (), wall: int = 0, now: float = 0.0) -> MemberList:
+        """All members, or those in one of these states. Raises `LocalError`."""
+        view = self.find(text)
+        statics = [row for row in static_client_rows(view, self.node, wall) if not states or row["state"] in states]
+        members = member_rows(view, self.node, states or STATES, now, wall)
+        return {"mesh": view.reference, "members": members, "statics": statics}
 
-    def events(self, text: str | None, run: object, since: object, last: object) -> dict[str, Any]:
+    def events(self, text: str | None, run: str | None, since: int | None, last: int | None) -> Events:
         """The events in all meshes or in one. `since` is the number of the first event in this `run`. Without it, the
         `last` events are returned."""
-        number = since if isinstance(since, int) else None
-        newest = min(max(last, 0), MAX_EVENTS) if isinstance(last, int) else 0
-        return self._journal.since(str(run or ""), number, newest, self.find(text).name if text else "")
+        newest = min(max(last or 0, 0), MAX_EVENTS)
+        return self._journal.since(run or "", since, newest, self.find(text).name if text else "")
 
-    def why(self, destination: str, wall: int, now: float = 0.0) -> dict[str, Any]:
+    def why(self, destination: str, wall: int, now: float = 0.0) -> Trace:
         """The steps by which a packet gets to an address or a member. Raises `LocalError`."""
         return Tracer(self.route_reports(wall), now).why(destination)
 
@@ -168,50 +171,53 @@ class Dashboard:
         shares = reachable_shares(self.policy.shares, self._unrouted)
         return replace(self.policy, probed=False, awaits_host=False, behind=behind, shares=shares)
 
-    def rules(self, text: object, wall: int) -> RulesReport:
+    def rules(self, text: str, wall: int) -> RulesReport:
         """The report on the rules of a mesh. Raises `LocalError`."""
-        return RulesReport(self.find(str(text or "")), {view.id: view.name for view in self.meshes.values()}, wall)
+        return RulesReport(self.find(text), {view.id: view.name for view in self.meshes.values()}, wall)
 
-    def plan(self, text: str, without: object, wall: int) -> dict[str, Any]:
+    def plan(self, text: str, without: Collection[str], wall: int) -> InterfacePlan:
         """The configuration of a mesh's interface, and what would change, now or if some nodes were gone. Raises
         `LocalError`."""
         view, gone = self.find(text), self._find_other_nodes(without)
         routes = view.routes
         if gone:
             routes = forecast(self.node, self._effective_policy(), self.meshes, gone, wall).routes.get(view.id)
-        return {**describe(view), "changes": changes(view, self.node, routes, gone, self._keepalive)}
+        return describe(view, changes(view, self.node, routes, gone, self._keepalive))
 
-    def _find_other_nodes(self, names: object) -> frozenset[NodeKey]:
+    def _find_other_nodes(self, names: Collection[str]) -> frozenset[NodeKey]:
         """The other members with these names or ids, in any mesh. Raises `LocalError`."""
-        if names is None:
-            return frozenset()
-        if not isinstance(names, list):
-            raise LocalError("bad-argument", "`without` is not a list of nodes", "give names or ids")
-        found = {find_memberships(self.meshes, str(text))[0][1] for text in names}
+        found = {find_memberships(self.meshes, text)[0][1] for text in names}
         if self.node in found:
             raise LocalError("bad-argument", "this is the node itself", "name other nodes")
         return frozenset(found)
 
-    def status(self, text: str | None, now: float) -> dict[str, Any]:
+    def status(self, text: str | None, now: float) -> Status:
         views = self.matching(text or "")
         problems, notes = self._problems_and_notes(views, now)
         only_long = long_names(clashes_of_others(self._short_names_in_force, self._name))
-        return {
+        status: Status = {
             "version": __version__,
             "node": node_id(self.node),
             "name": self._name,
             "healthy": not problems,
             "uptime": round(now - self._started, 1),
-            "problems": [asdict(problem) for problem in problems],
-            **({"notes": [asdict(note) for note in notes]} if notes else {}),
+            "problems": list(map(problem_row, problems)),
+            "notes": list(map(problem_row, notes)),
             "meshes": [mesh_row(view, self.node) for view in views],
-            "actors": [asdict(actor) for actor in self._supervised.actors],
+            "actors": [
+                ActorRow(name=each.name, state=each.state, restarts=each.restarts, last_error=each.last_error)
+                for each in self._supervised.actors
+            ],
             "gossip": _gossip_status(self._gossip_port, self._gossip_counters),
-            **({"names": _dns_status(self._dns)} if self._dns is not None else {}),
-            **({"long_names": only_long} if only_long else {}),
-            **({"uplink": {"reached": self._uplink.reached}} if self._uplink is not None else {}),
-            **({"metrics": self._metrics_served.endpoint} if self._metrics_served is not None else {}),
+            "long_names": only_long,
         }
+        if self._dns is not None:
+            status["names"] = _dns_status(self._dns)
+        if self._uplink is not None:
+            status["uplink"] = {"reached": self._uplink.reached}
+        if self._metrics_served is not None:
+            status["metrics"] = self._metrics_served.endpoint
+        return status
 
     @property
     def _short_names_in_force(self) -> m.ShortNamesDecided | None:
@@ -239,22 +245,10 @@ class Dashboard:
         return metrics_page(Readings(self.node, status, views, self._counters, self._gossip_counters, queues, process))
 
 
-def _checked_states(states: object) -> Collection[str]:
-    if states is None:
-        return STATES
-    hint = f"use one of {', '.join(STATES)}"
-    if not isinstance(states, list) or not states:
-        raise LocalError("bad-argument", "`state` is not a list of states", hint)
-    for state in states:
-        if state not in STATES:
-            raise LocalError("bad-argument", f"{str(state)[:40]!r} is not the state of a member", hint)
-    return states
-
-
-def _gossip_status(port: int, counters: Mapping[str, int]) -> dict[str, Any]:
+def _gossip_status(port: int, counters: Mapping[str, int]) -> GossipStatus:
     dropped = {name.removeprefix("dropped-"): n for name, n in counters.items() if n and name.startswith("dropped-")}
     return {"port": port, "connections": counters.get("connections", 0), "dropped": dropped}
 
 
-def _dns_status(dns: m.NamesServed) -> dict[str, Any]:
+def _dns_status(dns: m.NamesServed) -> DnsStatus:
     return {"served": list(dns.endpoints), "zones": list(dns.zones), "queries": dns.asked, "dropped": dns.dropped}

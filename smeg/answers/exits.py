@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from typing import Any
 
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.withheld import withheld_in
+from smeg.commands.exits import ExitList, ExitRow, WithheldExit
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
@@ -19,11 +19,7 @@ from smeg.routing.advertisement_labels import advertised
 Chains = Mapping[NodeKey, ExitChain]
 
 
-def exits(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> dict[str, Any]:
-    """`uses` and `offers` say what this node is set to do, and `uses_exits` has the ids of the exits that it may use.
-    In a row, `uses` has those to which that exit may pass its traffic on, and `ipv4` says whether it carries IPv4, too.
-    `withheld` has the members that are set to be an exit, but cannot be one at the moment. `may_offer` says whether
-    this node's certificate allows it to be an exit in a mesh."""
+def exits(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> ExitList:
     chains = {view.id: _chains(view) for view in views}
     return {
         "uses": policy.uses_exit,
@@ -46,19 +42,18 @@ def _chains(view: MeshView) -> Chains:
     return {key: chain_of(annexes[key]) for key in sorted(keys)}
 
 
-def _exits(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[dict[str, Any]]:
+def _exits(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow]:
     used = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}
     for key in chains:
         if key != own and _advertises(view, key):
             has_ipv4 = ipv4.LABEL in view.member_annexes[key]
-            yield {**view.advertiser(key), "used": key in used, "ipv4": has_ipv4, "uses": _used_by(key, chains)}
+            yield {**view.advertiser(key, own), "used": key in used, "ipv4": has_ipv4, "uses": _used_by(key, chains)}
 
 
-def _withheld(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[dict[str, Any]]:
+def _withheld(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[WithheldExit]:
     for each in withheld_in(view):
         if each.prefix == DEFAULT:
-            member = view.advertiser(each.node) | ({"state": "self"} if each.node == own else {})
-            yield {**member, "reason": each.reason, "uses": _used_by(each.node, chains)}
+            yield {**view.advertiser(each.node, own), "reason": each.reason, "uses": _used_by(each.node, chains)}
 
 
 def _used_by(key: NodeKey, chains: Chains) -> list[str]:

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from ipaddress import IPv6Network
-from typing import Any
 
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
 from smeg.answers.problems import Problems
+from smeg.commands.node import EventRow, Events
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
@@ -89,7 +89,7 @@ class Journal:
         self._events.extend((wall, event) for event in events)
         self._next += len(events)
 
-    def since(self, run: str, number: int | None, last: int, mesh: str) -> dict[str, Any]:
+    def since(self, run: str, number: int | None, last: int, mesh: str) -> Events:
         """The events from `number` on, in the mesh of this name, or in all if it is empty. If `run` is an earlier one,
         all events are returned. If `number` is None, the `last` events are."""
         first = self._next - len(self._events)
@@ -100,7 +100,16 @@ class Journal:
         else:
             start = 1
         rows = [
-            {"number": number, "time": wall, **asdict(event)}
+            EventRow(
+                number=number,
+                time=wall,
+                kind=event.kind,
+                mesh=event.mesh,
+                node=event.node,
+                name=event.name,
+                text=event.text,
+                code=event.code,
+            )
             for number, (wall, event) in enumerate(self._events, first)
             if number >= start and (not mesh or event.mesh in ("", mesh))
         ]

@@ -1,18 +1,17 @@
-"""The rows of `members` and `list-meshes`.
-
-A new field of `members` also needs a column in `smeg/cli/members.py` and a description in `smeg/api/members.py`. For
-`list-meshes`, these are in `smeg/cli/meshes.py` and `smeg/api/models.py`.
-"""
+"""The rows of `members` and `list-meshes`. Their fields are declared in `smeg/commands/`."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from functools import lru_cache
-from ipaddress import IPv6Network
-from typing import Any
+from ipaddress import IPv4Address, IPv6Network
+from typing import Literal
 
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
+from smeg.commands.members import DeviceRow, MemberRights, MemberRow, MemberState, OtherAddresses, Traffic
+from smeg.commands.meshes import MeshRow
+from smeg.commands.values import NodeName
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import Grant, Role
 from smeg.documents.keys import NodeKey, wireguard_text
@@ -24,7 +23,7 @@ from smeg.model.shares import member_addresses
 from smeg.model.tags import tags_of_members
 
 
-def mesh_row(view: MeshView, own: NodeKey) -> dict[str, Any]:
+def mesh_row(view: MeshView, own: NodeKey) -> MeshRow:
     """A mesh, and this node's part in it."""
     member, leader = view.table.get(own), view.leader
     return {
@@ -35,7 +34,7 @@ def mesh_row(view: MeshView, own: NodeKey) -> dict[str, Any]:
         "address": view.address,
         "role": member.role.value if member is not None else "",
         "role_reason": _role_reason(view, member, own) if member is not None else "",
-        "via": _relays(view, member)["via"] if member is not None else [],
+        "via": _relays(view, member)[0] if member is not None else [],
         "members": len(view.table),
         "alive": view.alive_count,
         "leader": node_id(leader) if leader is not None else None,
@@ -45,14 +44,15 @@ def mesh_row(view: MeshView, own: NodeKey) -> dict[str, Any]:
     }
 
 
-def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: float, wall: int) -> list[dict[str, Any]]:
+def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: float, wall: int) -> list[MemberRow]:
     """The members in one of these states."""
     paths = PathReport(view, own, now, wall)
     tags = tags_of_members(view.table, view.admin_documents) if view.authority is not None else {}
     ipv4 = member_addresses(view.ipv4, view.table, view.member_annexes) if view.annexes is not None else {}
 
-    def row(member: Member, state: str) -> dict[str, Any]:
+    def row(member: Member, state: MemberState) -> MemberRow:
         key, certified = member.key, member.certified
+        via, warm = _relays(view, member)
         return {
             "node": node_id(key),
             "name": member.record.name,
@@ -64,24 +64,23 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
             "leader": key == view.leader,
             "self": key == own,
             "wireguard": wireguard_text(certified.wireguard),
-            **_relays(view, member),
+            "via": via,
+            "warm": warm,
             "endpoints": [str(endpoint) for endpoint in member.record.wireguard],
-            **({"found_at": str(view.found_at[certified.curve])} if certified.curve in view.found_at else {}),
             "protocol": member.record.protocol,
             "admitted_by": view.node_reference(certified.countersigner) if certified.countersigner else None,
             "expires": certified.expires,
             "rights": _rights(certified.grant),
             **_traffic(view.handshakes.get(certified.wireguard)),
             **paths.fields(key),
-            **({"tags": sorted(tags[key])} if key in tags else {}),
-            **({"ipv4": str(ipv4[key])} if key in ipv4 else {}),
-            **_former_address(view, member, wall),
+            "tags": sorted(tags.get(key, ())),
+            **_other_addresses(view, member, ipv4.get(key), wall),
         }
 
     return [row(member, state) for member, state in view.member_states() if state in states]
 
 
-def static_client_rows(view: MeshView, own: NodeKey, wall: int) -> list[dict[str, Any]]:
+def static_client_rows(view: MeshView, own: NodeKey, wall: int) -> list[DeviceRow]:
     """The static clients, which run no daemon."""
     return [
         {
@@ -97,7 +96,9 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int) -> list[dict[str
     ]
 
 
-def _static_client_state(view: MeshView, own: NodeKey, peer: NodeKey, wireguard: bytes) -> str:
+def _static_client_state(
+    view: MeshView, own: NodeKey, peer: NodeKey, wireguard: bytes
+) -> Literal[MemberState, "never-connected"]:
     """Only the peer that serves a static client knows whether it has ever connected."""
     state, handshake = view.state_of(peer), view.handshakes.get(wireguard)
     if state != "alive" or (handshake is not None and handshake.age is not None):
@@ -105,7 +106,7 @@ def _static_client_state(view: MeshView, own: NodeKey, peer: NodeKey, wireguard:
     return "never-connected" if peer == own else "unknown"
 
 
-def _rights(grant: Grant) -> dict[str, Any]:
+def _rights(grant: Grant) -> MemberRights:
     return {"role": grant.role.value, "prefixes": list(map(_prefix_text, grant.prefixes)), "exit": grant.exit}
 
 
@@ -118,27 +119,27 @@ def _role_reason(view: MeshView, member: Member, own: NodeKey) -> str:
     return role_reason(member) or (view.role_reason if member.key == own else "")
 
 
-def _relays(view: MeshView, member: Member) -> dict[str, Any]:
-    """For a client, `via` is its relay followed by the peers with a direct tunnel, and `warm` is its standby relay."""
+def _relays(view: MeshView, member: Member) -> tuple[list[NodeName], NodeName | None]:
+    """For a client: its relay followed by the peers with a direct tunnel, and its standby relay."""
     is_client = member.key in view.table and member.role is Role.CLIENT
     relays = view.relays.of(member) if is_client else None
     if relays is None:
-        return {"via": [], "warm": None}
-    return {
-        "via": [view.node_reference(key) for key in (relays.relay, *sorted(relays.direct))],
-        "warm": view.node_reference(relays.spare) if relays.spare is not None else None,
-    }
+        return [], None
+    via = [view.node_reference(key) for key in (relays.relay, *sorted(relays.direct))]
+    return via, view.node_reference(relays.spare) if relays.spare is not None else None
 
 
-def _former_address(view: MeshView, member: Member, wall: int) -> dict[str, Any]:
-    """The address that a member had before it replaced its WireGuard key, while that address still works."""
-    former = member.certified.former
-    if former is None or former.until <= wall:
-        return {}
-    return {"former_address": str(overlay_address(view.id, former.wireguard)), "former_until": former.until}
+def _other_addresses(view: MeshView, member: Member, ipv4: IPv4Address | None, wall: int) -> OtherAddresses:
+    found: OtherAddresses = {} if ipv4 is None else {"ipv4": str(ipv4)}
+    if member.certified.curve in view.found_at:
+        found["found_at"] = str(view.found_at[member.certified.curve])
+    if (former := member.certified.former) is not None and former.until > wall:
+        found["former_address"] = str(overlay_address(view.id, former.wireguard))
+        found["former_until"] = former.until
+    return found
 
 
-def _traffic(handshake: PeerStats | None) -> dict[str, Any]:
+def _traffic(handshake: PeerStats | None) -> Traffic:
     if handshake is None:
         return {"handshake_age": None, "received": 0, "sent": 0}
     return {"handshake_age": handshake.age, "received": handshake.received, "sent": handshake.sent}

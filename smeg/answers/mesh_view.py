@@ -13,6 +13,9 @@ from typing import TypeVar
 
 from smeg import messages as m
 from smeg.answers.path_history import PathHistory
+from smeg.commands.exits import Advertiser
+from smeg.commands.members import MemberState
+from smeg.commands.values import MeshName, NodeName
 from smeg.core import Message
 from smeg.device.relays import Relays
 from smeg.dns_labels import label_or_text
@@ -226,7 +229,7 @@ class MeshView:
         """The relays of the clients, as the interface uses them."""
         return Relays(self.table, self.pruned, self.down)
 
-    def state_of(self, key: NodeKey) -> str:
+    def state_of(self, key: NodeKey) -> MemberState:
         """The state of a member: `alive`, `unknown`, `daemon-down` or `pruned`."""
         if key in self.pruned:
             return "pruned"
@@ -239,7 +242,7 @@ class MeshView:
         """The number of members in the state `alive`."""
         return len(self.table) - len(self.pruned | self.down) if self.has_contact else int(self.is_member)
 
-    def member_states(self) -> Iterator[tuple[Member, str]]:
+    def member_states(self) -> Iterator[tuple[Member, MemberState]]:
         """Each member with its state, including the quarantined ones."""
         for member in self.table.values():
             yield member, self.state_of(member.key)
@@ -272,18 +275,18 @@ class MeshView:
         return static_clients(self.id, self.table, self.member_annexes, wall)
 
     @property
-    def reference(self) -> dict[str, str]:
+    def reference(self) -> MeshName:
         """The fields by which an answer refers to this mesh."""
         return {"name": self.name, "id": self.id}
 
-    def node_reference(self, key: NodeKey) -> dict[str, str]:
+    def node_reference(self, key: NodeKey) -> NodeName:
         """The fields by which an answer refers to a node."""
         return {"node": node_id(key), "name": self.display_name(key)}
 
-    def advertiser(self, key: NodeKey) -> dict[str, str]:
+    def advertiser(self, key: NodeKey, own: NodeKey) -> Advertiser:
         """The fields about a member that is an exit or shares a network. If only its daemon is down, it still forwards
         packets, so it counts as alive."""
-        state = self.state_of(key)
+        state = "self" if key == own else self.state_of(key)
         return {**self.node_reference(key), "mesh": self.name, "state": "alive" if state == "daemon-down" else state}
 
     def display_name(self, key: NodeKey) -> str:

@@ -16,7 +16,6 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
 
 from smeg import __version__
 from smeg import messages as m
@@ -24,6 +23,7 @@ from smeg.answers.exposition import Family, Histogram, Samples, exposition
 from smeg.answers.journal import Event
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
+from smeg.commands.node import Status
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.model.device import KINDS, PeerStats
@@ -132,7 +132,7 @@ class Readings:
     """Everything from which one page of metrics is made."""
 
     node: NodeKey
-    status: Mapping[str, Any]
+    status: Status
     """The answer to `status`."""
     views: Collection[MeshView]
     counters: EventCounters

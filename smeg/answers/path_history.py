@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from smeg import messages as m
+from smeg.commands.members import PathKind
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -21,7 +22,7 @@ MAX_ENDPOINTS = 16
 class Path:
     """The path that packets take to a member."""
 
-    kind: str
+    kind: PathKind
     """`self`, `direct`, `relay`, `tcp` or `none`."""
     next_hop: NodeKey | None
     """The neighbour to which the packets are sent: the member itself or a relay. None if they are not sent at all,

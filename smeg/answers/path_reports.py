@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from typing import Any
 
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_history import Path
+from smeg.commands.members import PathFields, PathKind
+from smeg.commands.routes import AttemptRow
 from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.core import Message
 from smeg.device.derived_paths import DerivedPaths
@@ -22,7 +23,7 @@ from smeg.documents.keys import NodeKey
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import PeerStats
 
-KINDS = ("direct", "relay", "tcp", "none")
+KINDS: tuple[PathKind, ...] = ("direct", "relay", "tcp", "none")
 STARTING_FOR = 10
 """Seconds after a start in which a missing handshake is no sign of a fault. Other hosts may be booting, too."""
 
@@ -81,16 +82,16 @@ class PathReport:
         """The path to a member and the reason for it, for the log."""
         path = self.path(member)
         reason = self.reason(member, path)
-        text = path.kind
+        text: str = path.kind
         if path.kind == "relay" and path.next_hop is not None:
             text += f" {self._view.display_name(path.next_hop)}"
         return f"{text}: {reason}" if reason else text
 
-    def fields(self, member: NodeKey) -> dict[str, Any]:
+    def fields(self, member: NodeKey) -> PathFields:
         """The path to a member, its age and the reason for it, and its quality while it is in use."""
         path, view = self.path(member), self._view
         reason = self.reason(member, path)
-        fields: dict[str, Any] = {"path": path.kind}
+        fields: PathFields = {"path": path.kind, "tried": []}
         if path.kind == "relay" and path.next_hop is not None:
             fields["relay"] = view.display_name(path.next_hop)
         if reason:
@@ -107,19 +108,22 @@ class PathReport:
             fields["loss"] = round(quality.lost, 3)
             fields["packet_size"] = quality.size
         if path.kind in ("direct", "tcp") or (path.kind == "relay" and self._has_tunnel(member)):
-            fields |= self._preshared(member)
+            self._add_preshared(member, fields)
         return fields
 
-    def _preshared(self, member: NodeKey) -> dict[str, Any]:
-        """Whether the tunnel with a member has a preshared key, and its age in seconds, or the reason why there is
-        none."""
+    def _add_preshared(self, member: NodeKey, fields: PathFields) -> None:
+        """Add whether the tunnel with a member has a preshared key, and its age or the reason why there is none."""
         keys = self._view.preshared
         key = keys.tunnels.get(member)
         if key is None or key.no_key_reason is not None:
             reason = key.no_key_reason if key is not None else keys.no_key_reason
-            return {"preshared_key": "none", **({"preshared_key_reason": reason.value} if reason is not None else {})}
-        age = {} if key.since is None else {"preshared_key_age": round(max(0.0, self._now - key.since))}
-        return {"preshared_key": "used" if key.used else "agreed", **age}
+            fields["preshared_key"] = "none"
+            if reason is not None:
+                fields["preshared_key_reason"] = reason.value
+            return
+        fields["preshared_key"] = "used" if key.used else "agreed"
+        if key.since is not None:
+            fields["preshared_key_age"] = round(max(0.0, self._now - key.since))
 
     def count_by_kind(self) -> dict[str, int]:
         """The number of living members for each kind of path."""
@@ -182,10 +186,10 @@ class PathReport:
         failed = any(attempt.at >= since for attempt in tried)
         return f"{reason}, and an attempt at a direct tunnel failed" if failed else reason
 
-    def endpoints(self, key: NodeKey) -> list[dict[str, Any]]:
+    def endpoints(self, key: NodeKey) -> list[AttemptRow]:
         """The endpoints of a member, with the result of the last attempt at each: by WireGuard, and by gossip."""
         view, member = self._view, self._view.table[key]
-        rows: list[dict[str, Any]] = []
+        rows: list[AttemptRow] = []
 
         def add(endpoint: Endpoint, protocol: str, result: str, age: float | None) -> None:
             rows.append({"endpoint": str(endpoint), "by": protocol, "result": result, "age": age})

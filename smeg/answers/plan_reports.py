@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
 
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
+from smeg.commands.routes import InterfacePlan, OperationRow
 from smeg.device.desired_state import View, desired_state
 from smeg.device.plan import difference
 from smeg.documents.addresses import overlay_prefix
@@ -29,10 +29,10 @@ from smeg.model.device import (
 from smeg.model.ipv4 import plain
 
 
-def describe(view: MeshView) -> dict[str, Any]:
+def describe(view: MeshView, operations: list[OperationRow]) -> InterfacePlan:
     """The interface as `wg showconf` shows it, with the names of the members. Raises `LocalError`."""
     plan, names, routes = _applied(view), _names(view), view.routes
-    return {
+    described: InterfacePlan = {
         "mesh": view.reference,
         "interface": view.interface,
         "public_key": wireguard_text(plan.public_key),
@@ -40,7 +40,6 @@ def describe(view: MeshView) -> dict[str, Any]:
         "mtu": plan.mtu,
         "addresses": [str(address) for address in plan.addresses],
         "routes": [str(route) for route in (*plan.routes, *plan.unmarked_routes)],
-        **({"ipv4": str(routes.address.network)} if routes is not None and routes.address is not None else {}),
         "own_routes": [str(route) for route in plan.own_routes],
         "peers": [
             {
@@ -52,12 +51,16 @@ def describe(view: MeshView) -> dict[str, Any]:
             }
             for key, peer in sorted(plan.peers.items(), key=lambda item: (names.get(item[0], ""), item[0]))
         ],
+        "changes": operations,
     }
+    if routes is not None and routes.address is not None:
+        described["ipv4"] = str(routes.address.network)
+    return described
 
 
 def changes(
     view: MeshView, own: NodeKey, routes: m.RoutesChanged | None, without: frozenset[NodeKey], keepalive: int
-) -> list[dict[str, Any]]:
+) -> list[OperationRow]:
     """The operations that these routes would cause on the interface, if the nodes in `without` were gone. Raises
     `LocalError`."""
     applied = _applied(view)
@@ -104,7 +107,7 @@ def _names(view: MeshView) -> dict[bytes, str]:
     }
 
 
-def _operation_row(operation: Operation, applied: DeviceState, names: Mapping[bytes, str]) -> dict[str, Any]:
+def _operation_row(operation: Operation, applied: DeviceState, names: Mapping[bytes, str]) -> OperationRow:
     """One operation: its kind, its subject, and the prefixes that are gained and lost."""
     match operation:
         case SetInterface(listen_port, mtu):
@@ -131,5 +134,5 @@ def _operation_row(operation: Operation, applied: DeviceState, names: Mapping[by
 
 def _change(
     operation: str, subject: str, gains: list[str] | None = None, loses: list[str] | None = None
-) -> dict[str, Any]:
+) -> OperationRow:
     return {"operation": operation, "subject": subject, "gains": gains or [], "loses": loses or []}

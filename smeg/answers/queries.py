@@ -1,19 +1,21 @@
 """The commands that the Control actor answers from its dashboard, without asking another actor.
 
-A new one needs an entry in `QUERIES`. Users with read-only access to the control socket may send it if it is also in
-`VIEWING` of `smeg/requests.py`. Every answer may raise `LocalError`, which becomes the error of the command.
+Each function may raise `LocalError`, which becomes the error of the command.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
 from smeg.answers.convergence import convergence
 from smeg.answers.dashboard import Dashboard
-from smeg.answers.exits import exits
+from smeg.answers.exits import exits as exits_answer
 from smeg.answers.shares import shares_answer
+from smeg.commands import exits, members, meshes, node, routes, rules, shares
+from smeg.commands.declaration import A, Command, R
+from smeg.commands.values import InAnyMesh, InMesh, Nothing
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
 from smeg.rules.reading import INTERNET
@@ -21,50 +23,112 @@ from smeg.rules.reading import INTERNET
 
 @dataclass(frozen=True, slots=True)
 class Query:
-    arguments: Mapping[str, Any]
+    board: Dashboard
     now: float
     """In monotonic seconds."""
     wall: int
     """In seconds since 1970."""
 
-    def get(self, name: str) -> object:
-        return self.arguments.get(name)
 
-    def text(self, name: str) -> str:
-        """An argument as text. Empty if it is missing."""
-        return str(self.arguments.get(name) or "")
-
-    @property
-    def mesh(self) -> str:
-        return self.text("mesh")
+Function = Callable[[Query, A], R]
+QUERIES: dict[Command[Any, Any], Function[Any, Any]] = {}
 
 
-def _why(board: Dashboard, query: Query) -> dict[str, Any]:
-    """With a source or a port, the question is about the rules. Otherwise it is about the path."""
-    if "source" in query.arguments or "port" in query.arguments:
-        return _is_allowed(board, query)
-    return board.why(query.text("destination"), query.wall, query.now)
+def answers(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R]]:
+    """Marks the function that answers a command. It gets the checked arguments."""
+
+    def register(function: Function[A, R]) -> Function[A, R]:
+        QUERIES[command] = function
+        return function
+
+    return register
 
 
-def _is_allowed(board: Dashboard, query: Query) -> dict[str, Any]:
+@answers(node.STATUS)
+def _status(query: Query, arguments: InAnyMesh) -> node.Status:
+    return query.board.status(arguments.get("mesh"), query.now)
+
+
+@answers(node.EVENTS)
+def _events(query: Query, arguments: node.Watching) -> node.Events:
+    return query.board.events(
+        arguments.get("mesh"), arguments.get("run"), arguments.get("since"), arguments.get("last")
+    )
+
+
+@answers(meshes.LIST_MESHES)
+def _list_meshes(query: Query, arguments: Nothing) -> meshes.MeshList:
+    return query.board.list_meshes()
+
+
+@answers(meshes.CONVERGE)
+def _converge(query: Query, arguments: InMesh) -> meshes.Convergence:
+    return convergence(query.board.find(arguments["mesh"]), query.board.node)
+
+
+@answers(members.MEMBERS)
+def _members(query: Query, arguments: members.ChoosingMembers) -> members.MemberList:
+    return query.board.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
+
+
+@answers(exits.EXITS)
+def _exits(query: Query, arguments: Nothing) -> exits.ExitList:
+    return exits_answer(query.board.meshes.values(), query.board.node, query.board.policy)
+
+
+@answers(shares.SHARES)
+def _shares(query: Query, arguments: shares.AboutNetworks) -> shares.ShareList:
+    board = query.board
+    return shares_answer(board.meshes.values(), board.node, board.policy, arguments.get("networks", ()))
+
+
+@answers(routes.ROUTES)
+def _routes(query: Query, arguments: InAnyMesh) -> routes.RouteList:
+    mesh = arguments.get("mesh")
+    return query.board.route_reports(query.wall).routes(query.board.find(mesh) if mesh else None)
+
+
+@answers(routes.PLAN)
+def _plan(query: Query, arguments: routes.Planning) -> routes.InterfacePlan:
+    return query.board.plan(arguments["mesh"], arguments.get("without", ()), query.wall)
+
+
+@answers(routes.WHY)
+def _why(query: Query, arguments: routes.Tracing) -> routes.Trace:
+    return query.board.why(arguments["destination"], query.wall, query.now)
+
+
+@answers(rules.RULES)
+def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
+    return query.board.rules(arguments["mesh"], query.wall).show()
+
+
+@answers(rules.RULES_CHECK)
+def _check_rules(query: Query, arguments: rules.RulesText) -> rules.CheckedRules:
+    return query.board.rules(arguments["mesh"], query.wall).check(arguments["text"])
+
+
+@answers(rules.ALLOWED)
+def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     """Whether the rules let one member reach another. The first mesh that knows both names answers. Each address of a
     bridge is judged by its own mesh, also if the source is in another one."""
-    source = query.text("source") or node_id(board.node)
+    board = query.board
+    source = arguments.get("source") or node_id(board.node)
     reports = [board.rules(view.id, query.wall) for view in sorted(board.meshes.values(), key=lambda view: view.name)]
     failures = [LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")]
 
-    def answers(source: str) -> Iterator[dict[str, Any]]:
+    def verdicts(source: str) -> Iterator[rules.Allowed]:
         for report in reports:
             try:
-                yield report.why(source, query.text("destination"), query.text("port"))
+                yield report.why(source, arguments["destination"], arguments.get("port") or "")
             except LocalError as error:
                 failures.append(error)
 
-    found = list(answers(source))
+    found = list(verdicts(source))
     failure = failures[-1]
     if len(reports) > 1 and (address := next(filter(None, (each.address_of(source) for each in reports)), "")):
         answered = {each["mesh"] for each in found}
-        found += ({**each, "from": source} for each in answers(address) if each["mesh"] not in answered)
+        found += (each | {"from": source} for each in verdicts(address) if each["mesh"] not in answered)
     if not found:
         raise failure
     first, *others = found
@@ -75,39 +139,13 @@ def _is_allowed(board: Dashboard, query: Query) -> dict[str, Any]:
     return first
 
 
-def _routes(board: Dashboard, query: Query) -> dict[str, Any]:
-    return board.route_reports(query.wall).routes(board.find(query.mesh) if query.mesh else None)
-
-
-QUERIES: Mapping[str, Callable[[Dashboard, Query], dict[str, Any]]] = {
-    "converge": lambda board, query: convergence(board.find(query.mesh), board.node),
-    "events": lambda board, query: board.events(query.mesh, query.get("run"), query.get("since"), query.get("last")),
-    "exits": lambda board, query: exits(board.meshes.values(), board.node, board.policy),
-    "list-meshes": lambda board, query: board.list_meshes(),
-    "members": lambda board, query: board.members(query.mesh, query.get("state"), query.wall, query.now),
-    "plan": lambda board, query: board.plan(query.mesh, query.get("without"), query.wall),
-    "routes": _routes,
-    "rules": lambda board, query: board.rules(query.mesh, query.wall).show(),
-    "rules-check": lambda board, query: board.rules(query.mesh, query.wall).check(query.text("text")),
-    "shares": lambda board, query: shares_answer(
-        board.meshes.values(), board.node, board.policy, query.get("networks")
-    ),
-    "status": lambda board, query: board.status(query.mesh, query.now),
-    "why": _why,
-}
-NEED_MEMBERS = frozenset({*QUERIES, "rules-apply"} - {"events", "list-meshes", "status"})
-"""After a start, these commands wait until the members have been loaded."""
-NEED_INTERFACE = frozenset({"list-meshes", "plan"})
-"""When a mesh has just started, these commands wait for the first report of its interface."""
-
-
-def is_early(board: Dashboard, command: str, query: Query) -> bool:
+def is_early(board: Dashboard, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command should wait for snapshots that are about to arrive. Raises `LocalError`."""
-    if command in NEED_INTERFACE and any(view.awaits_snapshots for view in board.matching(query.mesh)):
+    if "interface" in command.needs and any(view.awaits_snapshots for view in board.matching(mesh)):
         return True
-    return lacks_members(board, command, query)
+    return lacks_members(board, command, mesh)
 
 
-def lacks_members(board: Dashboard, command: str, query: Query) -> bool:
+def lacks_members(board: Dashboard, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command needs members that are still being loaded. Raises `LocalError`."""
-    return command in NEED_MEMBERS and any(view.is_loading for view in board.matching(query.mesh))
+    return "members" in command.needs and any(view.is_loading for view in board.matching(mesh))

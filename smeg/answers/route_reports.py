@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv6Network
-from typing import Any
 
 from smeg.answers.forecast import Forecast
 from smeg.answers.mesh_view import SHORT_ID_LENGTH, MeshView
+from smeg.commands.routes import OfferRow, RouteList, RouteRow
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
@@ -33,7 +33,7 @@ class RouteReports:
     _routes_by_prefix: dict[str, dict[IPv6Network, list[Route]]] = field(default_factory=dict)
     """The routes that lead to each advertised prefix, by mesh id and prefix."""
 
-    def routes(self, only: MeshView | None) -> dict[str, Any]:
+    def routes(self, only: MeshView | None) -> RouteList:
         """A row for each route that members advertise, and for each prefix that this node advertises itself."""
         views = [only] if only is not None else list(self.views.values())
         rows = [self._own_mesh_row(view) for view in views]
@@ -49,7 +49,7 @@ class RouteReports:
         ]
         return {"routes": rows, "offers": advertisements}
 
-    def _own_mesh_row(self, view: MeshView) -> dict[str, Any]:
+    def _own_mesh_row(self, view: MeshView) -> RouteRow:
         return {
             "mesh": view.name,
             "prefix": str(overlay_prefix(view.id)),
@@ -64,7 +64,7 @@ class RouteReports:
 
     def _candidate_row(
         self, prefix: IPv6Network, candidate: CandidateRoute, candidates: list[CandidateRoute]
-    ) -> dict[str, Any]:
+    ) -> RouteRow:
         view = self.views[candidate.mesh]
         parts = [route.prefix for route in self._chosen(view, prefix) if route.via == candidate.via]
         state, rule = self.state_and_rule(candidate, candidates, bool(parts))
@@ -96,7 +96,7 @@ class RouteReports:
         method = "rendezvous hashing spreads the nodes" if candidate.is_exit else "hashing spreads the addresses"
         return ("chosen" if is_used else "standby"), f"one of {len(equal)} equally short routes; {method} over them"
 
-    def _advertisement_rows(self, view: MeshView) -> Iterable[dict[str, Any]]:
+    def _advertisement_rows(self, view: MeshView) -> Iterable[OfferRow]:
         assert view.advertisements is not None
         for prefix, advertisement in sorted(view.advertisements.advertisements.items()):
             meshes = [self.mesh_name(hop) for hop in reversed(advertisement.routes[0].hops) if hop.mesh]

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from functools import reduce
 from operator import or_
-from typing import Any
 
 from smeg.answers.allowed import Question, hosts_called
 from smeg.answers.mesh_view import MeshView
+from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRules, RulesInForce, RulesMistake
 from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting
 from smeg.model.enforced_rules import SETTING, read_body
@@ -48,7 +48,7 @@ class RulesReport:
         view = self._view
         return known_entities(view.id, view.table, view.member_annexes, view.admin_documents, self._wall)
 
-    def show(self) -> dict[str, Any]:
+    def show(self) -> RulesInForce:
         """The rules, and which members enforce them."""
         signed, present = rules_of(self._current), self._current
         entities = self._entities()
@@ -81,7 +81,7 @@ class RulesReport:
             if found := [each for each in unproven if each.kind is kind]:
                 yield f"the source address does not prove that a packet is from {in_words(found, 'or')}: {words}"
 
-    def _lost_rules(self, lost: Rival) -> dict[str, Any]:
+    def _lost_rules(self, lost: Rival) -> LostRules:
         change = lost.change
         text = rules_of(lost.setting).numbered(change.number).text
         return {"version": change.number, "by": self._signer(change.by), "signed": change.at or None, "text": text}
@@ -102,7 +102,7 @@ class RulesReport:
         ]
         return founders[0] if len(founders) == 1 else "an admin"
 
-    def _enforcement_row(self, key: NodeKey) -> dict[str, Any]:
+    def _enforcement_row(self, key: NodeKey) -> EnforcingMember:
         """Whether a member enforces the newest rules."""
         member, present = self._view.table[key], self._current
         version, problem = read_body(self._view.member_annexes.get(key, {}))
@@ -125,7 +125,7 @@ class RulesReport:
             "problem": problem,
         }
 
-    def check(self, text: str) -> dict[str, Any]:
+    def check(self, text: str) -> CheckedRules:
         """The mistakes in other rules, and the access that members would gain or lose by them."""
         checked = check_proposal(text, self._entities(), self._meshes, rules_of(self._current))
         signed = checked.signed
@@ -145,7 +145,7 @@ class RulesReport:
             "unable": [row for row in map(self._enforcement_row, self._view.table) if row["state"] == "cannot"],
         }
 
-    def why(self, source: str, destination: str, port: str) -> dict[str, Any]:
+    def why(self, source: str, destination: str, port: str) -> Allowed:
         """Whether a member reaches another one, and by which rule. Raises `LocalError`."""
         signed = rules_of(self._current)
         question = Question(signed, self._entities(), self._view.id, {self._view.id: self._view.name, **self._meshes})
@@ -165,5 +165,5 @@ def _gone(signed: SignedRules, entities: Iterable[Entity]) -> list[str]:
     return sorted(name for name in of_hosts if known.isdisjoint(signed.names[name]))
 
 
-def _remarks(remarks: Remarks) -> list[dict[str, Any]]:
+def _remarks(remarks: Remarks) -> list[RulesMistake]:
     return [{"line": line, "message": message} for line, message in remarks]

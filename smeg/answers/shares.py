@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from ipaddress import IPv4Network, IPv6Network
-from typing import Any
 
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.withheld import withheld_in
+from smeg.commands.shares import MeshOfShare, ShareList, ShareRow, WithheldShare
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
@@ -19,13 +19,12 @@ from smeg.model.shares import holders, may_ask_for_ipv4, range_of, shares
 from smeg.routing.advertisement_labels import networks_behind
 
 
-def shares_answer(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, networks: object) -> dict[str, Any]:
-    """For each mesh, the answer says whether all members have IPv4 addresses, whether this node may ask for that, and
-    whether it may share all of `networks`. `exported` says whether `exportRoutes` lets the first of them in.
-    `withheld` has the networks that members are set to share, but cannot at the moment. Raises `LocalError` if one of
-    `networks` is invalid."""
-    wanted = [read_network(str(each)) for each in networks] if isinstance(networks, list) else []
-    meshes = [
+def shares_answer(
+    views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, networks: Collection[str] | None
+) -> ShareList:
+    """Raises `LocalError` if one of `networks` is invalid."""
+    wanted = [read_network(each) for each in networks or ()]
+    meshes: list[MeshOfShare] = [
         {
             **view.reference,
             "prefix": str(overlay_prefix(view.id)),
@@ -38,17 +37,13 @@ def shares_answer(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy
         for view in views
     ]
     rows = [row for view in views for row in _rows(view, own, policy)]
-    withheld = [
-        {"network": str(ipv4.plain(each.prefix)), **_member(view, each.node, own), "reason": each.reason}
+    withheld: list[WithheldShare] = [
+        {"network": str(ipv4.plain(each.prefix)), **view.advertiser(each.node, own), "reason": each.reason}
         for view in views
         for each in withheld_in(view)
         if each.prefix != DEFAULT
     ]
     return {"shares": rows, "withheld": withheld, "meshes": meshes}
-
-
-def _member(view: MeshView, key: NodeKey, own: NodeKey) -> dict[str, str]:
-    return view.advertiser(key) | ({"state": "self"} if key == own else {})
 
 
 def _may_share(view: MeshView, own: NodeKey, networks: Collection[IPv4Network | IPv6Network]) -> bool:
@@ -58,7 +53,7 @@ def _may_share(view: MeshView, own: NodeKey, networks: Collection[IPv4Network | 
     return all(may_advertise(grant, ipv4.read(str(network))) for network in networks)
 
 
-def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[dict[str, Any]]:
+def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRow]:
     """Of an IPv6 network, only its own member knows whether it goes both ways."""
     imports = policy.of(view.id, view.name).imports
     annexes, routes = view.member_annexes, view.routes
@@ -67,18 +62,28 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[dict[st
     found, mesh = shares(view.table, annexes), view.ipv4.network
     ranges = holders(found)
     for key in sorted(annexes.keys() & view.table.keys()):
-        member = _member(view, key, own)
+        member = view.advertiser(key, own)
         for share in found.get(key, ()):
             part = range_of(mesh, share) if ranges.get(share.range) == share.location else None
-            is_used = (share.network, key) in used or (part, key) in used
-            details = {"range": str(part or ""), "site": share.site, "translated": share.translated, "used": is_used}
-            options = {"both_ways": share.both_ways, "declined": key != own and not imports.passes(share.network)}
-            yield {"network": str(share.network), **member, **details, **options}
+            yield {
+                "network": str(share.network),
+                **member,
+                "range": str(part or ""),
+                "site": share.site,
+                "translated": share.translated,
+                "used": (share.network, key) in used or (part, key) in used,
+                "both_ways": share.both_ways,
+                "declined": key != own and not imports.passes(share.network),
+            }
         for prefix in networks_behind(key, annexes[key]):
             if may_advertise(view.table[key].certified.grant, prefix):
-                details = {"range": "", "site": "", "translated": False, "used": (prefix, key) in used}
-                both_ways, declined = (
-                    key == own and prefix in policy.both_ways,
-                    key != own and not imports.passes(prefix),
-                )
-                yield {"network": str(prefix), **member, **details, "both_ways": both_ways, "declined": declined}
+                yield {
+                    "network": str(prefix),
+                    **member,
+                    "range": "",
+                    "site": "",
+                    "translated": False,
+                    "used": (prefix, key) in used,
+                    "both_ways": key == own and prefix in policy.both_ways,
+                    "declined": key != own and not imports.passes(prefix),
+                }

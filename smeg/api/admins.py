@@ -18,7 +18,7 @@ from smeg.api.notations import (
 )
 from smeg.api.responses import json
 from smeg.cli.settings import only_set
-from smeg.local.authority import LIFETIME
+from smeg.limits import LIFETIME
 
 router = APIRouter()
 

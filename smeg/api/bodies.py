@@ -18,7 +18,7 @@ from smeg.api.notations import (
     Truth,
     choice,
 )
-from smeg.documents.certificates import MAX_USES
+from smeg.limits import MAX_USES
 from smeg.model.tags import MAX_TAGS as MOST_TAGS
 from smeg.requests import TOKEN_HOURS
 

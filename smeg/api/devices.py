@@ -19,8 +19,8 @@ from smeg.api.notations import (
 from smeg.api.qr import svg
 from smeg.api.responses import json
 from smeg.cli.exporting import add_static_client
+from smeg.commands.devices import MAX_STATIC_LIFETIME
 from smeg.device.wg_quick import wg_quick
-from smeg.model.static_clients import MAX_STATIC_LIFETIME
 
 router = APIRouter()
 

@@ -17,7 +17,7 @@ from smeg.api.notations import (
 )
 from smeg.api.responses import json
 from smeg.cli.exits import offer_exit, pause_exit, use_exit
-from smeg.model.exits import LONGEST_PAUSE
+from smeg.limits import LONGEST_PAUSE
 
 router = APIRouter()
 

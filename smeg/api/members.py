@@ -21,7 +21,7 @@ from smeg.api.query import evaluate
 from smeg.api.responses import json
 from smeg.cli.queries import MAX_EXPRESSION_CHARACTERS
 from smeg.cli.settings import only_set
-from smeg.model.new_keys import MAX_OVERLAP
+from smeg.limits import MAX_OVERLAP
 
 router = APIRouter()
 State = Literal["alive", "daemon-down", "pruned", "quarantined", "unknown"]

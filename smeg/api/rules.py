@@ -18,7 +18,7 @@ from smeg.api.notations import (
     Truth,
 )
 from smeg.api.responses import json
-from smeg.local.mesh_rules import LONGEST_TRIAL_SECONDS
+from smeg.commands.rules import LONGEST_TRIAL_SECONDS
 from smeg.rules.reading import MAX_TEXT as MAX_TEXT_OF_RULES
 
 router = APIRouter()

@@ -13,6 +13,7 @@ from smeg.cli.program import report
 from smeg.edges.disk.exit_switch import read_switch, write_switch
 from smeg.edges.host_setup.keeper import is_blocked, stop_keeping_in
 from smeg.errors import LocalError
+from smeg.model.exits import ExitSwitch
 
 
 def warn_if_blocked() -> None:
@@ -27,7 +28,7 @@ def stop_using_exit(config_file: Path | None) -> None:
     if os.geteuid() != 0:
         message = "smeg-node is not running, and only root can change this host"
         raise LocalError("needs-root", message, "run this as root")
-    write_switch(state_folder, read_switch(state_folder).after_request({"use": False}))
+    write_switch(state_folder, ExitSwitch(use=False, offer=read_switch(state_folder).offer))
     lift_exit_guard(state_folder)
 
 

@@ -17,11 +17,11 @@ from smeg.documents.exchange_proofs import PROOF_BYTES, proves_keys
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, from_base64, node_key
 from smeg.documents.signing import Document, Fields, Kind, encode, seal
 from smeg.errors import RemoteError
+from smeg.limits import MAX_USES
 
 MAX_SERIAL = 2**53 - 1
 MAX_TIME = 2**40
 """In seconds since 1970. This is a limit for input, and far in the future."""
-MAX_USES = 100_000
 TERM = 365 * 24 * 3600
 """Seconds for which a node's certificate is valid. An admin's daemon renews it after half of this time."""
 EVERYWHERE = (IPv6Network("::/0"),)

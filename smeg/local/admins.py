@@ -10,6 +10,22 @@ from binascii import a2b_base64
 from dataclasses import replace
 from math import inf
 
+from smeg.commands.admins import (
+    ADMIN_ADD,
+    ADMIN_LIST,
+    ADMIN_REMOVE,
+    ROOT_FORGET,
+    ROOT_USE,
+    AdminList,
+    AdminRow,
+    MadeAdmin,
+    OneMember,
+    RemovedAdmin,
+    RemovingAdmin,
+    RootKeyMoved,
+    UsingRoot,
+)
+from smeg.commands.values import InMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_admin_change, seal_admin_removal
@@ -18,8 +34,9 @@ from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
 from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange, SettingPart
 from smeg.errors import LocalError
-from smeg.local.arguments import Arguments, integer_argument
-from smeg.local.authority import LIFETIME, Authority
+from smeg.limits import LIFETIME
+from smeg.local.authority import Authority
+from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
@@ -28,8 +45,10 @@ MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
 """The most documents of a removed admin that can stay valid."""
 
 
-def list_admins(context: MeshContext) -> Change:
-    directory, rows = context.directory, []
+@carries_out(ADMIN_LIST)
+def list_admins(context: MeshContext, arguments: InMesh) -> Change[AdminList]:
+    directory = context.directory
+    rows: list[AdminRow] = []
     for admin in _newest_certificates(directory):
         holder = directory.holder(admin)
         rows.append(
@@ -52,12 +71,13 @@ def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
 # Adding.
 
 
-def add_admin(context: MeshContext, arguments: Arguments) -> Change:
+@carries_out(ADMIN_ADD)
+def add_admin(context: MeshContext, arguments: OneMember) -> Change[MadeAdmin]:
     context.authority.root()  # Raises if the root key is not here.
-    target = context.directory.find_any(str(arguments.get("node", "")))
-    answer = {"admin": target.record.name, "node": node_id(target.key)}
+    target = context.directory.find_any(arguments["node"])
+    answer: MadeAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
     if target.key in context.directory.admin_nodes():
-        return Change(answer={**answer, "already": True})
+        return Change(answer={**answer, "already": True, "changed": False})
     # If the member was an admin before, admin changes have ended its earlier certificates. The new one needs a higher
     # serial.
     changes = ((change, context.verifier.read(change.admin)) for change in context.directory.documents(AdminChange))
@@ -89,17 +109,17 @@ def _appoint(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: 
 # Removing.
 
 
-def remove_admin(context: MeshContext, arguments: Arguments) -> Change:
+@carries_out(ADMIN_REMOVE)
+def remove_admin(context: MeshContext, arguments: RemovingAdmin) -> Change[RemovedAdmin]:
     """Remove an admin, and void what it has signed in the last `undo` seconds."""
-    directory, text = context.directory, str(arguments.get("node", ""))
-    undo = integer_argument(arguments, "undo", default=0, high=LIFETIME, command="admin remove")
+    directory, text = context.directory, arguments["node"]
     admin = _find(directory, text)
     if all(other.key == admin.key for other in directory.admins):
         hint = "make another member an admin first: `smeg-cli admin add`"
         raise LocalError("last-admin", f"{text} is the only admin", hint)
     holder = directory.holder(admin)
-    answer = {"removed": holder.record.name if holder is not None else "", "key": node_id(admin.key)}
-    return Change(documents=_sign_removal(context, admin, undo), answer=answer)
+    name, documents = holder.record.name if holder else "", _sign_removal(context, admin, arguments.get("undo") or 0)
+    return Change(documents=documents, answer={"removed": name, "key": node_id(admin.key), "changed": True})
 
 
 def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
@@ -172,30 +192,36 @@ def _documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes]
 # The root key.
 
 
-def use_root_key(context: MeshContext, arguments: Arguments) -> Change:
-    root, stored = _key_in(arguments), context.saving.stored
+@carries_out(ROOT_USE)
+def use_root_key(context: MeshContext, arguments: UsingRoot) -> Change[RootKeyMoved]:
+    root, stored = _parse_key(arguments["root"]), context.saving.stored
     if node_key(root) != stored.root:
         raise LocalError("wrong-root", f"this is not the root key of {stored.name}", "give the file of that mesh")
     return set_root_key(context, root)
 
 
-def set_root_key(context: MeshContext, root: Secret | None) -> Change:
+@carries_out(ROOT_FORGET)
+def forget_root_key(context: MeshContext, arguments: InMesh) -> Change[RootKeyMoved]:
+    return set_root_key(context, None)
+
+
+def set_root_key(context: MeshContext, root: Secret | None) -> Change[RootKeyMoved]:
     """Save the root key on this node. None deletes it."""
     stored = context.saving.stored
     if root == stored.root_seed:
-        return Change(answer={"mesh": stored.name, "already": True})
+        return Change(answer={"mesh": stored.name, "already": True, "changed": False})
 
     def saved(now: float) -> list[Message]:
         context.authority.set_root_key(root)
         return []
 
-    return Change(files=replace(stored, root_seed=root), answer={"mesh": stored.name}, on_saved=saved)
+    return Change(files=replace(stored, root_seed=root), answer={"mesh": stored.name, "changed": True}, on_saved=saved)
 
 
-def _key_in(arguments: Arguments) -> Secret:
+def _parse_key(text: str) -> Secret:
     try:
         # The argument is the base64 text from the key's file.
-        seed = a2b_base64(str(arguments.get("root", "")), strict_mode=True)
+        seed = a2b_base64(text, strict_mode=True)
     except ValueError:
         seed = b""
     if len(seed) != KEY_BYTES:

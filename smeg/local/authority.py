@@ -13,13 +13,13 @@ from ipaddress import IPv4Network
 
 from smeg import messages as m
 from smeg.clock import check_clock
+from smeg.commands.invitations import TOKEN_HOURS, Inviting
 from smeg.core import Message
 from smeg.dns_labels import LABEL_RULE, did_you_mean
 from smeg.documents.addresses import mesh_id
 from smeg.documents.admin_documents import root_certificate
 from smeg.documents.certificates import (
     EVERYWHERE,
-    MAX_USES,
     TERM,
     AdminCertificate,
     Grant,
@@ -34,13 +34,10 @@ from smeg.documents.signing import MAX_PREFIXES
 from smeg.documents.tokens import MESH_NAME, Contact, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
-from smeg.local.arguments import Arguments, integer_argument
+from smeg.limits import LIFETIME
 from smeg.model import ipv4
 from smeg.model.stored import StoredMesh
-from smeg.requests import TOKEN_HOURS
 
-LIFETIME = 10 * 365 * 24 * 3600
-"""Seconds for which a mesh's first admin certificate is valid, and the longest time for memberships under it."""
 _SEE_HELP = "see `smeg-cli invite --help`"
 ROOT_KEY_ATTEMPTS = 1000
 """Attempts to find a mesh id with a free IPv4 network. There are 256 networks."""
@@ -165,21 +162,15 @@ class Authority:
         assert isinstance(certificate, AdminCertificate)
         return certificate, seed
 
-    def invite(self, arguments: Arguments, contacts: tuple[Contact, ...]) -> tuple[Secret, tuple[bytes, ...]]:
+    def invite(self, arguments: Inviting, contacts: tuple[Contact, ...]) -> tuple[Secret, tuple[bytes, ...]]:
         """Make a token. Returns it with the documents that record it, of which the last is the invitation. Raises
-        `LocalError`.
-
-        `arguments`: uses, expires (seconds), role, prefixes, exit.
-        """
+        `LocalError`."""
         admin, seed = self.admin()
         check_clock(self._wall())
-        uses = integer_argument(arguments, "uses", default=1, low=1, high=MAX_USES, command="invite")
-        lifetime = integer_argument(
-            arguments, "expires", default=TOKEN_HOURS * 3600, low=1, high=LIFETIME, command="invite"
-        )
+        uses, lifetime = arguments.get("uses", 1), arguments.get("expires", TOKEN_HOURS * 3600)
+        role = Role(arguments.get("role", "peer"))
         try:
-            role = Role(arguments.get("role", "peer"))
-            prefixes = tuple(ipv4.read(str(prefix)) for prefix in arguments.get("prefixes") or ())
+            prefixes = tuple(map(ipv4.read, arguments.get("prefixes", ())))
         except ValueError as error:
             raise LocalError("bad-argument", f"cannot create the invitation: {error}", _SEE_HELP) from error
         if not any(contact.endpoints for contact in contacts):
@@ -190,13 +181,12 @@ class Authority:
             )
         if len(prefixes) > MAX_PREFIXES:
             raise LocalError("bad-argument", f"an invitation can have at most {MAX_PREFIXES} prefixes", _SEE_HELP)
-        exit_allowed = bool(arguments.get("exit", False))
         # The certificate of the root key never ends.
         expires = min(admin.grant.expires, self._wall() + LIFETIME)
         if expires <= self._wall():
             hint = "run `smeg-cli admin add` again on the node with the root key"
             raise LocalError("admin-expired", "the admin certificate of this node has expired", hint)
-        grant = Grant(role, prefixes, exit_allowed, expires)
+        grant = Grant(role, prefixes, arguments.get("exit", False), expires)
         token_key = new_secret(self._entropy)
         deadline = min(self._wall() + lifetime, expires)
         invite = new_invite(admin.document, seed, node_key(token_key), self._wall(), uses, deadline, grant, TERM)

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from smeg.local.confirming import Confirming
 from smeg.local.contacts import StoredContacts
 from smeg.local.context import Behaviour, MeshContext
+from smeg.local.granting import Granting
 from smeg.local.history_lists import HistoryLists
 from smeg.local.invitations import TokenExpiry
 from smeg.local.leaving import Leaving
@@ -31,6 +34,7 @@ class Behaviours:
         self.presence = PresenceReporter(context)
         self.rekeying = Rekeying(context)
         self.renewing = Renewing(context)
+        self.granting = Granting(context, self.renewing)
         self.role = OwnRole(context, settings)
         self.rules = MeshRules(context)
         self.static_clients = StaticClientHost(context)
@@ -50,3 +54,8 @@ class Behaviours:
             self.role,
         )
         """These get all snapshots, and act in this order while the node is active."""
+
+    def owner_of(self, function: Callable[..., object]) -> object:
+        """The attribute whose method this is. For a plain function, the context."""
+        class_name = function.__qualname__.partition(".")[0]
+        return next((each for each in vars(self).values() if type(each).__name__ == class_name), self.context)

@@ -17,6 +17,7 @@ from ipaddress import ip_address
 
 from smeg import messages as m
 from smeg.allowance import TokenBucket, TokenBuckets
+from smeg.commands.meshes import PortTest, PortTests
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret, x25519_public
@@ -102,18 +103,18 @@ class Round:
     def finish(self, members: Members, outdated_peers: list[str]) -> list[Message]:
         """Have the interface forget the keys of this round, and answer the users who wait."""
         tests = [self._row(key, members[key].record.name) for key in self.results | self._pings if key in members]
-        answer = {
-            "tests": sorted(tests, key=lambda row: str(row["member"])),
+        answer: PortTests = {
+            "tests": sorted(tests, key=lambda row: row["member"]),
             "silent": sorted(members[key].record.name for key in self.unanswered if key in members),
             "too_old": outdated_peers,
         }
         replies = [m.Reply(ticket, answer) for ticket in self.tickets]
         return [m.DialBacksExpected(self._mesh, ()), *replies]
 
-    def _row(self, tester: NodeKey, name: str) -> dict[str, object]:
-        row: dict[str, object] = {"member": name}
+    def _row(self, tester: NodeKey, name: str) -> PortTest:
+        row: PortTest = {"member": name}
         if tester in self.results:
-            row |= {"tcp": self.results[tester].tcp, "udp": self.results[tester].udp}
+            row["tcp"], row["udp"] = self.results[tester].tcp, self.results[tester].udp
         if tester in self._pings:
             row["ping"] = self._pings[tester]
         return row

@@ -15,6 +15,7 @@ from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from smeg.commands.members import EVICT, Evicted, Evicting, Guest
 from smeg.documents.addresses import ids_beginning, node_id
 from smeg.documents.admin_documents import seal_lasting
 from smeg.documents.keys import NodeKey, wireguard_text
@@ -22,7 +23,7 @@ from smeg.documents.records import MAX_ADMITTED, CertifiedNode, Member
 from smeg.documents.removes import LastingEviction, NodeEviction, key_prefixes, read_as_eviction, seal_evict
 from smeg.errors import LocalError
 from smeg.local.admins import remove_if_admin
-from smeg.local.arguments import Arguments
+from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
@@ -31,14 +32,15 @@ from smeg.local.static_client_host import evict_static_client, find_static_clien
 MAX_REASON_BYTES = 200
 
 
-def evict(context: MeshContext, arguments: Arguments) -> Change:
+@carries_out(EVICT)
+def evict(context: MeshContext, arguments: Evicting) -> Change[Evicted]:
     """Evict the node or static client with the name, alias or id `node`. A node that is an admin is removed as one.
 
     With `with_guests`, `node` may also be the id of a node that was evicted before.
     """
     directory = context.directory
-    name = str(arguments.get("node", ""))
-    reason = str(arguments.get("reason", ""))
+    name = arguments["node"]
+    reason = arguments.get("reason", "")
     with_admitted = arguments.get("with_guests") is True
     if (client := find_static_client(context, name)) is not None:
         return evict_static_client(context, client)
@@ -50,11 +52,12 @@ def evict(context: MeshContext, arguments: Arguments) -> Change:
     documents: list[bytes] = []
     for effects in evictions:
         documents += [*_sign(context, effects, reason), *remove_if_admin(context, effects.target)]
-    answer = {
+    answer: Evicted = {
         "evicted": target.record.name if target is not None else name,
         "node": node_id(node),
         "tunnels": [wireguard_text(effects.target.certified.wireguard) for effects in evictions],
         "guests": _admitted_rows(evictions, node),
+        "changed": bool(documents),
     }
     return Change(documents=tuple(dict.fromkeys(documents)), answer=answer)
 
@@ -73,7 +76,7 @@ def _evictions(directory: MemberDirectory, named: list[Member]) -> list[Eviction
     return list(evictions.values())
 
 
-def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[dict[str, object]]:
+def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[Guest]:
     """For the answer: the members other than `node` that the evictions concern, and whether they stay."""
     removed = {each.key: each for effects in evictions for each in (effects.target, *effects.removed)}
     staying = {each.key: each for effects in evictions for each in effects.staying}

@@ -7,14 +7,15 @@ and the member adopts it (`own_certificate`). Tags, by which rules name members,
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
+from smeg.commands.admins import GRANT, ChangingRights, RightsOfNode
+from smeg.commands.members import MemberRights
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import TERM, Grant, Role
 from smeg.documents.records import Member
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError
-from smeg.local.arguments import Arguments
+from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.renewing import Renewing
 from smeg.local.saving import Change
@@ -22,49 +23,62 @@ from smeg.model import tags
 from smeg.model.ipv4 import plain, read
 
 
-def grant(context: MeshContext, renewing: Renewing, arguments: Arguments) -> Change:
-    admin, _ = context.authority.admin()
-    member = context.directory.find_any(str(arguments.get("node", "")))
-    if member.record.protocol < 2:
-        hint = "upgrade smeg-node there, or let it join again with a new token"
-        raise LocalError("old-version", f"{member.record.name} runs release 1, which cannot change this", hint)
-    before = renewing.newest_grant(member)
-    after = changed_grant(before, arguments)
-    answer = {"name": member.record.name, "node": node_id(member.key), **grant_as_json(after)}
-    documents: tuple[bytes, ...] = ()
-    if arguments.get("tags"):
-        documents, answer["tags"] = _change_tags(context, member, arguments)
-    # The offer takes effect by itself, so it comes after everything that may refuse the command.
-    if after != before:
-        # The certificate lasts for a whole term, unless that of the admin ends before.
-        until = min(max(after.expires, context.wall() + TERM), admin.grant.expires)
-        renewing.offer(member, replace(after, expires=until))
-    elif not documents:
-        context.saving.check_written()
-        answer["already"] = True
-    return Change(documents=documents, answer=answer, waits_for_annexes=after != before)
+class Granting:
+    def __init__(self, context: MeshContext, renewing: Renewing) -> None:
+        self._context = context
+        self._renewing = renewing
+
+    @carries_out(GRANT)
+    def grant(self, arguments: ChangingRights) -> Change[RightsOfNode]:
+        context = self._context
+        admin, _ = context.authority.admin()
+        member = context.directory.find_any(arguments["node"])
+        if member.record.protocol < 2:
+            hint = "upgrade smeg-node there, or let it join again with a new token"
+            raise LocalError("old-version", f"{member.record.name} runs release 1, which cannot change this", hint)
+        before = self._renewing.newest_grant(member)
+        after = changed_grant(before, arguments)
+        documents, all_tags = _change_tags(context, member, arguments)
+        answer: RightsOfNode = {
+            "name": member.record.name,
+            "node": node_id(member.key),
+            **grant_as_json(after),
+            "tags": all_tags,
+            "already": after == before and not documents,
+            "changed": after != before or bool(documents),
+        }
+        # The offer takes effect by itself, so it comes after everything that may refuse the command.
+        if after != before:
+            # The certificate lasts for a whole term, unless that of the admin ends before.
+            until = min(max(after.expires, context.wall() + TERM), admin.grant.expires)
+            self._renewing.offer(member, replace(after, expires=until))
+        elif not documents:
+            context.saving.check_written()
+        return Change(documents=documents, answer=answer, waits_for_annexes=after != before)
 
 
-def _change_tags(context: MeshContext, member: Member, arguments: Arguments) -> tuple[tuple[bytes, ...], list[str]]:
+def _change_tags(
+    context: MeshContext, member: Member, arguments: ChangingRights
+) -> tuple[tuple[bytes, ...], list[str]]:
     """The documents that give tags to a member, or take them away, and all tags that it has then."""
-    before, named = tags.merged_tags(member, context.directory.settings()), tags.checked(arguments["tags"])
+    before, named = tags.merged_tags(member, context.directory.settings()), tags.checked(arguments.get("tags", ()))
     after = tags.changed(before.tags, named, arguments.get("revoke") is True)
-    if after == before.tags and not before.overruled:
+    if not named or (after == before.tags and not before.overruled):
         return (), sorted(after)
     value = before.next_value(after, member.certified.joined_with)
     standing = context.directory.setting(tags.of_member(member.key))
     return context.settings.change(standing, lambda _: value).documents, sorted(after)
 
 
-def changed_grant(before: Grant, arguments: Arguments) -> Grant:
+def changed_grant(before: Grant, arguments: ChangingRights) -> Grant:
     """Add the `prefixes` and the `exit` that are asked for, or take them away with `revoke`. Also set the `role`, if
     one is given. Raises `LocalError`."""
     hint = "see `smeg-cli grant --help`"
     try:
-        named = [read(str(prefix)) for prefix in arguments.get("prefixes") or ()]
-        role = Role(arguments.get("role") or before.role)
-    except (ValueError, TypeError) as error:
+        named = [read(prefix) for prefix in arguments.get("prefixes", ())]
+    except ValueError as error:
         raise LocalError("bad-argument", str(error), hint) from error
+    role = Role(arguments.get("role") or before.role)
     names_exit = arguments.get("exit") is True
     if arguments.get("revoke") is True:
         # Prefixes within a revoked one are revoked, too.
@@ -81,5 +95,5 @@ def changed_grant(before: Grant, arguments: Arguments) -> Grant:
     return replace(before, prefixes=prefixes, exit=before.exit or names_exit, role=role)
 
 
-def grant_as_json(grant: Grant) -> dict[str, Any]:
+def grant_as_json(grant: Grant) -> MemberRights:
     return {"role": grant.role.value, "prefixes": [str(plain(prefix)) for prefix in grant.prefixes], "exit": grant.exit}

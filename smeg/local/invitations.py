@@ -11,9 +11,21 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection
-from typing import Any
 
 from smeg import messages as m
+from smeg.commands.invitations import (
+    CANCEL_TOKEN,
+    INVITE,
+    LIST_TOKENS,
+    CancelledToken,
+    Cancelling,
+    Inviting,
+    NewToken,
+    TokenRow,
+    Tokens,
+    TokenState,
+)
+from smeg.commands.values import InMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import is_expiry, seal_invite_end
@@ -24,7 +36,7 @@ from smeg.documents.removes import Revocation
 from smeg.documents.signing import document_hash
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
-from smeg.local.arguments import Arguments
+from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.granting import grant_as_json
@@ -40,26 +52,27 @@ STARTUP_GRACE = 600.0
 """Seconds after a start in which an admin may not know yet which nodes have joined with its earlier tokens."""
 
 
-def invite(context: MeshContext, arguments: Arguments) -> Change:
+@carries_out(INVITE)
+def invite(context: MeshContext, arguments: Inviting) -> Change[NewToken]:
     own = Contact(x25519_public(context.keys.curve), context.publishing.record.gossip)
     token, documents = context.authority.invite(arguments, (own, *context.directory.contacts(MAX_CONTACTS - 1)))
     if named := tags.checked(arguments.get("tags") or ()):
         setting = context.directory.setting(tags.of_invitation(document_hash(documents[-1])))
         documents += context.settings.change(setting, lambda _: tags.value(named)).documents
-    return Change(documents=documents, answer={"token": token.reveal().decode()})
+    return Change(documents=documents, answer={"token": token.reveal().decode(), "changed": True})
 
 
-def list_tokens(context: MeshContext) -> Change:
+@carries_out(LIST_TOKENS)
+def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
     """Answer with all known tokens, the oldest first."""
     directory = context.directory
     users, all_users, invites = _current_users(directory), directory.users_by_invite(), _invites(directory)
-    ends = (end for end in directory.documents(Revocation) if end.invite in invites)
-    cancelled = {end.invite for end in ends if not is_expiry(end, invites[end.invite])}
-    rows: list[dict[str, Any]] = []
+    cancelled = _cancelled(directory)
+    rows: list[TokenRow] = []
     for key, invitation in invites.items():
         used_by = users.get(key, [])
         if key in cancelled or not _is_by_current_admin(directory, invitation):
-            state = "cancelled"
+            state: TokenState = "cancelled"
         elif len(all_users.get(key, used_by)) >= invitation.uses:
             state = "used up"
         else:
@@ -78,11 +91,19 @@ def list_tokens(context: MeshContext) -> Change:
     return Change(answer={"tokens": sorted(rows, key=lambda row: (row["made"], row["id"]))})
 
 
-def cancel_token(context: MeshContext, arguments: Arguments) -> Change:
+@carries_out(CANCEL_TOKEN)
+def cancel_token(context: MeshContext, arguments: Cancelling) -> Change[CancelledToken]:
     directory = context.directory
-    key = _find(directory, str(arguments.get("token", "")))
+    key = _find(directory, arguments["token"])
     users = _current_users(directory).get(key, [])
-    answer = {"id": _token_id(key), "used_by": sorted(member.record.name for member in users)}
+    answer: CancelledToken = {
+        "id": _token_id(key),
+        "used_by": sorted(each.record.name for each in users),
+        "changed": True,
+    }
+    if key in _cancelled(directory):
+        context.authority.admin()  # Raises if this node is no admin.
+        return Change(answer={**answer, "changed": False})
     return Change(documents=_sign_end(context, key, _needed_users(directory, key)), answer=answer)
 
 
@@ -171,6 +192,13 @@ def _find(directory: MemberDirectory, text: str) -> bytes:
 
 def _invites(directory: MemberDirectory) -> dict[bytes, InviteCertificate]:
     return {key: each for key, each in directory.issuers.items() if isinstance(each, InviteCertificate)}
+
+
+def _cancelled(directory: MemberDirectory) -> set[bytes]:
+    """The hashes of the invitations that were ended before their time."""
+    invites = _invites(directory)
+    ends = (end for end in directory.documents(Revocation) if end.invite in invites)
+    return {end.invite for end in ends if not is_expiry(end, invites[end.invite])}
 
 
 def _is_by_current_admin(directory: MemberDirectory, invitation: InviteCertificate) -> bool:

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+from smeg.commands.shares import SET_IPV4, SignedRange, SigningRange
 from smeg.errors import LocalError
-from smeg.local.arguments import Arguments
+from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.saving import Change
 from smeg.model.ipv4 import NONE, PRIVATE, SETTING, network_of, read_range
 
 
-def set_ipv4(context: MeshContext, arguments: Arguments) -> Change:
-    """The argument `range` is a network, `NONE`, or empty for the network that the mesh has already."""
-    wanted = str(arguments.get("range", ""))
+@carries_out(SET_IPV4)
+def set_ipv4(context: MeshContext, arguments: SigningRange) -> Change[SignedRange]:
+    wanted = arguments.get("range", "")
     current = network_of(context.mesh, context.directory.admin_documents.values())
     try:
         network = read_range(wanted) if wanted not in ("", NONE) else current.network
@@ -22,6 +23,6 @@ def set_ipv4(context: MeshContext, arguments: Arguments) -> Change:
     value = str(network) if for_all else NONE
     standing = context.directory.setting(SETTING)
     if (current.network, current.for_all) == (network, for_all) and not standing.lost:
-        return Change(answer={"range": value})
+        return Change(answer={"range": value, "changed": False})
     documents = context.settings.change(standing, lambda _: value.encode()).documents
-    return Change(documents=documents, answer={"range": value})
+    return Change(documents=documents, answer={"range": value, "changed": True})

@@ -20,6 +20,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from smeg import messages as m
+from smeg.commands.meshes import MadeMesh
 from smeg.core import Message
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Certificate, Countersignature, Grant, new_node
@@ -315,11 +316,12 @@ def join_again(
     out = introduce(stored, publishing.record, token.contacts)
     if token.contacts and token.contacts[0].found is not None:
         out += contacts.add(token.contacts[0])
-    answer = {
+    answer: MadeMesh = {
         "mesh": {"name": stored.name, "id": stored.id},
         "address": str(publishing.address),
         "interface": stored.interface,
         "already": True,
+        "changed": False,
     }
     return [*out, m.Reply(request.ticket, answer)]
 

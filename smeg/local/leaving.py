@@ -5,13 +5,13 @@ A leave is a signed document. The mesh ends on this node shortly after the docum
 
 from __future__ import annotations
 
-from dataclasses import asdict
-
 from smeg import messages as m
+from smeg.commands.meshes import LEAVE_MESH, PARTING, LeftMesh, Losses, Parting
+from smeg.commands.values import InMesh, problem_row
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.local.arguments import Arguments
 from smeg.local.authority import Authority
+from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.progress import State
@@ -31,7 +31,8 @@ class Leaving:
         self._context = context
         self._over_at: float | None = None
 
-    def leave(self) -> Change:
+    @carries_out(LEAVE_MESH)
+    def leave(self, arguments: InMesh) -> Change[LeftMesh]:
         """If the leave succeeds, the Node actor answers the request, once the mesh has stopped."""
         context = self._context
         context.progress.enter(State.LEAVING)
@@ -54,11 +55,11 @@ class Leaving:
         return schedule.is_due(self._over_at)
 
 
-def list_losses(context: MeshContext, arguments: Arguments) -> Change:
+@carries_out(PARTING)
+def list_losses(context: MeshContext, arguments: Parting) -> Change[Losses]:
     """Answer with what the mesh would lose together with a member: its last admin, or the root key."""
-    node = arguments.get("node")
-    losses = _losses(context.directory, context.authority, None if node is None else str(node))
-    return Change(answer={"losses": [asdict(problem) for problem in losses]})
+    losses = _losses(context.directory, context.authority, arguments.get("node"))
+    return Change(answer={"losses": [problem_row(problem) for problem in losses]})
 
 
 def _losses(directory: MemberDirectory, authority: Authority, text: str | None) -> list[Problem]:

@@ -10,10 +10,12 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from smeg import messages as m
+from smeg.commands.rules import RULES_APPLY, RULES_CONFIRM, RULES_REMOVE, RULES_UNDO, AppliedRules, ApplyingRules
+from smeg.commands.values import InMesh
 from smeg.core import Message
 from smeg.documents.lineage import Original
 from smeg.errors import LocalError
-from smeg.local.arguments import Arguments, integer_argument
+from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.local.setting_conflicts import signers
@@ -26,9 +28,6 @@ from smeg.rules.reading import read
 from smeg.rules.signed_rules import NO_RULES, Checked, SignedRules, check_proposal, pack, rules_of
 
 SHOWN_MISTAKES = 10
-LONGEST_TRIAL_SECONDS = 24 * 3600
-LAST_VERSION = 10**15 - 1
-"""The highest version that a comment in rules can name."""
 
 
 class MeshRules(Behaviour):
@@ -44,33 +43,35 @@ class MeshRules(Behaviour):
         if isinstance(message, m.RulesEnforced):
             self._annexes.set(enforced_rules.LABEL, enforced_rules.body(message.version, message.problem))
 
-    def confirm(self) -> Change:
+    @carries_out(RULES_CONFIRM)
+    def confirm(self, arguments: InMesh) -> Change[AppliedRules]:
         standing = self._standing()
         trial = self._trial(standing)
         return self._sign(standing, replace(rules_of(trial.setting), until=0), confirms=trial.change)
 
-    def undo(self) -> Change:
+    @carries_out(RULES_UNDO)
+    def undo(self, arguments: InMesh) -> Change[AppliedRules]:
         standing = self._standing()
         self._trial(standing)
         signed = self._signer.copy(standing.without_trials())
-        return Change(documents=signed.documents, answer={"version": signed.number, "trial_until": None})
+        return Change(documents=signed.documents, answer=_applied(signed.number))
 
-    def remove(self) -> Change:
+    @carries_out(RULES_REMOVE)
+    def remove(self, arguments: InMesh) -> Change[AppliedRules]:
         standing = self._standing()
         self._check_no_trial(standing)
         return self._sign(standing, NO_RULES)
 
-    def apply(self, arguments: Arguments) -> Change:
+    @carries_out(RULES_APPLY)
+    def apply(self, arguments: ApplyingRules) -> Change[AppliedRules]:
         standing = self._standing()
         self._check_no_trial(standing)
-        text = str(arguments.get("text") or "")
+        text = arguments["text"]
         names = self._check(text, arguments.get("meshes", {})).signed.names
-        based_on = read(text).rules.version
-        if arguments.get("version") is not None:
-            based_on = integer_argument(arguments, "version", default=0, high=LAST_VERSION, command="rules apply")
+        based_on = arguments.get("version", read(text).rules.version)
         if arguments.get("replace") is not True:
             check_base(standing, based_on, self._directory.certificates_of(self._authority.admin()[0]))
-        trial = integer_argument(arguments, "trial", default=0, high=LONGEST_TRIAL_SECONDS, command="rules apply")
+        trial = arguments.get("trial")
         if not trial:
             return self._sign(standing, SignedRules(text, names))
         begins = self._signer.time()
@@ -105,13 +106,18 @@ class MeshRules(Behaviour):
 
     def _sign(
         self, standing: Standing, rules: SignedRules, confirms: Original | None = None, trial_begins: int | None = None
-    ) -> Change:
+    ) -> Change[AppliedRules]:
         """Rules that the mesh has already are signed again only to settle a conflict."""
         present = standing.setting
         if rules.equals_but_for_version(rules_of(present)) and not standing.lost:
-            return Change(answer={"version": present.version if present is not None else 0, "already": True})
+            unchanged = _applied(present.version if present is not None else 0)
+            return Change(answer={**unchanged, "already": True, "changed": False})
         signed = self._signer.change(standing, lambda number: pack(rules.numbered(number)), confirms, trial_begins)
-        answer: dict[str, object] = {"version": signed.number, "trial_until": rules.until or None}
+        answer = _applied(signed.number, rules.until)
         if standing.lost and confirms is None:
             answer["lost_by"] = signers(self._directory, standing.lost)
         return Change(documents=signed.documents, answer=answer)
+
+
+def _applied(version: int, trial_until: int = 0) -> AppliedRules:
+    return {"version": version, "trial_until": trial_until or None, "lost_by": [], "changed": True}

@@ -6,26 +6,64 @@ Every member then has the profile in its `MembersChanged`, from which `smeg/name
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
+from smeg.commands.profile import (
+    DELETE_SERVICE,
+    PUT_ALIAS,
+    PUT_DESCRIPTION,
+    SET_SERVICE,
+    ChangedCard,
+    DeletingService,
+    NewAlias,
+    NewDescription,
+    NewService,
+)
 from smeg.core import Message
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.profile import PROTOCOLS, NodeProfile, read_service
 from smeg.errors import LocalError, Problem
-from smeg.local.arguments import Arguments
+from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 from smeg.notation import single_spaced
 
 
-def change_profile(context: MeshContext, command: str, arguments: Arguments) -> Change:
-    """Carry out one of the commands in `revised`."""
+@carries_out(PUT_ALIAS)
+def put_alias(context: MeshContext, arguments: NewAlias) -> Change[ChangedCard]:
+    return _change(context, PUT_ALIAS.name, lambda profile: replace(profile, alias=label_or_text(arguments["alias"])))
+
+
+@carries_out(PUT_DESCRIPTION)
+def put_description(context: MeshContext, arguments: NewDescription) -> Change[ChangedCard]:
+    # Replace any kind of whitespace by single spaces, and drop the line break at the end of a file.
+    text = single_spaced(arguments["description"])
+    return _change(context, PUT_DESCRIPTION.name, lambda profile: replace(profile, description=text))
+
+
+@carries_out(SET_SERVICE)
+def set_service(context: MeshContext, arguments: NewService) -> Change[ChangedCard]:
+    return _change(context, SET_SERVICE.name, lambda profile: profile.with_service(read_service(arguments["service"])))
+
+
+@carries_out(DELETE_SERVICE)
+def delete_service(context: MeshContext, arguments: DeletingService) -> Change[ChangedCard]:
+    name, protocol = arguments["name"], arguments.get("protocol")
+    return _change(context, DELETE_SERVICE.name, lambda profile: _without(profile, name, protocol))
+
+
+def _change(context: MeshContext, command: str, revised: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedCard]:
     publishing, stored = context.publishing, context.saving.stored
-    profile = revised(stored.profile, command, arguments)
-    if profile == stored.profile:
-        return Change(answer=profile.json())
+    try:
+        profile = revised(stored.profile)
+    except ValueError as error:
+        raise LocalError("bad-argument", str(error), f"see `smeg-cli {command} --help`") from error
+    answer: ChangedCard = {**profile.json(), "changed": profile != stored.profile}
+    if not answer["changed"]:
+        return Change(answer=answer)
     if profile.alias and profile.alias != stored.profile.alias:
         _check_alias_is_free(context.directory, profile.alias)
 
@@ -35,7 +73,7 @@ def change_profile(context: MeshContext, command: str, arguments: Arguments) -> 
 
     publishing.writer.set_profile(profile)
     files = replace(stored, profile=profile)
-    return Change(files=files, documents=(publishing.sign_record(),), answer=profile.json(), on_failed=failed)
+    return Change(files=files, documents=(publishing.sign_record(),), answer=answer, on_failed=failed)
 
 
 def _check_alias_is_free(directory: MemberDirectory, alias: str) -> None:
@@ -56,25 +94,7 @@ def _check_alias_is_free(directory: MemberDirectory, alias: str) -> None:
         raise LocalError("alias-taken", message, hint)
 
 
-def revised(profile: NodeProfile, command: str, arguments: Arguments) -> NodeProfile:
-    """The profile after a command. Raises `LocalError`: `bad-argument`, `unknown-service`."""
-    try:
-        match command, arguments:
-            case "put-alias", {"alias": str(alias)}:
-                return replace(profile, alias=label_or_text(alias))
-            case "put-description", {"description": str(description)}:
-                # Replace any kind of whitespace by single spaces, and drop the line break at the end of a file.
-                return replace(profile, description=single_spaced(description))
-            case "set-service", {"service": service}:
-                return profile.with_service(read_service(service))
-            case "delete-service", {"name": str(name)}:
-                return _without(profile, name, arguments.get("protocol"))
-    except ValueError as error:
-        raise LocalError("bad-argument", str(error), f"see `smeg-cli {command} --help`") from error
-    raise LocalError("bad-argument", f"{command} needs a value", f"see `smeg-cli {command} --help`")
-
-
-def _without(profile: NodeProfile, name: str, protocol: object) -> NodeProfile:
+def _without(profile: NodeProfile, name: str, protocol: str | None) -> NodeProfile:
     gone = {(name.lower(), each) for each in PROTOCOLS if protocol in (None, each)}
     kept = tuple(service for service in profile.services if service.name_and_protocol not in gone)
     if kept == profile.services:

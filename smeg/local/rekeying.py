@@ -12,9 +12,9 @@ name it.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from smeg import messages as m
+from smeg.commands.members import ROTATE_KEY, Rotated, Rotating
 from smeg.core import Message
 from smeg.device.interface_names import interface_name
 from smeg.documents.addresses import overlay_address
@@ -22,10 +22,10 @@ from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import new_secret, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.errors import LocalError
-from smeg.local.arguments import Arguments, integer_argument
+from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
-from smeg.model.new_keys import LABEL, MAX_OVERLAP, NEW_KEYS_VERSION, KeptKey, KeyRequest, PlannedKey
+from smeg.model.new_keys import LABEL, NEW_KEYS_VERSION, KeptKey, KeyRequest, PlannedKey
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
@@ -68,14 +68,14 @@ class Rekeying(Behaviour):
         kept, signed = self._saving.stored.former, self._publishing.certified.former
         return kept is not None and signed is not None and kept.until <= self._wall() < signed.until
 
-    def rotate_key(self, arguments: Arguments) -> Change:
+    @carries_out(ROTATE_KEY)
+    def rotate_key(self, arguments: Rotating) -> Change[Rotated]:
         """Plan a new WireGuard key, as the user asks. Raises `LocalError`."""
         stored = self._saving.stored
         if arguments.get("end_old") is True:
             return self._end_former()
-        overlap = integer_argument(arguments, "overlap", default=DAY, high=MAX_OVERLAP, command="rotate-key")
         if stored.planned is not None:
-            return Change(answer={**self._answer(stored.planned), "already": True})
+            return Change(answer={**self._answer(stored.planned), "already": True, "changed": False})
         if stored.statics:
             message = f"{len(stored.statics)} devices without smeg-node connect to this node by its present key"
             hint = "remove them first (`smeg-cli delete-static`), and give them new configurations afterwards"
@@ -86,26 +86,28 @@ class Rekeying(Behaviour):
             )
             hint = "wait until then, or end it now with `smeg-cli rotate-key --end-old`"
             raise LocalError("key-changing", message, hint)
-        planned = PlannedKey(new_secret(self._context.entropy), overlap)
+        planned = PlannedKey(new_secret(self._context.entropy), arguments.get("overlap", DAY))
         return self._change_keys(replace(stored, planned=planned), self._answer(planned))
 
-    def _end_former(self) -> Change:
+    def _end_former(self) -> Change[Rotated]:
         """End the former key early, as the user asks. Raises `LocalError`."""
         stored, wall = self._saving.stored, self._wall()
         former, signed = stored.former, self._publishing.certified.former
         if former is None or signed is None or signed.until <= wall:
             message = f"this node has only one key in {stored.name}"
             raise LocalError("no-old-key", message, "`smeg-cli rotate-key` replaces it")
-        answer = {
+        answer: Rotated = {
             "mesh": stored.name,
             "address": str(self._publishing.address),
             "former": str(overlay_address(stored.id, former.public)),
             "signer": self._signer_name(),
+            "only_new": [],
+            "changed": wall < former.until,
         }
         changed = replace(stored, former=replace(former, until=min(former.until, wall)))
         return self._change_keys(changed, answer)
 
-    def _change_keys(self, files: StoredMesh, answer: dict[str, Any] | None = None) -> Change:
+    def _change_keys(self, files: StoredMesh, answer: Rotated | None = None) -> Change[Rotated]:
         def saved(now: float) -> list[Message]:
             self.publish_request()
             return []
@@ -127,7 +129,7 @@ class Rekeying(Behaviour):
             raise LocalError("old-version", f"{signer.record.name} has to sign this, but runs an older version", hint)
         return signer.record.name
 
-    def _answer(self, planned: PlannedKey) -> dict[str, Any]:
+    def _answer(self, planned: PlannedKey) -> Rotated:
         stored = self._saving.stored
         old = [
             member.record.name
@@ -141,13 +143,14 @@ class Rekeying(Behaviour):
             "overlap": planned.overlap,
             "signer": self._signer_name(),
             "only_new": old,
+            "changed": True,
         }
 
     def _time_left(self, former: KeptKey) -> str:
         seconds = former.until - self._wall()
         return f"{seconds // 3600} h" if seconds >= 2 * 3600 else f"{seconds // 60 + 1} min"
 
-    def switch_key(self, admission: tuple[bytes, ...], certified: CertifiedNode) -> Change:
+    def switch_key(self, admission: tuple[bytes, ...], certified: CertifiedNode) -> Change[Rotated]:
         """An admin has signed a certificate for the planned key. Save it with both keys, then have the actors of the
         mesh restarted."""
         stored = self._saving.stored

@@ -18,11 +18,12 @@ and `publishing` commits the next document.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, Generic
 
 from smeg import messages as m
+from smeg.commands.declaration import R
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.model.stored import StoredMesh
@@ -33,14 +34,14 @@ RETRY_AFTER = 5.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Change:
+class Change(Generic[R]):
     """The documents and files that a command or a timer saves. If there are none, only the answer is sent."""
 
     documents: tuple[bytes, ...] = ()
     """Signed documents to save and publish."""
     files: StoredMesh | None = None
     """The new contents of the mesh's files."""
-    answer: Mapping[str, Any] | None = None
+    answer: R | None = None
     """The result of the command. None if another actor reports the success."""
     waits_for_annexes: bool = False
     """Whether the command has changed an annex. Then it is answered when the next annexes are on disk."""
@@ -52,7 +53,7 @@ class Change:
 
 @dataclass(slots=True)
 class _PendingChange:
-    change: Change
+    change: Change[Any]
     files_before: StoredMesh
     replies: list[m.Reply]
     """The answers to send if the change succeeds."""
@@ -86,7 +87,7 @@ class Saving:
             if pending.failure is not None:
                 raise LocalError(pending.failure.code, pending.failure.message, pending.failure.hint)
 
-    def commit(self, change: Change, ticket: int | None = None) -> None:
+    def commit(self, change: Change[Any], ticket: int | None = None) -> None:
         """Save, publish and answer. `ticket` identifies the request of a user, if there is one."""
         replies = [m.Reply(ticket, change.answer)] if ticket is not None else []
         if change.waits_for_annexes:
@@ -108,7 +109,7 @@ class Saving:
         self._ready_replies += self._replies_after_annexes
         self._replies_after_annexes = []
 
-    def _add(self, change: Change, replies: list[m.Reply]) -> None:
+    def _add(self, change: Change[Any], replies: list[m.Reply]) -> None:
         if change.files is None and not change.documents:
             self._ready_replies += replies
             return

@@ -6,16 +6,19 @@ gets tunnels to them. An admin evicts the static clients of any peer, by another
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import replace
 
 from smeg import messages as m
+from smeg.commands.declaration import R
+from smeg.commands.devices import ADD_STATIC, DELETE_STATIC, AddedDevice, AddingDevice, DeletedDevice, OneDevice
+from smeg.commands.members import Evicted
 from smeg.core import Message
+from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.documents.certificates import TERM, Role
 from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError
-from smeg.local.arguments import Arguments
+from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
@@ -23,7 +26,7 @@ from smeg.membership.device_names import find_device
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.device_evictions import MAX_EVICTED, evicted, evictions, read_evictions
 from smeg.model.ipv4 import static_client_address
-from smeg.model.static_clients import LABEL, StaticClient, body, clients_after_command, static_clients
+from smeg.model.static_clients import LABEL, LIFETIME, StaticClient, body, static_clients, with_client, without_client
 from smeg.schedule import Schedule
 
 
@@ -44,37 +47,41 @@ class StaticClientHost(Behaviour):
         self._context.publishing.annexes.set(LABEL, body(clients) if clients else b"")
         return [m.StaticClientsServed(self._context.mesh, clients)]
 
-    def add(self, arguments: Arguments) -> Change:
-        mesh, publishing = self._context.mesh, self._context.publishing
-        clients = self._revised("add-static", arguments)
+    @carries_out(ADD_STATIC)
+    def add(self, arguments: AddingDevice) -> Change[AddedDevice]:
+        self._check_is_peer()
+        mesh, publishing, wall = self._context.mesh, self._context.publishing, self._context.wall()
+        # A member may stay after its certificate has ended.
+        until = publishing.certified.expires if publishing.certified.expires > wall else wall + TERM
+        name, expires = label_or_text(arguments["name"]), min(wall + (arguments.get("expires") or LIFETIME), until)
+        clients = with_client(self._saving.stored.statics, name, arguments["wireguard"], wall, expires)
         if not publishing.annexes.fits(LABEL, body(clients)):
             message = f"this peer has no room for another device beside its {len(clients) - 1}"
             hint = "remove one with `smeg-cli delete-static`, or use another peer"
             raise LocalError("too-many-static", message, hint)
         added = clients[-1]
-        answer = {
+        answer: AddedDevice = {
             "name": added.name,
             "address": str(overlay_address(mesh, added.wireguard)),
             "ipv4": str(static_client_address(mesh, added.wireguard)),
             "prefix": str(overlay_prefix(mesh)),
             "expires": added.expires,
             "endpoints": [str(endpoint) for endpoint in publishing.record.wireguard],
+            "changed": True,
         }
         return self._change_to(clients, answer)
 
-    def delete(self, arguments: Arguments) -> Change:
-        return self._change_to(self._revised("delete-static", arguments), {"name": arguments.get("name")})
+    @carries_out(DELETE_STATIC)
+    def delete(self, arguments: OneDevice) -> Change[DeletedDevice]:
+        self._check_is_peer()
+        clients = without_client(self._saving.stored.statics, label_or_text(arguments["name"]))
+        return self._change_to(clients, DeletedDevice(name=arguments["name"], changed=True))
 
-    def _revised(self, command: str, arguments: Arguments) -> tuple[StaticClient, ...]:
-        """The static clients of this node after a command. Raises `LocalError`."""
-        publishing, wall = self._context.publishing, self._context.wall()
-        certified = publishing.certified
-        if certified.role is not Role.PEER or not publishing.record.wireguard:
+    def _check_is_peer(self) -> None:
+        publishing = self._context.publishing
+        if publishing.certified.role is not Role.PEER or not publishing.record.wireguard:
             hint = "do this on a peer of the mesh"
             raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
-        # A member may stay after its certificate has ended.
-        until = certified.expires if certified.expires > wall else wall + TERM
-        return clients_after_command(self._saving.stored.statics, command, arguments, wall, until)
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Remove the static clients of this node that an admin has evicted."""
@@ -87,7 +94,7 @@ class StaticClientHost(Behaviour):
                 self._saving.commit(self._change_to(remaining))
         return []
 
-    def _change_to(self, clients: tuple[StaticClient, ...], answer: Mapping[str, object] | None = None) -> Change:
+    def _change_to(self, clients: tuple[StaticClient, ...], answer: R | None = None) -> Change[R]:
         files = replace(self._saving.stored, statics=clients)
         return Change(files=files, answer=answer, on_saved=lambda now: self.announce())
 
@@ -100,13 +107,18 @@ def find_static_client(context: MeshContext, text: str) -> StaticClient | None:
     return None if address is None else clients[address][1]
 
 
-def evict_static_client(context: MeshContext, client: StaticClient) -> Change:
+def evict_static_client(context: MeshContext, client: StaticClient) -> Change[Evicted]:
     mesh, annexes = context.mesh, context.publishing.annexes
-    answer = {"evicted": client.name, "tunnels": [wireguard_text(client.wireguard)]}
+    answer: Evicted = {
+        "evicted": client.name,
+        "tunnels": [wireguard_text(client.wireguard)],
+        "guests": [],
+        "changed": True,
+    }
     before, _ = read_evictions(mesh, annexes.body(EVICTED))
     if client.wireguard in before:
         context.saving.check_written()
-        return Change(answer=answer)
+        return Change(answer={**answer, "changed": False})
     keys = keys_to_evict(context.directory, mesh, before, client, context.wall())
     annexes.set(EVICTED, evictions(mesh, *context.authority.admin(), keys))
     return Change(answer=answer, waits_for_annexes=True)

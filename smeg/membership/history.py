@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 from hashlib import blake2b
-from typing import Any
 
+from smeg.commands.admins import History, HistoryRow
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import is_expiry
 from smeg.documents.certificates import AdminCertificate, Countersignature, Grant, InviteCertificate
@@ -190,7 +190,7 @@ def documents(ledger: Ledger) -> list[bytes]:
     return [*ledger.chain.ancestry(signers), *(statement.raw for statement in statements)]
 
 
-def history_as_json(ledger: Ledger) -> dict[str, Any]:
+def history_as_json(ledger: Ledger) -> History:
     """The history as JSON values. `missing` counts the entries that admins have listed and that this ledger lacks.
     `listed` is the time of the newest list, or 0."""
     history = entries(ledger)
@@ -206,7 +206,7 @@ def history_as_json(ledger: Ledger) -> dict[str, Any]:
         record = records.get(NodeKey(key))
         return record.name if record is not None else key_names.get(key, "")
 
-    rows = [
+    rows: list[HistoryRow] = [
         {
             "at": entry.at,
             "what": entry.what.value,
@@ -218,4 +218,4 @@ def history_as_json(ledger: Ledger) -> dict[str, Any]:
         }
         for entry in history
     ]
-    return {"mesh": ledger.mesh, "entries": rows, "missing": len(missing), "listed": listed_at}
+    return {"mesh": ledger.mesh, "entries": rows, "missing": len(missing), "listed": listed_at, "documents": []}

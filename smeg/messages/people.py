@@ -12,13 +12,15 @@ from smeg.errors import Problem
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A command from the control socket. The actor that carries it out checks `arguments`."""
+    """A command from the control socket. Node checks `arguments` before it passes them on."""
 
     ticket: int
     """A number that the `Reply` repeats."""
     command: str
     arguments: Mapping[str, Any] = field(repr=False)
     """These may contain a token, so they are never logged."""
+    result: Mapping[str, Any] | None = field(default=None, repr=False)
+    """The answer, if Node has carried out the command, and Host only says when it has taken effect."""
 
 
 @dataclass(frozen=True, slots=True)

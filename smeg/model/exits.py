@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
-
-from smeg.errors import LocalError
 
 GOSSIP_DSCP = 3
 """The code point (DSCP, RFC 2474) in the packets of gossip connections. ZeroMQ cannot set a firewall mark, so packet
@@ -15,8 +12,6 @@ DNS_PORT = 5383
 """The port at which the daemon of an exit gets the DNS queries of its users."""
 ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
-LONGEST_PAUSE = 24 * 3600
-"""Seconds for which `exit off --for` can let traffic leave directly."""
 NO_ANSWER = "exit-no-answer"
 """The code of the problem that an exit does not work."""
 
@@ -42,20 +37,3 @@ class ExitSwitch:
     def use_now(self) -> bool | None:
         """The same as `use`, but False during a pause."""
         return False if self.paused_until else self.use
-
-    def after_request(self, asked: Mapping[str, object], wall: int = 0) -> ExitSwitch:
-        """The switch after a request with some of these fields. `wall` is in seconds since 1970. Raises `LocalError`
-        (`bad-argument`)."""
-        match asked:
-            case {"use": bool(use), "node": str(node), "or_direct": bool(or_direct)}:
-                return ExitSwitch(use, node, or_direct, self.offer, asked.get("local_names") is True)
-            case {"use": False, "for": seconds}:
-                if not isinstance(seconds, int) or not 0 < seconds <= LONGEST_PAUSE:
-                    message = "an exit can be left for one second at least, and for a day at most"
-                    raise LocalError("bad-argument", message, "to leave it for longer, run `smeg-cli exit off`")
-                return replace(self, paused_until=wall + seconds)
-            case {"use": False}:
-                return ExitSwitch(use=False, offer=self.offer)
-            case {"offer": bool(offer)}:
-                return replace(self, offer=offer)
-        raise LocalError("bad-argument", "the request does not say what to change about exits", "use `smeg-cli exit`")

@@ -15,11 +15,10 @@ from smeg.documents.certificates import FormerKey
 from smeg.documents.exchange_proofs import PROOF_BYTES, proves_keys
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, x25519_public
 from smeg.documents.records import CertifiedNode
+from smeg.limits import MAX_OVERLAP
 
 LABEL = "new-key"
 """The label of the annex."""
-MAX_OVERLAP = 30 * 24 * 3600
-"""Seconds for which a former key may stay valid."""
 NEW_KEYS_VERSION = 5
 """The first gossip version in which admins sign for another key, and members can still be reached by the former one."""
 

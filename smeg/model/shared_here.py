@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
+from smeg.commands.shares import NewShare
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
 from smeg.model.shares import MAX_SHARES, Share, check, read_shares
@@ -22,28 +23,25 @@ class SharedHere:
     both_ways: frozenset[IPv4Network | IPv6Network] = frozenset()
     """The networks whose machines may begin connections into the meshes."""
 
-    def shared(self, asked: Mapping[str, object]) -> SharedHere:
+    def shared(self, asked: NewShare) -> SharedHere:
         """The settings after a `share` request. Raises `LocalError` (`bad-argument`)."""
-        match asked:
-            case {"network": str(text), "site": str(site), "translated": bool(translated)}:
-                network, site = read_network(text), label_or_text(site)
-            case _:
-                raise LocalError("bad-argument", "the request names no network", "use `smeg-cli share`")
+        network, site, translated = read_network(asked["network"]), label_or_text(asked["site"]), asked["translated"]
         others = self._without(network)
         if len(others.ipv4) + len(others.ipv6) >= MAX_SHARES:
             hint = "end one with `smeg-cli unshare`, or share a wider network"
             raise LocalError("too-many-shares", f"a node can share at most {MAX_SHARES} networks", hint)
         check(network, site)
-        chosen = _read_range(str(asked["range"]), network) if asked.get("range") else 0
+        chosen = _read_range(asked["range"], network) if asked.get("range") else 0
         if asked.get("both_ways") is True:
             others = replace(others, both_ways=others.both_ways | {network})
         if isinstance(network, IPv6Network):
             return replace(others, ipv6={**others.ipv6, network: translated})
-        return replace(others, ipv4=(*others.ipv4, Share(network, site, chosen, translated)))
+        share = Share(network, site, chosen, translated)
+        return replace(others, ipv4=self.ipv4 if share in self.ipv4 else (*others.ipv4, share))
 
-    def unshared(self, asked: Mapping[str, object]) -> SharedHere:
+    def unshared(self, text: str) -> SharedHere:
         """The settings after an `unshare` request. Raises `LocalError` (`bad-argument`, `not-shared`)."""
-        network = read_network(str(asked.get("network", "")))
+        network = read_network(text)
         others = self._without(network)
         if others == self:
             known = ", ".join(map(str, [*(each.network for each in self.ipv4), *self.ipv6])) or "none"

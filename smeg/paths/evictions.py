@@ -9,8 +9,9 @@ from __future__ import annotations
 from binascii import a2b_base64
 from collections.abc import Collection, Iterable
 from itertools import chain
-from typing import Any
 
+from smeg.commands.members import EvictionProgress
+from smeg.commands.values import NodeName
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import KEY_BYTES, NodeKey
@@ -18,7 +19,6 @@ from smeg.errors import LocalError
 from smeg.paths.context import PathContext
 from smeg.paths.path_messages import Kind, PathMessage
 
-COMMAND = "evicted"
 ANSWERS_SINCE = 4
 """The lowest version of the gossip protocol with which a member answers."""
 REQUEST_INTERVAL = 0.5
@@ -43,7 +43,7 @@ class EvictionChecks:
         """The members that have no tunnel to an evicted node any more, by the number of that node."""
         self._ask_at = 0.0
 
-    def progress(self, text: object, now: float) -> tuple[dict[str, Any], list[Message]]:
+    def progress(self, text: object, now: float) -> tuple[EvictionProgress, list[Message]]:
         """The members by whether they have applied the eviction of this WireGuard key, and the requests to send.
         Raises `LocalError`."""
         context = self._context
@@ -63,12 +63,17 @@ class EvictionChecks:
             self._ask_at = now + REQUEST_INTERVAL
             for key in sorted(waiting - {context.own})[:MAX_ASKED]:
                 out += context.send_via_relays(PathMessage(Kind.EVICTED, context.own, key, number))
-        rows = {"applied": gone, "waiting": waiting, "unreached": unreached, "unknown": unknown}
-        return {name: self._named(keys) for name, keys in rows.items()}, out
+        applied, named = self._named(gone), self._named
+        return {
+            "applied": applied,
+            "waiting": named(waiting),
+            "unreached": named(unreached),
+            "unknown": named(unknown),
+        }, out
 
-    def _named(self, keys: Iterable[NodeKey]) -> list[dict[str, str]]:
+    def _named(self, keys: Iterable[NodeKey]) -> list[NodeName]:
         members = self._context.members
-        rows = [{"name": members[key].record.name, "node": node_id(key)} for key in keys if key in members]
+        rows = [NodeName(name=members[key].record.name, node=node_id(key)) for key in keys if key in members]
         return sorted(rows, key=lambda row: (row["name"], row["node"]))
 
     def is_gone(self, number: int) -> bool:

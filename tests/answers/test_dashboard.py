@@ -6,6 +6,8 @@ import pytest
 
 from scenarios.simulated.simulation import World
 from smeg.answers.dashboard import STATES
+from smeg.commands.checking import checked
+from smeg.commands.members import MEMBERS
 from smeg.errors import LocalError
 
 
@@ -45,11 +47,11 @@ def test_members_are_filtered_by_state(world: World, states: object, names: set[
 
 
 @pytest.mark.parametrize(
-    "states", [["dead"], ["alive", "Alive"], [], "alive", 1, {}, [1], [None], [["alive"]], ["x" * 999]]
+    "states", [["dead"], ["alive", "Alive"], "alive", 1, {}, [1], [None], [["alive"]], ["x" * 999]]
 )
-def test_an_invalid_list_of_states_is_refused_with_the_valid_ones(world: World, states: object) -> None:
+def test_an_invalid_list_of_states_is_refused_with_the_valid_ones(states: object) -> None:
     with pytest.raises(LocalError) as caught:
-        asked(world, states)
+        checked(MEMBERS, {"mesh": "demo", "state": states})
     assert caught.value.problem.code == "bad-argument"
     assert len(caught.value.problem.message) < 100
     assert all(state in caught.value.problem.hint for state in STATES)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 import pytest
@@ -14,7 +16,6 @@ from smeg.documents.profile import BLANK, MAX_SERVICES, MAX_TEXTS, NodeProfile, 
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Kind, encode, seal
 from smeg.errors import LocalError, RemoteError
-from smeg.local.profile_commands import revised
 from smeg.messages import Request
 from smeg.model.stored import StoredMesh
 from tests.builders import QUICK, MadeMesh, record_of
@@ -114,6 +115,7 @@ def test_a_profile_out_of_bounds_makes_a_record_malformed(fields: dict[str, Any]
     assert len(caught.value.problem.message) < 200
 
 
+Ask = Callable[..., Mapping[str, Any]]
 ANY_SCRIPT = {
     "a laptop": "a laptop",
     "Büro, Zürich": "Büro, Zürich",
@@ -127,18 +129,27 @@ ANY_SCRIPT = {
 """Descriptions, and the part of each that is in the field that release 1 reads."""
 
 
+@pytest.fixture(scope="module")
+def ask() -> Ask:
+    """Sends a command to a daemon that is alone in its mesh."""
+    world = World(seed=1, hosts=1)
+    world.start()
+    world.form(MESH)
+    return partial(world.hosts[0].ask, mesh=MESH)
+
+
 @pytest.mark.parametrize("text", ANY_SCRIPT)
-def test_a_description_may_be_in_any_script_and_every_release_can_read_its_record(text: str) -> None:
-    profile = revised(BLANK, "put-description", {"description": text})
+def test_a_description_may_be_in_any_script_and_every_release_can_read_its_record(ask: Ask, text: str) -> None:
+    profile = NodeProfile(description=ask("put-description", description=text)["description"])
     assert profile.description == text
     assert profile.fields()["description"] == ANY_SCRIPT[text]
     assert record_of(FOUNDER.record(own=OwnRecord("one", profile=profile))).profile == profile
 
 
-def test_every_blank_in_a_description_is_a_space_and_none_is_at_its_end() -> None:
-    assert revised(BLANK, "put-description", {"description": "Serveur\u00a0: web\r\n"}).description == "Serveur : web"
+def test_every_blank_in_a_description_is_a_space_and_none_is_at_its_end(ask: Ask) -> None:
+    assert ask("put-description", description="Serveur\u00a0: web\r\n")["description"] == "Serveur : web"
     with pytest.raises(LocalError, match="right-to-left override"):
-        revised(BLANK, "put-description", {"description": "a\u202eb"})
+        ask("put-description", description="a\u202eb")
 
 
 @pytest.mark.parametrize(
@@ -154,23 +165,24 @@ def test_every_blank_in_a_description_is_a_space_and_none_is_at_its_end() -> Non
         ("delete-service", {}),
     ],
 )
-def test_a_wrong_request_changes_nothing_and_points_to_the_help(command: str, arguments: dict[str, Any]) -> None:
+def test_a_wrong_request_changes_nothing_and_points_to_the_help(
+    ask: Ask, command: str, arguments: dict[str, Any]
+) -> None:
     with pytest.raises(LocalError) as caught:
-        revised(BLANK, command, arguments)
+        ask(command, **arguments)
     assert caught.value.problem.code == "bad-argument"
-    assert command in caught.value.problem.hint
+    assert "--help" in caught.value.problem.hint
 
 
-def test_a_service_is_named_by_its_protocol_too_and_deleted_with_or_without_it() -> None:
-    profile = BLANK
+def test_a_service_is_named_by_its_protocol_too_and_deleted_with_or_without_it(ask: Ask) -> None:
     for protocol in ("tcp", "udp"):
-        profile = revised(profile, "set-service", {"service": {"name": "domain", "port": 53, "protocol": protocol}})
-    profile = revised(profile, "set-service", {"service": {"name": "domain", "port": 54}})
-    assert [(each.protocol, each.port) for each in profile.services] == [("tcp", 54), ("udp", 53)]
-    assert revised(profile, "delete-service", {"name": "domain", "protocol": "udp"}).services == profile.services[:1]
-    assert revised(profile, "delete-service", {"name": "Domain"}) == BLANK
+        ask("set-service", service={"name": "domain", "port": 53, "protocol": protocol})
+    services = ask("set-service", service={"name": "domain", "port": 54})["services"]
+    assert [(each["protocol"], each["port"]) for each in services] == [("tcp", 54), ("udp", 53)]
+    assert ask("delete-service", name="domain", protocol="udp")["services"] == services[:1]
+    assert ask("delete-service", name="Domain")["services"] == []
     with pytest.raises(LocalError, match="http"):
-        revised(profile, "delete-service", {"name": "http"})
+        ask("delete-service", name="http")
 
 
 # With whole daemons, in virtual time.
@@ -217,7 +229,7 @@ def test_a_profile_reaches_all_members_at_once_and_survives_a_crash_and_a_lost_d
     one.ask("put-description", mesh=MESH, description="the site")
     answer = one.ask("set-service", mesh=MESH, service=service)
     expected = {"alias": "web", "description": "the site", "services": [service]}
-    assert answer == expected
+    assert answer == {**expected, "changed": True}
     assert world.run(0.5, lambda: all(seen(host, one) == expected for host in world.hosts))
     one.crash()
     one.disk.corrupt()

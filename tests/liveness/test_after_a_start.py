@@ -65,7 +65,7 @@ def test_a_node_calls_no_other_member_alive_until_it_has_heard_from_one(first: s
     assert stage.hosts[first].members("demo") == dict.fromkeys(stage.hosts, "unknown") | {first: "alive"}
     assert len(stage.hosts[first].dashboard.members("demo", ["unknown"])["members"]) == 3
     view = stage.hosts[first].dashboard.find("demo")
-    assert view.advertiser(stage.hosts["open-2"].key)["state"] == "unknown", "the state of an exit or a share"
+    assert view.advertiser(stage.hosts["open-2"].key, b"")["state"] == "unknown", "the state of an exit or a share"
     assert [view.pruned for view in stage.hosts[first].mesh_views.values()] == [frozenset()], (
         "the others keep their tunnels and stay relays"
     )

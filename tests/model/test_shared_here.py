@@ -23,7 +23,9 @@ def test_a_network_that_is_shared_again_only_changes_its_settings() -> None:
     assert [share.site for share in again.ipv4] == ["bern"]
     assert list(again.ipv6.values()) == [False]
     assert read_shared_here(again.fields()) == again
-    assert again.unshared({"network": "192.168.1.0/24"}).unshared({"network": "2001:db8::/32"}) == SharedHere()
+    two = both.shared(asking("10.1.0.0/16"))
+    assert two.shared(asking("192.168.1.0/24")) == two
+    assert again.unshared("192.168.1.0/24").unshared("2001:db8::/32") == SharedHere()
 
 
 @pytest.mark.parametrize(
@@ -34,7 +36,6 @@ def test_a_network_that_is_shared_again_only_changes_its_settings() -> None:
         asking("10.0.0.0/7"),
         asking("here"),
         asking("10.0.0.0/8", site="a b"),
-        {},
         asking("10.0.0.0/16", range="10.201.0.0/24"),
         asking("fd00::/16", range="10.201.0.0/16"),
     ],
@@ -53,4 +54,4 @@ def test_there_is_a_limit_and_what_is_not_shared_cannot_end() -> None:
     with pytest.raises(LocalError, match="at most"):
         full.shared(asking("10.99.0.0/16"))
     with pytest.raises(LocalError, match="does not share"):
-        full.unshared({"network": "10.99.0.0/16"})
+        full.unshared("10.99.0.0/16")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import os
 from base64 import b64encode
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -29,10 +29,11 @@ from smeg.model.static_clients import (
     MAX_STATIC,
     StaticClient,
     body,
-    clients_after_command,
     read_clients,
     static_clients,
     still_valid,
+    with_client,
+    without_client,
 )
 from tests.builders import QUICK, WALL
 from tests.canned_daemon import CannedDaemon, canned_daemon
@@ -157,25 +158,14 @@ def test_other_members_route_through_the_peer_while_it_lists_the_client() -> Non
 # Requests of a user.
 
 
-def added(clients: tuple[StaticClient, ...], name: str, **more: object) -> tuple[StaticClient, ...]:
-    key = wireguard_text(name.encode().ljust(32, b"x"))
-    return clients_after_command(
-        clients, "add-static", {"name": name, "wireguard": key, **more}, WALL, WALL + 50 * LIFETIME
-    )
+def added(clients: tuple[StaticClient, ...], name: str, expires: int = LIFETIME) -> tuple[StaticClient, ...]:
+    return with_client(clients, name, wireguard_text(name.encode().ljust(32, b"x")), WALL, WALL + expires)
 
 
 def test_they_come_and_go_by_name() -> None:
     both = added(added((), "phone"), "laptop", expires=60)
     assert [(each.name, each.expires) for each in both] == [("phone", WALL + LIFETIME), ("laptop", WALL + 60)]
-    assert [each.name for each in clients_after_command(both, "delete-static", {"name": "phone"}, WALL, 0)] == [
-        "laptop"
-    ]
-
-
-def test_none_outlives_the_membership_of_its_peer() -> None:
-    arguments = {"name": "phone", "wireguard": wireguard_text(b"\1" * 32)}
-    (client,) = clients_after_command((), "add-static", arguments, WALL, WALL + 5)
-    assert client.expires == WALL + 5
+    assert [each.name for each in without_client(both, "phone")] == ["laptop"]
 
 
 def test_expired_static_clients_do_not_count_towards_the_limit() -> None:
@@ -190,25 +180,22 @@ def test_expired_static_clients_do_not_count_towards_the_limit() -> None:
 
 
 @pytest.mark.parametrize(
-    ("command", "arguments", "code"),
+    ("change", "code", "words"),
     [
-        ("add-static", {"name": "phone"}, "bad-argument"),
-        ("add-static", {"name": "Ph one", "wireguard": wireguard_text(b"\1" * 32)}, "bad-argument"),
-        ("add-static", {"name": "new", "wireguard": wireguard_text(b"\1" * 32), "expires": 0}, "bad-argument"),
-        ("add-static", {"name": "new", "wireguard": wireguard_text(b"\1" * 32), "expires": "1"}, "bad-argument"),
-        ("add-static", {"name": "phone", "wireguard": wireguard_text(b"\3" * 32)}, "name-taken"),
-        ("delete-static", {"name": "nobody"}, "unknown-static"),
-        ("delete-static", {}, "unknown-static"),
+        (lambda: with_client((), "phone", "", WALL, WALL + 1), "bad-argument", "cannot add"),
+        (lambda: added((), "ph one"), "bad-argument", "did you mean ph-one?"),
+        (lambda: added((PHONE,), "phone"), "name-taken", "already has"),
+        (lambda: without_client((PHONE,), "nobody"), "unknown-static", "nobody"),
     ],
 )
 def test_an_impossible_change_is_refused_with_a_code_and_a_hint(
-    command: str, arguments: dict[str, object], code: str
+    change: Callable[[], object], code: str, words: str
 ) -> None:
     with pytest.raises(LocalError) as caught:
-        clients_after_command((PHONE,), command, arguments, WALL, WALL + 10 * LIFETIME)
+        change()
     assert caught.value.problem.code == code
     assert caught.value.problem.hint
-    assert ("did you mean ph-one?" in caught.value.problem.message) == (arguments.get("name") == "Ph one")
+    assert words in caught.value.problem.message
 
 
 # Whole daemons.

@@ -10,6 +10,7 @@ import pytest
 from scenarios.simulated.simulation import World
 from smeg.answers.queries import QUERIES, Query
 from smeg.answers.rules import RulesReport
+from smeg.commands.rules import ALLOWED
 from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.errors import LocalError
 from smeg.model.ipv4 import network_of
@@ -80,7 +81,7 @@ def test_why_asks_the_mesh_that_has_the_address_of_a_bridge(world: World) -> Non
 
     def why(source: str, destination: str, port: str) -> dict[str, Any]:
         arguments = {"source": source, "destination": destination, "port": port}
-        return QUERIES["why"](bridge.dashboard, Query(arguments, 0.0, bridge.runtime.wall()))
+        return QUERIES[ALLOWED](Query(bridge.dashboard, 0.0, bridge.runtime.wall()), arguments)
 
     bridge.ask("rules-apply", mesh="work", text="allow: [{from: mesh:demo, ports: ssh}]")
     world.run(1.0)

@@ -39,7 +39,6 @@ from smeg.errors import LocalError, Problem, RemoteError
 from smeg.requests import (
     MAX_REPLY,
     MAX_REQUEST,
-    VIEWING,
     Command,
     decode_reply,
     decode_request,
@@ -80,10 +79,12 @@ class ControlServer:
         """`group` is the name of a group whose members may send requests, too. If it is empty, the group is `smeg-api`,
         if this host has it. The members of the group `viewers` get read-only access."""
         # Slow to import, and the command line imports this module for `call`.
+        from smeg.commands.catalogue import VIEWING
         from smeg.edges.disk.keyfiles import private_folder
         from smeg.edges.disk.lock import StateLock
 
         address = _address(path)
+        self._viewing = VIEWING
         self._group = find_group(group) if group else default_group()
         if self._group is not None:
             try:
@@ -171,7 +172,7 @@ class ControlServer:
                         command = decode_request(data)
                     case _:
                         raise RemoteError("bad-request", "a request must be one frame after an empty one")
-                if read_only and command.name not in VIEWING:
+                if read_only and command.name not in self._viewing:
                     message = "this user has read-only access to smeg-node"
                     raise RemoteError("no-permission", message, "run this as root, for example with sudo")
                 return client, command

@@ -1,0 +1,138 @@
+"""The commands that Node carries out, and how it passes the others on. This is a part of `Node`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from actors.address import ActorKind
+from actors.factory import ActorFactory
+from actors.meshes import Meshes
+from actors.reloading import ReloadHandler
+from actors.supervision import Supervisor
+from smeg import messages as m
+from smeg.commands.admins import ROOT_EXPORTED
+from smeg.commands.catalogue import find
+from smeg.commands.checking import checked
+from smeg.commands.declaration import A, Command
+from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, NEW_MESH, Founding, JoiningMesh
+from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackedUp
+from smeg.commands.rules import RULES_APPLY, ApplyingRules
+from smeg.commands.values import InMesh, Nothing
+from smeg.core import Message
+from smeg.documents.tokens import read_token
+from smeg.errors import LocalError, Problem
+
+_NO_STORE = Problem("interrupted", "the state folder cannot be used at the moment", "see `smeg-cli status`")
+_ACTORS_OF_MESH = {"mesh": ActorKind.MESH, "membership": ActorKind.MEMBERSHIP, "paths": ActorKind.PATHS}
+
+
+@dataclass(frozen=True, slots=True)
+class Task:
+    """A request, with the parts of Node that it may need."""
+
+    request: m.Request
+    now: float
+    factory: ActorFactory
+    supervisor: Supervisor
+    meshes: Meshes
+    reloading: ReloadHandler
+    defer: Callable[[m.Request], None]
+    """Has a request carried out again later."""
+
+    def to_mesh(self, kind: ActorKind = ActorKind.MESH, **more: object) -> list[Message]:
+        """Pass the request on to an actor of its mesh, with `more` arguments. Raises `LocalError`."""
+        request = replace(self.request, arguments={**self.request.arguments, **more})
+        entry = self.meshes.find_running(request.arguments["mesh"])
+        return self.supervisor.forward((kind, entry.stored.id), request, entry.interrupted)
+
+    def to_store(self, message: Message) -> list[Message]:
+        return self.supervisor.forward((ActorKind.STORE, ""), message, _NO_STORE)
+
+
+Function = Callable[[Task, A], list[Message]]
+FUNCTIONS: dict[Command[Any, Any], Function[Any]] = {}
+
+
+def carries_out(command: Command[A, Any]) -> Callable[[Function[A]], Function[A]]:
+    """Marks the function of a command that Node answers, or has to prepare for another actor. It gets the checked
+    arguments, and returns the messages to send, or raises `LocalError`."""
+
+    def register(function: Function[A]) -> Function[A]:
+        FUNCTIONS[command] = function
+        return function
+
+    return register
+
+
+def carry_out(task: Task) -> list[Message]:
+    """Raises `LocalError`."""
+    command = find(task.request.command, task.request.arguments)
+    task = replace(task, request=replace(task.request, arguments=checked(command, task.request.arguments)))
+    if command in FUNCTIONS:
+        return FUNCTIONS[command](task, task.request.arguments)
+    if command.by == "host":
+        return task.reloading.switch(task.request, task.now)
+    if command.by in _ACTORS_OF_MESH:
+        return task.to_mesh(_ACTORS_OF_MESH[command.by])
+    raise LocalError("unknown-command", f"only the control socket answers {command.name}")
+
+
+@carries_out(NEW_MESH)
+def _create_mesh(task: Task, arguments: Founding) -> list[Message]:
+    if task.factory.config.is_client:
+        message = "this node is a client, so others could not connect to it to join its mesh"
+        raise LocalError("client-founds", message, "create the mesh on a peer, then join it from this node")
+    assert task.factory.keys is not None, "requests wait until the state folder is read"
+    task.meshes.create(arguments["name"], task.factory.keys, task.request.ticket)
+    return []
+
+
+@carries_out(JOIN_MESH)
+def _join_mesh(task: Task, arguments: JoiningMesh) -> list[Message]:
+    token = read_token(arguments["token"], arguments.get("given_at", ""))
+    entry = task.meshes.get(token.mesh)
+    if entry is not None and entry.is_ending:
+        task.defer(task.request)
+    elif entry is not None and entry.has_worked:
+        return task.to_mesh(mesh=token.mesh)
+    else:
+        task.meshes.join(token, task.request.ticket)
+    return []
+
+
+@carries_out(LEAVE_MESH)
+def _leave_mesh(task: Task, arguments: InMesh) -> list[Message]:
+    """The answer is sent after the actors have ended, when the mesh is deleted."""
+    entry = task.meshes.find_running(arguments["mesh"])
+    entry.add_ticket(task.request.ticket)
+    task.supervisor.tell((ActorKind.MESH, entry.stored.id), task.request)
+    return []
+
+
+@carries_out(RULES_APPLY)
+def _apply_rules(task: Task, arguments: ApplyingRules) -> list[Message]:
+    """The rules may name other meshes, which the actors of one mesh do not know."""
+    return task.to_mesh(meshes=task.meshes.names())
+
+
+@carries_out(RELOAD)
+def _reload(task: Task, arguments: Nothing) -> list[Message]:
+    return task.reloading.reload(task.request.ticket, task.now)
+
+
+@carries_out(BACKUP)
+def _back_up(task: Task, arguments: Nothing) -> list[Message]:
+    return task.to_store(m.TakeBackup(task.request.ticket))
+
+
+@carries_out(BACKUP_WRITTEN)
+def _note_backup(task: Task, arguments: BackedUp) -> list[Message]:
+    known = tuple(mesh for mesh in arguments.get("meshes", ()) if mesh in task.meshes)
+    return task.to_store(m.NoteBackup(task.request.ticket, known))
+
+
+@carries_out(ROOT_EXPORTED)
+def _note_export(task: Task, arguments: InMesh) -> list[Message]:
+    return task.to_store(m.NoteExport(task.request.ticket, task.meshes.find_running(arguments["mesh"]).stored.id))

@@ -1,0 +1,159 @@
+"""The commands about admins, the root key, the rights of members, and the history of a mesh."""
+
+from typing import Annotated, NotRequired, TypedDict
+
+from smeg.commands.declaration import Command, Http
+from smeg.commands.invitations import Prefixes, Tags
+from smeg.commands.members import MemberRights, RoleName
+from smeg.commands.values import Changed, InMesh, NodeName, NodeText, Value
+from smeg.limits import LIFETIME
+
+
+class AdminRow(NodeName):
+    key: str
+    since: int
+    """In seconds since 1970."""
+    expires: int
+    """In seconds since 1970."""
+    self: bool
+
+
+class AdminList(TypedDict):
+    mesh: str
+    """The id of the mesh."""
+    admins: list[AdminRow]
+    root: bool
+    """Whether the root key is on this node."""
+
+
+ADMIN_LIST = Command(
+    "admin-list", InMesh, AdminList,
+    "The admins of a mesh, and whether this node has the root key, which appoints admins.",
+    by="mesh", http=Http("GET /meshes/{mesh}/admins", "list_admins"),
+)  # fmt: skip
+
+
+class OneMember(InMesh):
+    node: NodeText
+    """A member."""
+
+
+class MadeAdmin(Changed):
+    admin: str
+    """Its name."""
+    node: str
+    already: NotRequired[bool]
+
+
+ADMIN_ADD = Command(
+    "admin-add", OneMember, MadeAdmin,
+    "Make a member an admin, who can invite and evict. Needs the root key on this node.",
+    by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/admins", "add_admin", 201),
+)  # fmt: skip
+
+
+class RemovingAdmin(InMesh):
+    node: NodeText
+    """A member, or the beginning of an admin's key."""
+    undo: NotRequired[Annotated[int, Value("duration", 0, LIFETIME)] | None]
+    """Also undo what it did within this time."""
+
+
+class RemovedAdmin(Changed):
+    removed: str
+    """Its name; empty if it is no member."""
+    key: str
+
+
+ADMIN_REMOVE = Command(
+    "admin-remove", RemovingAdmin, RemovedAdmin, "Take the rights of an admin away. The node stays a member.",
+    by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/admins/{node}", "remove_admin"),
+)  # fmt: skip
+
+
+class UsingRoot(InMesh):
+    root: str
+    """The key in base64."""
+
+
+class RootKeyMoved(Changed):
+    mesh: str
+    already: NotRequired[bool]
+
+
+ROOT_USE = Command("root-use", UsingRoot, RootKeyMoved, "Save the root key on this node.", by="mesh", effect="changes")
+ROOT_FORGET = Command(
+    "root-forget", InMesh, RootKeyMoved,
+    "Delete the root key from this node. It must have been exported before, with `smeg-cli root export`.",
+    by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/root-key", "forget_root"),
+)  # fmt: skip
+ROOT_EXPORTED = Command(
+    "root-exported", InMesh, Changed, "Note that there is a copy of the root key.", by="node", effect="changes"
+)
+
+
+class NamingRights(OneMember):
+    prefixes: NotRequired[Prefixes]
+    """Prefixes to allow, or to take back."""
+    exit: NotRequired[bool]
+    """Whether to allow being an exit, or to take that back."""
+    tags: NotRequired[Tags]
+    """Tags to give, or to take back."""
+
+
+class Granting(NamingRights):
+    role: NotRequired[RoleName | None]
+    """With `client`, the member can only be a client."""
+
+
+class ChangingRights(Granting):
+    revoke: NotRequired[bool]
+
+
+class RightsOfNode(NodeName, MemberRights, Changed):
+    tags: list[str]
+    """All its tags."""
+    already: bool
+
+
+GRANT = Command(
+    "grant", ChangingRights, RightsOfNode, "Give a member rights or tags, or with `revoke` take them back.",
+    by="mesh", effect="changes", needs=("documents",),
+)  # fmt: skip
+
+
+class ReadingHistory(InMesh):
+    documents: NotRequired[bool]
+    """With the signed documents that prove it."""
+
+
+class HistoryRow(TypedDict):
+    at: int
+    """Seconds since 1970, by the signer's clock; 0 if unknown."""
+    what: str
+    name: str
+    """The node that it is about; empty for a token."""
+    id: str
+    by: str
+    """The name of the signer."""
+    signer: str
+    detail: str
+
+
+class History(TypedDict):
+    mesh: str
+    """The id of the mesh."""
+    entries: list[HistoryRow]
+    missing: int
+    """The number of entries that an admin has listed, but this node lacks."""
+    listed: int
+    """When an admin last signed a list of them; 0 if none has."""
+    documents: list[str]
+    """The signed documents in base64; empty unless they were asked for."""
+
+
+HISTORY = Command(
+    "history", ReadingHistory, History,
+    "The admissions, changes, evictions and new admins of a mesh, each with its time and its signer.",
+    by="membership", http=Http("GET /meshes/{mesh}/history"),
+)  # fmt: skip

@@ -1,0 +1,92 @@
+"""The form of a command's declaration."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Generic, Literal, Protocol, TypeVar
+
+A = TypeVar("A", bound=Mapping[str, object])
+"""The arguments of a command."""
+R = TypeVar("R", bound=Mapping[str, object])
+"""The answer of a command."""
+
+By = Literal["control", "node", "host", "mesh", "membership", "paths"]
+"""The actor that answers. The last three exist once for each mesh, and the argument `mesh` chooses among them.
+
+- `control` answers from its snapshots, even while other actors are stuck: `@answers` of `smeg/answers/queries.py`.
+- `node` creates meshes and reloads: `@carries_out` of `actors/node_commands.py`.
+- `host` answers once the machine follows a setting that was saved: `@switches` of `actors/switches.py`.
+- `mesh` signs and saves: `@carries_out` of `smeg/local/carrying_out.py`.
+- `membership` and `paths` answer one command each.
+"""
+Effect = Literal["shows", "changes", "makes"]
+"""A command that `changes` something changes nothing when it is run again. One that `makes` something, such as a token,
+makes another. The answers of both have the field `changed`."""
+Prerequisite = Literal["members", "interface", "documents"]
+"""After a start, a command waits for the `members` to be loaded, or for the first report of the `interface`. One that
+needs all `documents` is refused while they arrive: it would lock out the missing members, or build on an outdated
+setting."""
+
+
+class Http:
+    """An operation of the API. `route` is like `PUT /meshes/{mesh}/alias`. `name` is its id, by default that of its
+    command or function. Arguments that are not in the path are in the query for GET and DELETE, and otherwise in the
+    body, except for those that `query` names."""
+
+    def __init__(self, route: str, name: str = "", status: int = 200, query: tuple[str, ...] = ()) -> None:
+        self.method, self.path = route.split()
+        self.name = name
+        self.status = status
+        self.query = query
+
+
+class Command(Generic[A, R]):
+    """A command of the daemon. Calling it with arguments gives the request for `Ask`."""
+
+    def __init__(
+        self,
+        name: str,
+        arguments: type[A],
+        answer: type[R],
+        summary: str,
+        *,
+        by: By,
+        effect: Effect = "shows",
+        who: Literal["operators", "viewers"] = "operators",
+        needs: tuple[Prerequisite, ...] = (),
+        timeout_seconds: float = 0.0,
+        given: tuple[str, ...] = (),
+        http: Http | None = None,
+    ) -> None:
+        """`viewers` have read-only access to the socket, so their commands must neither change nor reveal anything.
+        `timeout_seconds` is for commands that may take longer than most. If two commands share a name, one of them has
+        in `given` the arguments by which it is recognised."""
+        self.name = name
+        self.arguments = arguments
+        self.answer = answer
+        self.summary = summary
+        self.by = by
+        self.effect = effect
+        self.who = who
+        self.needs = needs
+        self.timeout_seconds = timeout_seconds
+        self.given = given
+        self.http = http
+
+    def __call__(self, arguments: A) -> Call[R]:
+        return Call(self.name, arguments, self.timeout_seconds)
+
+
+class Call(Generic[R]):
+    """A command with its arguments, whose answer is of the type `R`."""
+
+    def __init__(self, name: str, arguments: Mapping[str, object], timeout_seconds: float) -> None:
+        self.name = name
+        self.arguments = arguments
+        self.timeout_seconds = timeout_seconds
+
+
+class Ask(Protocol):
+    """Sends a command to the daemon, and returns its answer. Raises `SmegError`."""
+
+    def __call__(self, call: Call[R], /) -> R: ...

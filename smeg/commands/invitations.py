@@ -1,0 +1,82 @@
+"""The commands that make, list and cancel the tokens with which nodes join."""
+
+from typing import Annotated, Literal, NotRequired, TypedDict
+
+from smeg.commands.declaration import Command, Http
+from smeg.commands.members import MemberRights, RoleName
+from smeg.commands.values import Changed, InMesh, Value
+from smeg.limits import LIFETIME, MAX_USES
+
+TOKEN_HOURS = 24
+"""How long a token is valid by default."""
+Prefixes = Annotated[list[str], Value("prefixes", example=["2001:db8:1::/48"])]
+Tags = Annotated[list[str], Value("tags", example=["server"])]
+
+
+class Admitting(InMesh):
+    role: NotRequired[RoleName]
+    """With `client`, the new node can never be a peer. Default: `peer`."""
+    prefixes: NotRequired[Prefixes]
+    """Prefixes that the new node may advertise."""
+    exit: NotRequired[bool]
+    """Whether the new node may be an exit."""
+    tags: NotRequired[Tags]
+    """The tags of the new node, which rules can name."""
+
+
+class Inviting(Admitting):
+    uses: NotRequired[Annotated[int, Value(low=1, high=MAX_USES, example=1)]]
+    """How many nodes may join with it. Default: one."""
+    expires: NotRequired[Annotated[int, Value("duration", 1, LIFETIME, example=3600)]]
+    """How long it works. Default: a day."""
+
+
+class NewToken(Changed):
+    token: str
+    """A secret: anyone who has it can join."""
+
+
+INVITE = Command(
+    "invite", Inviting, NewToken, "Create a token with which others can join. Needs the mesh's admin key on this node.",
+    by="mesh", effect="makes",
+)  # fmt: skip
+
+TokenState = Literal["valid", "expired", "cancelled", "used up"]
+
+
+class TokenRow(MemberRights):
+    id: str
+    state: TokenState
+    made: int
+    """In seconds since 1970."""
+    expires: int
+    """In seconds since 1970."""
+    uses: int
+    used_by: list[str]
+    """Names of members."""
+
+
+class Tokens(TypedDict):
+    tokens: list[TokenRow]
+
+
+LIST_TOKENS = Command(
+    "list-tokens", InMesh, Tokens, "The tokens that this node has created, and all used ones.", by="mesh"
+)
+
+
+class Cancelling(InMesh):
+    token: Annotated[str, Value("name", example="mfrggzdfmztw")]
+    """Its id."""
+
+
+class CancelledToken(Changed):
+    id: str
+    used_by: list[str]
+    """Names of the members that joined with it, and stay."""
+
+
+CANCEL_TOKEN = Command(
+    "cancel-token", Cancelling, CancelledToken, "Cancel a token. Nodes that have joined with it stay.",
+    by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/tokens/{token}"),
+)  # fmt: skip

@@ -1,0 +1,131 @@
+"""The commands that list, create, join and leave meshes."""
+
+from typing import NotRequired, TypedDict
+
+from smeg.commands.declaration import Command, Http
+from smeg.commands.values import Changed, InMesh, MeshName, NodeName, NodeText, Nothing, ProblemRow
+
+
+class MeshRow(MeshName):
+    interface: str
+    backend: str
+    port: int | None
+    address: str
+    role: str
+    """This node's role: peer or client."""
+    role_reason: str
+    """The reason for the role, if it is known."""
+    via: list[NodeName]
+    """If this node is a client: its relay, then the peers with a direct tunnel."""
+    members: int
+    alive: int
+    leader: str | None
+    """The id of the leader."""
+    leader_name: str
+    epoch: int
+    state: str
+
+
+class MeshList(TypedDict):
+    meshes: list[MeshRow]
+
+
+LIST_MESHES = Command(
+    "list-meshes", Nothing, MeshList, "The meshes of this node.",
+    by="control", who="viewers", needs=("interface",), http=Http("GET /meshes"),
+)  # fmt: skip
+
+
+class Founding(TypedDict):
+    name: str
+
+
+class MadeMesh(Changed):
+    mesh: MeshName
+    address: str
+    interface: str
+    already: NotRequired[bool]
+
+
+NEW_MESH = Command(
+    "new-mesh", Founding, MadeMesh, "Create a mesh. This node becomes its first member and has its admin key.",
+    by="node", effect="makes",
+)  # fmt: skip
+
+
+class JoiningMesh(TypedDict):
+    token: str
+    given_at: NotRequired[str]
+    """The endpoint that has exchanged a short code for the token."""
+
+
+JOIN_MESH = Command(
+    "join-mesh", JoiningMesh, MadeMesh, "Join a mesh. Answers when this node is a member, or with the reason why not.",
+    by="node", effect="changes", timeout_seconds=60.0,
+)  # fmt: skip
+
+
+class LeftMesh(Changed):
+    mesh: MeshName
+    keys: NotRequired[str]
+    """The folder that its root and admin keys are kept in."""
+
+
+LEAVE_MESH = Command(
+    "leave-mesh", InMesh, LeftMesh,
+    "Leave a mesh, and remove its interface and keys from this node. Root and admin keys stay on disk.",
+    by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}"),
+)  # fmt: skip
+
+
+class Parting(InMesh):
+    node: NotRequired[NodeText | None]
+    """The member to evict. Default: this node, if it leaves."""
+
+
+class Losses(TypedDict):
+    losses: list[ProblemRow]
+
+
+PARTING = Command(
+    "parting", Parting, Losses,
+    "Whether a mesh would lose its last admin or its root key if a member is evicted or leaves.",
+    by="mesh",
+)  # fmt: skip
+
+
+class Convergence(TypedDict):
+    mesh: MeshName
+    digest: str
+    converged: bool
+    agreeing: int
+    heard: int
+    """The number of members that were checked."""
+    alive: int
+    whole: bool
+    """Whether all members that are alive were checked."""
+    lacking: list[NodeName]
+
+
+CONVERGE = Command(
+    "converge", InMesh, Convergence, "Whether the other members have everything that this node knows of a mesh.",
+    by="control", who="viewers", needs=("members",),
+)  # fmt: skip
+
+
+class PortTest(TypedDict):
+    member: str
+    tcp: NotRequired[bool]
+    udp: NotRequired[bool | None]
+    ping: NotRequired[bool]
+
+
+class PortTests(TypedDict):
+    tests: list[PortTest]
+    silent: list[str]
+    too_old: list[str]
+
+
+TEST_PORTS = Command(
+    "test-ports", InMesh, PortTests, "Have other members send packets to this node, and say which arrived.", by="mesh"
+)

@@ -1,0 +1,140 @@
+"""The commands about the daemon as a whole: its health, its events, its configuration and its backup."""
+
+from typing import Annotated, NotRequired, TypedDict
+
+from smeg.commands.declaration import Command, Http
+from smeg.commands.meshes import MeshRow
+from smeg.commands.values import Changed, InAnyMesh, Nothing, ProblemRow, Value
+
+
+class ActorRow(TypedDict):
+    name: str
+    state: str
+    restarts: int
+    last_error: str
+
+
+class GossipStatus(TypedDict):
+    port: int
+    connections: int
+    dropped: dict[str, int]
+    """The number of messages, by the reason."""
+
+
+class DnsStatus(TypedDict):
+    served: list[str]
+    zones: list[str]
+    queries: int
+    dropped: int
+
+
+class Uplink(TypedDict):
+    reached: bool
+
+
+class Status(TypedDict):
+    version: str
+    node: str
+    name: str
+    healthy: bool
+    uptime: float
+    """In seconds."""
+    problems: list[ProblemRow]
+    notes: list[ProblemRow]
+    """Remarks that do not make it unhealthy."""
+    meshes: list[MeshRow]
+    actors: list[ActorRow]
+    gossip: GossipStatus
+    long_names: list[str]
+    """The names of members that have no short name on this host."""
+    names: NotRequired[DnsStatus]
+    uplink: NotRequired[Uplink]
+    """Whether the targets of `exitProbe` answer."""
+    metrics: NotRequired[str]
+    """The endpoint of the metrics page."""
+
+
+STATUS = Command(
+    "status", InAnyMesh, Status, "The state of the daemon. It is healthy if there are no problems.",
+    by="control", who="viewers", http=Http("GET /status"),
+)  # fmt: skip
+
+
+class MetricsText(TypedDict):
+    text: str
+
+
+METRICS = Command(
+    "metrics", Nothing, MetricsText, "The metrics of the daemon, in the text format of Prometheus.",
+    by="control", who="viewers",
+)  # fmt: skip
+
+
+class Watching(InAnyMesh):
+    last: NotRequired[int]
+    """The number of past events to begin with, if there is no `since`."""
+    run: NotRequired[Annotated[str, Value(high=64)] | None]
+    """`run` of an earlier answer."""
+    since: NotRequired[Annotated[int, Value(low=0, high=2**53)] | None]
+    """`next` of an earlier answer."""
+
+
+class EventRow(TypedDict):
+    number: int
+    time: int
+    """In seconds since 1970."""
+    kind: str
+    mesh: str
+    node: str
+    name: str
+    text: str
+    code: str
+    """The code of the problem, if the event is about one."""
+
+
+class Events(TypedDict):
+    run: str
+    next: int
+    missed: int
+    events: list[EventRow]
+
+
+EVENTS = Command(
+    "events", Watching, Events, "The last events, or those since an earlier answer.", by="control", who="viewers"
+)
+
+
+class Reloaded(TypedDict):
+    changed: list[str]
+    """The keys that have taken effect. Unlike in other answers this is a list, which is empty if there are none."""
+    restart: list[str]
+    """Keys that take effect when smeg-node is restarted."""
+
+
+RELOAD = Command(
+    "reload", Nothing, Reloaded, "Have the daemon read its configuration file again, without dropping a tunnel.",
+    by="node", effect="changes", http=Http("POST /reload"),
+)  # fmt: skip
+
+
+class Archive(Changed):
+    archive: str
+    """The path of a file that only the daemon's user can read."""
+    meshes: list[str]
+    """The ids of the meshes with keys that exist only on this node."""
+
+
+BACKUP = Command(
+    "backup", Nothing, Archive, "Write the state folder into an archive.",
+    by="node", effect="makes", timeout_seconds=60.0,
+)  # fmt: skip
+
+
+class BackedUp(TypedDict):
+    meshes: NotRequired[list[str]]
+
+
+BACKUP_WRITTEN = Command(
+    "backup-written", BackedUp, Changed, "Note that the keys of these meshes are in a backup.",
+    by="node", effect="changes",
+)  # fmt: skip

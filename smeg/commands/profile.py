@@ -1,0 +1,68 @@
+"""The commands that change this node's profile in a mesh: its alias, its description and its services."""
+
+from typing import Annotated, Literal, NotRequired, TypedDict
+
+from smeg.commands.declaration import Command, Http
+from smeg.commands.members import Card
+from smeg.commands.values import Changed, InMesh, Value
+
+ServiceName = Annotated[str, Value("service", example="http")]
+ServiceProtocol = Literal["tcp", "udp"]
+
+
+class ChangedCard(Card, Changed):
+    pass
+
+
+class NewAlias(InMesh):
+    alias: Annotated[str, Value("alias", example="web")]
+    """A second name of the node; empty removes it."""
+
+
+PUT_ALIAS = Command(
+    "put-alias", NewAlias, ChangedCard, "Give this node a second name. An alias that another member has is rejected.",
+    by="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/alias"),
+)  # fmt: skip
+
+
+class NewDescription(InMesh):
+    description: Annotated[str, Value("description", example="the shop's front end")]
+    """One line; empty removes it."""
+
+
+PUT_DESCRIPTION = Command(
+    "put-description", NewDescription, ChangedCard, "Describe this node to the members.",
+    by="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/description"),
+)  # fmt: skip
+
+
+class OwnService(TypedDict):
+    name: ServiceName
+    port: Annotated[int, Value(low=1, high=65535, example=443)]
+    protocol: NotRequired[ServiceProtocol]
+    """Default: `tcp`."""
+    text: NotRequired[Annotated[list[str], Value("texts", example=["path=/"])]]
+    """Attributes, `key=value`."""
+
+
+class NewService(InMesh):
+    service: OwnService
+
+
+SET_SERVICE = Command(
+    "set-service", NewService, ChangedCard,
+    "Announce a service of this node. An earlier announcement of it is replaced.",
+    by="mesh", effect="changes",
+)  # fmt: skip
+
+
+class DeletingService(InMesh):
+    name: ServiceName
+    protocol: NotRequired[ServiceProtocol | None]
+    """Only this protocol. Default: both."""
+
+
+DELETE_SERVICE = Command(
+    "delete-service", DeletingService, ChangedCard, "Withdraw a service of this node.",
+    by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/services/{name}"),
+)  # fmt: skip

@@ -1,0 +1,114 @@
+"""The commands that show where this node sends packets."""
+
+from typing import Annotated, NotRequired, TypedDict
+
+from smeg.commands.declaration import Command, Http
+from smeg.commands.members import PathFields
+from smeg.commands.values import InAnyMesh, InMesh, MeshName, NodeText, Value
+
+
+class RouteRow(TypedDict):
+    mesh: str
+    prefix: str
+    via: str | None
+    node: str | None
+    path: list[str]
+    """The meshes that the route crosses."""
+    bridges: list[str]
+    state: str
+    parts: list[str]
+    """The parts of the prefix for which it is used."""
+    rule: str
+
+
+class OfferRow(TypedDict):
+    mesh: str
+    prefix: str
+    path: list[str]
+    behind: str
+
+
+class RouteList(TypedDict):
+    routes: list[RouteRow]
+    offers: list[OfferRow]
+
+
+ROUTES = Command(
+    "routes", InAnyMesh, RouteList,
+    "The routes that members advertise, which of them are used and why; and what this node advertises.",
+    by="control", who="viewers", needs=("members",), http=Http("GET /routes"),
+)  # fmt: skip
+
+
+class Planning(InMesh):
+    without: NotRequired[Annotated[list[NodeText], Value(high=64)]]
+    """Only what would change if these nodes died."""
+
+
+class PeerRow(TypedDict):
+    name: str
+    public_key: str
+    endpoint: str | None
+    allowed_ips: list[str]
+    keepalive: int
+
+
+class OperationRow(TypedDict):
+    operation: str
+    subject: str
+    gains: list[str]
+    loses: list[str]
+
+
+class InterfacePlan(TypedDict):
+    mesh: MeshName
+    interface: str
+    public_key: str
+    listen_port: int
+    mtu: int
+    addresses: list[str]
+    routes: list[str]
+    ipv4: NotRequired[str]
+    """The IPv4 network of the mesh, if this node has an address in it."""
+    own_routes: list[str]
+    peers: list[PeerRow]
+    changes: list[OperationRow]
+
+
+PLAN = Command(
+    "plan", Planning, InterfacePlan,
+    "The configuration of a mesh's interface, and what would change: now, or if some nodes were gone.",
+    by="control", who="viewers", needs=("members", "interface"), http=Http("GET /meshes/{mesh}/plan"),
+)  # fmt: skip
+
+
+class Tracing(TypedDict):
+    destination: NodeText
+    """A member or an address."""
+
+
+Step = TypedDict("Step", {"mesh": str, "from": str, "to": str, "rule": str})
+
+
+class AttemptRow(TypedDict):
+    endpoint: str
+    by: str
+    result: str
+    age: float | None
+    """In seconds."""
+
+
+class Trace(PathFields):
+    destination: str
+    name: str
+    reached: bool
+    steps: list[Step]
+    problem: str
+    endpoints: list[AttemptRow]
+    """For a member: the endpoints that were tried."""
+
+
+WHY = Command(
+    "why", Tracing, Trace, "The hops of a packet to a destination, and the rule that chose each.",
+    by="control", who="viewers", needs=("members",), http=Http("GET /why"),
+)  # fmt: skip

@@ -1,0 +1,106 @@
+"""The commands about networks behind members, and about IPv4 addresses."""
+
+from typing import Annotated, NotRequired, TypedDict
+
+from smeg.commands.declaration import Command
+from smeg.commands.exits import OFFER_SECONDS, Advertiser
+from smeg.commands.values import Changed, InMesh, MeshName, Value
+
+NetworkText = Annotated[str, Value("network", example="192.168.1.0/24")]
+
+
+class ShareRow(Advertiser):
+    network: str
+    range: str
+    """Other addresses for the same machines, in case two sites have the same network."""
+    site: str
+    translated: bool
+    """Whether the network needs no route back to the mesh."""
+    used: bool
+    both_ways: bool
+    """For IPv6 this is known only of this node's own networks."""
+    declined: bool
+    """Whether `importRoutes` keeps this node from using it."""
+
+
+class WithheldShare(Advertiser):
+    network: str
+    reason: str
+    """Why the member does not offer it at the moment, in its own words."""
+
+
+class MeshOfShare(MeshName):
+    prefix: str
+    """The IPv6 network of the mesh."""
+    ipv4_network: str
+    may_share: bool
+    """Whether this node may share the networks that were asked about there."""
+    exported: bool
+    """Whether `exportRoutes` lets the first of them in."""
+    ipv4_for_all: bool
+    """Whether an admin has given all members IPv4 addresses, or this node asks for it."""
+    may_ask_for_ipv4: bool
+
+
+class AboutNetworks(TypedDict):
+    networks: NotRequired[list[str]]
+
+
+class ShareList(TypedDict):
+    shares: list[ShareRow]
+    withheld: list[WithheldShare]
+    """Networks that members are set to share, but cannot now."""
+    meshes: list[MeshOfShare]
+
+
+SHARES = Command(
+    "shares", AboutNetworks, ShareList, "The networks that members share.",
+    by="control", who="viewers", needs=("members",),
+)  # fmt: skip
+
+
+class OneNetwork(TypedDict):
+    network: NetworkText
+    """A network that this host reaches."""
+
+
+class NewShare(OneNetwork):
+    site: str
+    translated: bool
+    range: NotRequired[str]
+    both_ways: NotRequired[bool]
+
+
+SHARE = Command(
+    "share", NewShare, Changed, "Let all members reach a network through this host.",
+    by="host", effect="changes", timeout_seconds=OFFER_SECONDS,
+)  # fmt: skip
+UNSHARE = Command(
+    "unshare", OneNetwork, Changed, "Stop sharing a network.",
+    by="host", effect="changes", timeout_seconds=OFFER_SECONDS,
+)  # fmt: skip
+
+
+class AskingForIpv4(TypedDict):
+    on: bool
+
+
+IPV4 = Command(
+    "ipv4", AskingForIpv4, Changed, "Ask the members of all meshes to have IPv4 addresses, or stop that.",
+    by="host", effect="changes",
+)  # fmt: skip
+
+
+class SigningRange(InMesh):
+    range: NotRequired[str]
+    """A network, `none`, or empty for the network that the mesh has already."""
+
+
+class SignedRange(Changed):
+    range: str
+
+
+SET_IPV4 = Command(
+    "set-ipv4", SigningRange, SignedRange, "Sign the IPv4 network of a mesh. Needs the mesh's admin key on this node.",
+    by="mesh", effect="changes", needs=("documents",),
+)  # fmt: skip

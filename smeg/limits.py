@@ -1,0 +1,12 @@
+"""The limits of arguments that the logic needs, too. They are here because `smeg/commands/` may import no logic."""
+
+_DAY_SECONDS = 24 * 3600
+
+MAX_USES = 100_000
+"""The most nodes that can join with one token."""
+LIFETIME = 10 * 365 * _DAY_SECONDS
+"""Seconds for which a mesh's first admin certificate is valid, and the longest time for memberships under it."""
+MAX_OVERLAP = 30 * _DAY_SECONDS
+"""Seconds for which a former key may stay valid."""
+LONGEST_PAUSE = _DAY_SECONDS
+"""Seconds for which `exit off --for` can let traffic leave directly."""
