@@ -177,7 +177,8 @@ compiled-tests: .venv/installed-dev
 
 # QUICK=1 measures small meshes, ARGS='--part failures' a part of it.
 bench: .venv/installed-dev | demo-packages
-	@($(call need,iperf3:iperf3 nft:nftables dnsperf:dnsperf serf:serf)) || true
+	@($(call need,iperf3:iperf3 nft:nftables dnsperf:dnsperf serf:serf ethtool:ethtool)) || true
+	@[ -x $(bin)/wireguard-go ] || $(MAKE) --no-print-directory wireguard-go || echo 'Measuring with the installed one.'
 	@$(bin)/python -m tests.measuring.bench $(if $(QUICK),--quick) $(ARGS)
 
 bench-names: override ARGS += --part names
@@ -267,5 +268,5 @@ test-packages: | python-packages
 	@($(call need,ip:iproute2 ping:iputils-ping unshare:util-linux mount:mount hostname:hostname ps:procps \
 	  wireguard-go:wireguard-go wg:wireguard-tools nft:nftables ip6tables:iptables dbus-daemon:dbus-daemon \
 	  traceroute:traceroute dig:bind9-dnsutils dnsmasq:dnsmasq-base dot:graphviz curl:curl miniupnpd:miniupnpd \
-	  tayga:tayga)) || true
+	  tayga:tayga ethtool:ethtool)) || true
 	@($(call need,chromium:chromium)) || true

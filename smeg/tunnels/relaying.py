@@ -38,6 +38,11 @@ RELAYED_SESSION_LIFETIME = SESSION_LIFETIME + RESPONSE_TIMEOUT
 HANDSHAKE_RATE = 20.0
 """The handshakes that one neighbour may begin per second."""
 HANDSHAKE_BURST = 200.0
+TRANSFER_PACKETS = 64
+"""So many large packets of one size to one receiver are a transfer."""
+LEAST_TRANSFER_PACKET_BYTES = 1000
+TRANSFER_PAUSE_SECONDS = 0.3
+"""A transfer gives way to another one of its sender when it has paused for so long."""
 MAX_SENDERS = 4096
 """The most neighbours whose rate is tracked."""
 
@@ -50,6 +55,18 @@ class Flow:
     session: int
     """The number by which the receiver knows the session: octets 4 to 8 of each packet, little-endian."""
     to: Endpoint
+    packet_bytes: int = 0
+    """The size of the packets in the last transfer of this source, if that went to the same endpoint. Otherwise 0."""
+
+
+@dataclass(slots=True)
+class _Run:
+    """Large packets from one neighbour that have the same receiver and size."""
+
+    to: bytes
+    packet_bytes: int
+    count: int = 0
+    last_at: float = 0.0
 
 
 @dataclass(slots=True)
@@ -97,6 +114,12 @@ class RelayTable:
         number."""
         self._sessions: dict[tuple[bytes, bytes], _Session] = {}
         """By the neighbour that sends, and the session number."""
+        self._transfers: dict[bytes, _Run] = {}
+        """The last transfer of each neighbour."""
+        self._runs: dict[bytes, _Run] = {}
+        """The packets of each neighbour that may become its next transfer."""
+        self.transfers_seen = 0
+        """Grows whenever a transfer changes `flows`."""
         self._allowances = TokenBuckets(HANDSHAKE_RATE, HANDSHAKE_BURST, None, MAX_SENDERS)
 
     def set_endpoints(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes], now: float) -> None:
@@ -131,7 +154,7 @@ class RelayTable:
         if sender is None:
             return None
         if kind == DATA and len(packet) >= LEAST_DATA_BYTES:
-            return self._pass_data(packet, sender)
+            return self._pass_data(packet, sender, now)
         if kind == INITIATION and len(packet) == INITIATION_BYTES:
             return self._pass_initiation(packet, sender, now)
         if kind == RESPONSE and len(packet) == RESPONSE_BYTES:
@@ -139,12 +162,29 @@ class RelayTable:
         if kind == COOKIE and len(packet) == COOKIE_BYTES:
             # A busy host answers with it to either packet of a handshake.
             initiation = self._initiations.get((sender, packet[4:8]))
-            return self._endpoints.get(initiation.neighbour) if initiation else self._pass_data(packet, sender)
+            return self._endpoints.get(initiation.neighbour) if initiation else self._pass_data(packet, sender, now)
         return None
 
-    def _pass_data(self, packet: bytes, sender: bytes) -> Endpoint | None:
+    def _pass_data(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
         session = self._sessions.get((sender, packet[4:8]))
-        return self._endpoints.get(session.to) if session is not None else None
+        if session is None:
+            return None
+        if len(packet) >= LEAST_TRANSFER_PACKET_BYTES:
+            self._count(sender, session.to, len(packet), now)
+        return self._endpoints.get(session.to)
+
+    def _count(self, sender: bytes, to: bytes, size: int, now: float) -> None:
+        transfer, run = self._transfers.get(sender), self._runs.get(sender)
+        if transfer is not None and transfer.to == to and transfer.packet_bytes == size:
+            transfer.last_at = now
+            return
+        if run is None or run.to != to or run.packet_bytes != size:
+            run = self._runs[sender] = _Run(to, size)
+        run.count += 1
+        run.last_at = now
+        if run.count >= TRANSFER_PACKETS and (transfer is None or now >= transfer.last_at + TRANSFER_PAUSE_SECONDS):
+            self._transfers[sender] = self._runs.pop(sender)
+            self.transfers_seen += 1
 
     def _pass_initiation(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
         if _has_mac(packet, self._own) or not self._allowances.take(sender, now):
@@ -205,6 +245,9 @@ class RelayTable:
 
     def _expire(self, now: float) -> None:
         self._sessions = {key: session for key, session in self._sessions.items() if now < session.until}
+        senders = {sender for sender, _ in self._sessions}
+        self._runs = {sender: run for sender, run in self._runs.items() if sender in senders}
+        self._transfers = {sender: each for sender, each in self._transfers.items() if sender in senders}
         self._initiations = {
             key: initiation for key, initiation in self._initiations.items() if now < initiation.at + RESPONSE_TIMEOUT
         }
@@ -221,11 +264,14 @@ class RelayTable:
 
     def flows(self) -> list[Flow]:
         """The sessions between neighbours whose endpoints are known."""
-        return [
-            Flow(self._endpoints[sender], int.from_bytes(number, "little"), self._endpoints[session.to])
-            for (sender, number), session in self._sessions.items()
-            if sender in self._endpoints and session.to in self._endpoints
-        ]
+        flows = []
+        for (sender, number), session in self._sessions.items():
+            source, to = self._endpoints.get(sender), self._endpoints.get(session.to)
+            transfer = self._transfers.get(sender)
+            size = transfer.packet_bytes if transfer is not None and transfer.to == session.to else 0
+            if source is not None and to is not None:
+                flows.append(Flow(source, int.from_bytes(number, "little"), to, size))
+        return flows
 
 
 def _has_mac(packet: bytes, key: bytes) -> bool:

@@ -86,12 +86,14 @@ class SharedPort:
         port = self._port
         if port is None:
             return False
-        answered_before = len(self._probes.answered)
+        answered_before, transfers_before = len(self._probes.answered), self._table.transfers_seen
         for source, packet in port.received():
             if not packet.startswith(MAGIC):
                 self._relay(port, source, packet, now)
             elif (answer := self._probes.receive(packet, source)) is not None:
                 port.send(answer, source)
+        if self._table.transfers_seen != transfers_before:
+            self._offload_at = min(self._offload_at, max(now, self._paused_until))
         return len(self._probes.answered) > answered_before
 
     def _relay(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> None:

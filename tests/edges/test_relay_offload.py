@@ -204,8 +204,6 @@ assert RelayOffload(40000).offloaded_flows() == flows
         "other type": (5000, "0300000007000000", ""),
         "longer type": (5000, "0400010007000000", ""),
         "fragments": (5000, data, "00" * 3000),
-        # As the kernel joins them: the second one is for another session.
-        "joined": (5000, data, "0400000009000000" + "00" * 24),
     }
     relay.run(python(add))
     assert arrive(packets) == {"far": {"passed on"}, "relay": packets.keys() - {"passed on"}}

@@ -22,6 +22,7 @@ from smeg.tunnels.relaying import (
     RELAYED_SESSION_LIFETIME,
     RESPONSE,
     RESPONSE_TIMEOUT,
+    TRANSFER_PACKETS,
     RelayTable,
     checksum,
     mac_key,
@@ -236,3 +237,20 @@ def test_a_lost_initiation_blocks_nothing_once_a_later_one_was_answered() -> Non
     table = relay()
     assert table.pass_on(initiate(BOB, 5), A, 0.0) == B
     assert connected(table, 0.1).pass_on(initiate(ALICE, 6, BOB), B, 0.2) == A
+
+
+def test_a_transfer_gives_way_to_another_one_only_when_it_pauses() -> None:
+    table = connected(relay())
+    assert table.pass_on(initiate(CAROL, 5), A, 0.0) == C
+    assert table.pass_on(answer(6, 5), C, 0.0) == A
+
+    def transfers(now, *sent):
+        for session, size in sent:
+            for _ in range(TRANSFER_PACKETS):
+                table.pass_on(data(session).ljust(size), A, now)
+        return {(flow.to, flow.packet_bytes) for flow in table.flows() if flow.packet_bytes}
+
+    assert transfers(1.0, (TWO, 112)) == set()
+    assert transfers(2.0, (TWO, 1452), (6, 1452), (TWO, 1452), (6, 1452)) == {(B, 1452)}
+    assert transfers(3.0, (6, 1452)) == {(C, 1452)}
+    assert transfers(4.0, (6, 1312)) == {(C, 1312)}, "the path has become narrower"

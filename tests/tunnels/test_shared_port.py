@@ -9,7 +9,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.model.device import PeerStats
 from smeg.schedule import Schedule
 from smeg.tunnels.path_probes import PathProbes
-from smeg.tunnels.relaying import Flow
+from smeg.tunnels.relaying import TRANSFER_PACKETS, Flow
 from smeg.tunnels.shared_port import REFRESH_FOR_STRANGER, SharedPort
 from tests.tunnels.test_relaying import ALICE, BOB, ENDPOINTS, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
 
@@ -102,3 +102,12 @@ def test_a_daemon_that_is_started_again_goes_on_with_the_sessions_that_the_kerne
     bench.start_daemon()
     assert flows == bench.port.flows != set()
     assert bench.passed(2.0, (A, data(TWO)), (B, data(ONE))) == [B, A]
+
+
+def test_the_kernel_learns_the_packet_size_of_a_transfer_at_once() -> None:
+    bench = Bench()
+    large, small = (A, data(TWO).ljust(1452)), (A, data(TWO))
+    bench.passed(1.0, *[large, small] * (TRANSFER_PACKETS - 1))
+    assert bench.port.flows == {Flow(B, ONE, A), Flow(A, TWO, B)}
+    bench.passed(1.0, large)
+    assert bench.port.flows == {Flow(B, ONE, A), Flow(A, TWO, B, 1452)}

@@ -1,12 +1,11 @@
-"""Finds out whether this host joins UDP packets that arrive at WireGuard's port (generic receive offload).
+"""Finds out whether a network device joins UDP packets that arrive at WireGuard's port (generic receive offload).
 
-The kernel does so only on request: of the program that has the port, or by a feature of a network device.
+The kernel does so only on request: of the program that has the port, or for all ports by the feature `rx-gro-list`.
 """
 
 from __future__ import annotations
 
 import ctypes
-import errno
 import fcntl
 import os
 import socket
@@ -16,8 +15,6 @@ from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.programs import FAST
 from smeg.edges.wireguard.speed import running_version
 
-_FEATURE = "rx-gro-list"
-"""It joins the packets for every port."""
 # From linux/sockios.h and linux/ethtool.h.
 _SIOCETHTOOL = 0x8946
 _GET_STRINGS = 0x1B
@@ -31,35 +28,29 @@ _REQUEST_BYTES = 40
 """The size of struct ifreq, at most."""
 
 
-def what_joins_packets() -> str:
-    """Words for what makes the kernel join packets. Empty if nothing does."""
-    if any((running_version(name) or (0, 0, 0)) >= FAST for name in mesh_interfaces()):
-        return "wireguard-go"
+def wireguard_wants_joined() -> bool:
+    """Whether an interface of a mesh is run by a `wireguard-go` that asks for joined packets."""
+    return any((running_version(name) or (0, 0, 0)) >= FAST for name in mesh_interfaces())
+
+
+def joins_packets(link: str, wanted: bool) -> bool:
+    """Whether this link may join packets, as `ethtool --show-features` shows it. Also true if that cannot be read.
+
+    `wanted`: whether the program that has the port asks for it."""
     try:
-        links = _links_with(_FEATURE)
-    except OSError as error:
-        return f"perhaps a network device (its features cannot be read: {error.strerror})"
-    return f"the feature {_FEATURE} of {links[0]}" if links else ""
+        active = _active_features(link)
+    except OSError:
+        return True
+    return "rx-gro-list" in active or (wanted and "rx-gro" in active)
 
 
-def _links_with(feature: str) -> list[str]:
-    """The names of the links on which a feature is active, as in `ethtool --show-features`."""
+def _active_features(link: str) -> set[str]:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         names = _feature_names(probe)
-        if feature not in names:
-            return []
-        block, bit = divmod(names.index(feature), 32)
-        request = struct.pack("=II", _GET_FEATURES, block + 1) + bytes((block + 1) * _BLOCK.size)
-        found = []
-        for _, link in socket.if_nameindex():
-            try:
-                (active,) = _BLOCK.unpack_from(_ask(probe, link, request), 8 + block * _BLOCK.size)
-            except OSError as error:
-                if error.errno != errno.ENODEV:
-                    raise
-            else:
-                found += [link] if active >> bit & 1 else []
-        return found
+        blocks = (len(names) + 31) // 32
+        answer = _ask(probe, link, struct.pack("=II", _GET_FEATURES, blocks) + bytes(blocks * _BLOCK.size))
+    active = [word for (word,) in _BLOCK.iter_unpack(answer[8:])]
+    return {name for number, name in enumerate(names) if active[number // 32] >> number % 32 & 1}
 
 
 def _feature_names(probe: socket.socket) -> list[str]:

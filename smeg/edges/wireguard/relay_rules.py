@@ -1,0 +1,211 @@
+"""The nftables table by which the kernel relays, as text. `relay_offload.py` loads it.
+
+A client sends a file to another one through this relay. Each packet shows its sender and its session. A map leads from
+these to a chain, which changes addresses and ports, and sends the packet straight to the next hop. So routing,
+connection tracking and other packet filters of this host never see it.
+
+Many packets may arrive as one, of which the rules see only the first. If the sender has made that batch, all of it is
+for one receiver. But a network device may join any packets of one sender (`joined_packets.py`): all of one size, and
+perhaps a smaller one at the end. From such a device the kernel therefore takes only
+
+- packets that are too short to hold two with data, such as the acknowledgements of TCP;
+- the packets of a transfer, whose size the daemon has seen. If the length is a multiple of that size, no smaller packet
+  hides at the end. Packets of the same size for another receiver may hide anywhere. But soon one of them comes first,
+  and then the sender counts as `mixed` for a moment.
+
+The daemon gets everything else, and splits it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv6Address
+
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.wireguard.rtnetlink import Link
+from smeg.tunnels.relaying import LEAST_DATA_BYTES, Flow
+
+MIXED_MILLISECONDS = 500
+_UDP_HEADER_BYTES = 8
+_IP_HEADER_BYTES = {4: 20, 6: 40}
+_LONGEST_DATAGRAM_BYTES = 65535
+_TWO_PACKETS_BYTES = 2 * (LEAST_DATA_BYTES + 32)
+"""The least length of two packets with data. An IP packet is padded to at least 32 bytes."""
+_SENDER_TYPES = {4: "type ipv4_addr . inet_service", 6: "type ipv6_addr . inet_service"}
+_IP = {4: "ip", 6: "ip6"}
+_ELEMENT = re.compile(r"(\S+) \. (\d+) \. (0x[0-9a-f]+) : goto to-(\S+)-(\d+)")
+"""An element of a map, as nftables prints it, or the comment of a rule that stands for one."""
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    """The way from this host to an endpoint."""
+
+    link: Link
+    neighbour: IPv4Address | IPv6Address
+    source: IPv4Address | IPv6Address
+    mtu: int
+
+
+@dataclass(frozen=True, slots=True)
+class Contents:
+    """The contents of the table."""
+
+    links: Mapping[Link, bool]
+    """The links by which packets arrive, and whether each joins them."""
+    chains: Mapping[str, tuple[str, ...]]
+    """The rules of each chain, by its name. A chain comes after those to which it leads."""
+    elements: Mapping[tuple[str, str], str]
+    """The chain to which each element leads, by the name of its map and its key."""
+    by_sender: bool = False
+    """Whether the keys of the flows lack the session: see `by_sender`."""
+
+
+NOTHING = Contents({}, {}, {})
+
+
+def contents(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, bool]) -> Contents:
+    """The rules that pass on these flows from this port. They arrive by `links`."""
+    chains = {_chain("to", flow.to): _to_rules(port, flow.to, route, links) for flow, route in routes.items()}
+    elements = {
+        (f"flows{_version(flow.source)}", f"{_key(flow.source)} . {_session(flow)}"): _chain("to", flow.to)
+        for flow in routes
+    }
+    transfers: dict[Endpoint, list[Flow]] = {}
+    for flow, route in routes.items():
+        headers = _IP_HEADER_BYTES[_version(flow.to)] + _UDP_HEADER_BYTES
+        if any(links.values()) and 0 < flow.packet_bytes <= route.mtu - headers:
+            transfers.setdefault(flow.source, []).append(flow)
+    for sender, flows in transfers.items():
+        chain = elements[f"transfers{_version(sender)}", _key(sender)] = _chain("transfer", sender)
+        chains[chain] = _transfer_rules(port, flows, routes[flows[0]])
+    return Contents(links, chains, elements)
+
+
+def _to_rules(port: int, to: Endpoint, route: Route, links: Iterable[Link]) -> tuple[str, ...]:
+    """A packet from a link with a larger MTU may not fit the route. The daemon sends it in fragments."""
+    wider = sorted(link.index for link in links if link.mtu > route.mtu)
+    return *(f"meta iif {index} meta length > {route.mtu} accept" for index in wider), _forwarding(port, to, route)
+
+
+def _transfer_rules(port: int, flows: list[Flow], route: Route) -> tuple[str, ...]:
+    """`flows` have the same sender, receiver and size of packets."""
+    size, version = flows[0].packet_bytes, _version(flows[0].source)
+    sender, mixed = f"{_IP[version]} saddr . udp sport", f"@mixed{version}"
+    other_session = " ".join(sorted(f"@th,96,32 != {_session(flow)}" for flow in flows))
+    multiples = range(_UDP_HEADER_BYTES + size, _LONGEST_DATAGRAM_BYTES + 1, size)
+    return (
+        f"udp length < {multiples[0]} accept",
+        f"{other_session} update {mixed} {{ {sender} }}",
+        f"{other_session} accept",
+        f"udp length != {{ {', '.join(map(str, multiples))} }} accept",
+        f"{sender} != {mixed} {_forwarding(port, flows[0].to, route)}",
+    )
+
+
+def _forwarding(port: int, to: Endpoint, route: Route) -> str:
+    ip = _IP[_version(to)]
+    return (
+        f"{ip} daddr set {to.host} udp dport set {to.port} {ip} saddr set {route.source} udp sport set {port} "
+        f'fwd {ip} to {route.neighbour} device "{route.link.name}"'
+    )
+
+
+def by_sender(whole: Contents) -> Contents:
+    """The same for an old nftables, which takes no raw bytes of a packet as part of a key. The maps lead to a chain for
+    each sender, which compares its sessions in turn."""
+    senders: dict[str, list[str]] = {}
+    elements = {}
+    for (name, key), onward in sorted(whole.elements.items()):
+        if not name.startswith("flows"):
+            elements[name, key] = onward
+            continue
+        host, port, session = key.split(" . ")
+        chain = elements[name, f"{host} . {port}"] = _chain("sender", Endpoint(host, int(port)))
+        senders.setdefault(chain, []).append(f'@th,96,32 {session} goto {onward} comment "for {key} : goto {onward}"')
+    chains = {**whole.chains, **{chain: tuple(rules) for chain, rules in senders.items()}}
+    return Contents(whole.links, chains, elements, by_sender=True)
+
+
+def listed_flows(listing: str) -> frozenset[Flow]:
+    """The flows in what `nft list table` prints."""
+    return frozenset(
+        Flow(
+            Endpoint(host, int(port)),
+            int.from_bytes(int(session, 16).to_bytes(4, "big"), "little"),
+            Endpoint(to.replace("_", ":"), int(to_port)),
+        )
+        for host, port, session, to, to_port in _ELEMENT.findall(listing)
+    )
+
+
+def _version(endpoint: Endpoint) -> int:
+    return 6 if ":" in endpoint.host else 4
+
+
+def _chain(kind: str, endpoint: Endpoint) -> str:
+    return f"{kind}-{endpoint.host.replace(':', '_')}-{endpoint.port}"
+
+
+def _key(endpoint: Endpoint) -> str:
+    return f"{endpoint.host} . {endpoint.port}"
+
+
+def _session(flow: Flow) -> str:
+    # nftables compares octets as if they were one number in network byte order.
+    return f"{int.from_bytes(flow.session.to_bytes(4, 'little'), 'big'):#010x}"
+
+
+def table_text(table: str, port: int, wanted: Contents) -> str:
+    """Input for `nft -f` that makes the table."""
+    # A packet for another host is routed as usual. A fragment has other data where the ports and the number would be.
+    data = f"udp dport {port} udp checksum != 0 @th,64,32 0x04000000 fib daddr type local"
+    whole = {4: f"ip frag-off & 0x3fff == 0 {data}", 6: f"ip6 nexthdr udp {data}"}
+    sets, separate, joined = [], [], [f"udp length < {_UDP_HEADER_BYTES + _TWO_PACKETS_BYTES} goto separate"]
+    for version, ip in _IP.items():
+        sender, sender_type = f"{ip} saddr . udp sport", _SENDER_TYPES[version]
+        flow = sender if wanted.by_sender else f"{sender} . @th,96,32"
+        sets += [
+            f"map flows{version} {{ {sender_type if wanted.by_sender else f'typeof {flow}'} : verdict; }}",
+            f"map transfers{version} {{ {sender_type} : verdict; }}",
+            f"set mixed{version} {{ {sender_type}; flags dynamic, timeout; timeout {MIXED_MILLISECONDS}ms; }}",
+        ]
+        separate += [f"{whole[version]} {flow} vmap @flows{version}"]
+        joined += [f"{whole[version]} {sender} vmap @transfers{version}"]
+    lines = [*sets, "chain separate {", *separate, "}", "chain joined {", *joined, "}"]
+    for link in sorted(wanted.links, key=lambda link: link.index):
+        hook = f'type filter hook ingress device "{link.name}" priority -500; policy accept;'
+        lines += [f"chain from-{link.index} {{", hook, f"goto {'joined' if wanted.links[link] else 'separate'}", "}"]
+    return "\n".join([f"table netdev {table} {{", *lines, "}", changes_text(table, NOTHING, wanted)])
+
+
+def changes_text(table: str, written: Contents, wanted: Contents) -> str:
+    """Input for `nft -f` that changes only what differs. The links have to be the same."""
+    gone = [element for element, chain in written.elements.items() if wanted.elements.get(element) != chain]
+    new = {element: chain for element, chain in wanted.elements.items() if written.elements.get(element) != chain}
+    lines = [*_elements("delete", table, gone)]
+    for chain, rules in wanted.chains.items():
+        if written.chains.get(chain) != rules:
+            lines += [f"add chain netdev {table} {chain}", f"flush chain netdev {table} {chain}"]
+            lines += [f"add rule netdev {table} {chain} {rule}" for rule in rules]
+    lines += _elements("add", table, ((name, f"{key} : goto {chain}") for (name, key), chain in new.items()))
+    for (name, key), chain in wanted.elements.items():
+        if name.startswith("transfers") and written.chains.get(chain) not in (None, wanted.chains[chain]):
+            # The new transfer itself has made its sender count as mixed. Only an element that exists can be deleted.
+            mixed = name.replace("transfers", "mixed")
+            lines += [f"{command} element netdev {table} {mixed} {{ {key} }}" for command in ("add", "delete")]
+    lines += [
+        f"delete chain netdev {table} {each}" for each in reversed([*written.chains]) if each not in wanted.chains
+    ]
+    return "".join(f"{line}\n" for line in lines)
+
+
+def _elements(command: str, table: str, elements: Iterable[tuple[str, str]]) -> Iterator[str]:
+    """Commands that add or delete elements, each given with the name of its map."""
+    by_map: dict[str, list[str]] = {}
+    for name, element in elements:
+        by_map.setdefault(name, []).append(element)
+    for name, found in by_map.items():
+        yield f"{command} element netdev {table} {name} {{ {', '.join(found)} }}"
