@@ -14,6 +14,7 @@ Times are monotonic seconds.
 from __future__ import annotations
 
 from math import remainder
+from random import Random
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import BEAT_EVERY, METERED_EVERY
@@ -22,7 +23,7 @@ from smeg.liveness.watched_member import STAGGER
 from smeg.schedule import Schedule
 
 EARLY_SECONDS = 0.08
-"""A heartbeat goes out up to this long before its time if the node is awake anyway."""
+"""A heartbeat goes out up to this long before its time."""
 MAX_SHIFT_SECONDS = 0.04
 """One heartbeat moves at most this far towards the beat of the epoch. Together with `EARLY_SECONDS`, that is half of
 the delay after which an observer pings."""
@@ -34,7 +35,9 @@ STALL_REPORTED_SECONDS = 60.0
 
 
 class BeatSchedule:
-    def __init__(self, recipients: Recipients) -> None:
+    def __init__(self, recipients: Recipients, random: Random) -> None:
+        self._patience = random.uniform(0, EARLY_SECONDS)
+        """How long a heartbeat waits for another to arrive. It differs between nodes, so that one sets off the rest."""
         self._recipients = recipients
         self.next_at: float | None = None
         self._second_half: tuple[NodeKey, ...] = ()
@@ -53,7 +56,7 @@ class BeatSchedule:
 
     def is_due(self, schedule: Schedule) -> bool:
         """Whether it is time for `first_half`."""
-        return _is_nearly_due(schedule, self.next_at)
+        return self._is_nearly_due(schedule, self.next_at)
 
     def first_half(self, digests: tuple[bytes, int], now: float) -> list[NodeKey]:
         """A heartbeat is due. Returns the observers that get it at once, and schedules the rest and the next one."""
@@ -69,16 +72,19 @@ class BeatSchedule:
 
     def second_half(self, schedule: Schedule) -> tuple[NodeKey, ...]:
         """The other observers, when their time has come."""
-        if not _is_nearly_due(schedule, self._second_half_at):
+        if not self._is_nearly_due(schedule, self._second_half_at):
             return ()
         self._second_half_at = None
         return self._second_half
 
+    def _is_nearly_due(self, schedule: Schedule, time: float | None) -> bool:
+        return time is not None and schedule.is_due(time - EARLY_SECONDS, slack=self._patience)
+
     def _shift(self, planned: float) -> float:
-        """The seconds by which the next heartbeats move. Either half may fall on the beat of the epoch."""
+        """The seconds by which the next heartbeats move."""
         if self._epoch_began is None or not self._recipients.is_peer:
             return 0.0
-        return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, remainder(self._epoch_began - planned, STAGGER)))
+        return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, remainder(self._epoch_began - planned, BEAT_EVERY)))
 
     def _is_quiet(self, digests: tuple[bytes, int], now: float) -> bool:
         is_metered = self._recipients.is_metered
@@ -99,7 +105,3 @@ class BeatSchedule:
     def longest_stall(self, now: float) -> float:
         """In seconds. Heartbeats report it, so that observers use a longer timeout for this node."""
         return self._stall if now <= self._stalled_at + STALL_REPORTED_SECONDS else 0.0
-
-
-def _is_nearly_due(schedule: Schedule, time: float | None) -> bool:
-    return time is not None and schedule.is_due(time - EARLY_SECONDS, slack=EARLY_SECONDS)

@@ -59,7 +59,7 @@ class Heartbeat(Scheduled):
         self._epochs = Epochs(own, refresh, states, self._leadership, recipients, random)
         self._dissemination = Dissemination(own, refresh, states, recipients, self._epochs)
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination)
-        self._beats = BeatSchedule(recipients)
+        self._beats = BeatSchedule(recipients, random)
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
         self._reports = LivenessReports(mesh, states)
         self._inputs: tuple[object, ...] = ()
