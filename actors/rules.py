@@ -38,6 +38,7 @@ from smeg.model.members import Members
 from smeg.model.standing import NO_CLOCK, SettingsClock, standing_of
 from smeg.rules.access import Targets, targets
 from smeg.rules.entities import KnownEntities, Network
+from smeg.rules.named_members import NamedMembers
 from smeg.rules.senders import Senders, senders
 from smeg.rules.signed_rules import SignedRules, rules_of
 from smeg.schedule import Schedule
@@ -67,6 +68,7 @@ class _Mesh:
     former_interface: str = ""
     changed: bool = True
     paused_until: float = 0.0
+    named: NamedMembers | None = None
     inputs: object = None
     """The values from which `targets` was computed."""
     targets: Targets = ()
@@ -212,7 +214,10 @@ class RulesActor(Actor):
     def _targets(self, mesh: _Mesh, signed: SignedRules) -> Targets:
         """The result is cached, because most changes of members and annexes do not affect it."""
         admin_documents = mesh.admin_documents.values()
-        entities = mesh.entities.update(mesh.members, mesh.annexes, admin_documents, self.runtime.wall())
+        mesh.entities.update(mesh.members, mesh.annexes, admin_documents, self.runtime.wall())
+        if mesh.named is None or mesh.named.signed != signed:
+            mesh.named = NamedMembers(signed, self._own)
+        entities = mesh.named.relevant(mesh.entities.of_members, mesh.entities.others)
         networks = overlay_prefix(mesh.id), network_of(mesh.id, admin_documents).network, static_client_network(mesh.id)
         if mesh.inputs != (signed, entities, networks):
             mesh.inputs = signed, entities, networks

@@ -208,7 +208,11 @@ class MemberEndpoints:
         for key in changed_keys(self._choices, chosen):
             before, choice = self._choices.get(key), chosen.get(key)
             has_moved |= choice is not None and (before is None or before.endpoint != choice.endpoint)
-            self._replace_choice(key, choice)
+            if before is None:
+                # No plan has used an endpoint of this member.
+                self._store_choice(key, choice)
+            else:
+                self._replace_choice(key, choice)
         return has_moved
 
     def published(self, member: Member, now: float) -> tuple[Endpoint, ...]:

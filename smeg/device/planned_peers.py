@@ -101,7 +101,7 @@ class PlannedPeers:
         own_relays = view.paths.own_relays
         if view.own in changed or (own_relays is not None and own_relays.relay in changed):
             return None
-        if not view.members.decrypting_relays.isdisjoint(filter(view.members.rings.is_peer, peers)):
+        if any(key in view.members.decrypting_relays and view.members.rings.is_peer(key) for key in peers):
             # Any client may name this peer, and then its packets are decrypted.
             return None
         clients = self._dependencies.clients_of([*peers, view.own] if peers else ())

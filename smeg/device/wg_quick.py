@@ -5,17 +5,19 @@ A name that a member chose is written only into comments, and cannot end their l
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Iterable
+
+from smeg.commands.devices import AddedDevice
+from smeg.commands.routes import InterfacePlan
 
 KEEPALIVE = 25
 """Seconds. Most NATs keep a mapping for longer than that."""
 _NO_KEY = "# The private key is missing; add it with --with-private-key"
 
 
-def wg_quick(plan: Mapping[str, Any], private_key: str | None) -> str:
+def wg_quick(plan: InterfacePlan, private_key: str | None) -> str:
     """`plan` is the daemon's answer. `private_key` is in base64. wg-quick itself makes routes from AllowedIPs."""
-    mesh = plan.get("mesh") or {}
+    mesh = plan["mesh"]
     lines = [
         f"# {_line(mesh.get('name'))} ({_line(mesh.get('id'))}), interface {_line(plan.get('interface'))}:",
         "# a copy from the time of the export. Later changes in the mesh do not reach this file.",
@@ -37,12 +39,12 @@ def wg_quick(plan: Mapping[str, Any], private_key: str | None) -> str:
 
 
 def static_client(
-    added: Mapping[str, Any], plan: Mapping[str, Any], private_key: str, dns: Iterable[str] = (), zone: str = "smeg"
+    added: AddedDevice, plan: InterfacePlan, private_key: str, dns: Iterable[str] = (), zone: str = "smeg"
 ) -> str:
     """The file for a static client, for `wg-quick` and the WireGuard apps of phones. `added` is the answer to
     `add-static`, and `plan` the interface of its peer. With a DNS server, the client also resolves short names.
     `zone` is the DNS zone of all meshes."""
-    mesh, endpoint = plan.get("mesh") or {}, _endpoint(added.get("endpoints"))
+    mesh, endpoint = plan["mesh"], _endpoint(added.get("endpoints"))
     servers = list(dns)
     resolvers = ", ".join(map(_line, (*servers, f"{mesh.get('name')}.{zone}")))
     addresses = [f"{_line(added.get('address'))}/128"]
@@ -68,11 +70,11 @@ def static_client(
     return "\n".join([*lines, ""])
 
 
-def _endpoint(endpoints: Any) -> str:
+def _endpoint(endpoints: list[str] | None) -> str:
     """The first endpoint, because a file for a phone has room for one."""
-    return str(endpoints[0]) if isinstance(endpoints, list) and endpoints else ""
+    return endpoints[0] if endpoints else ""
 
 
-def _line(value: Any) -> str:
+def _line(value: object) -> str:
     text = str(value)
     return "".join(each if each.isprintable() else "?" for each in text)

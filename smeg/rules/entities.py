@@ -19,7 +19,7 @@ from smeg.model.members import Members
 from smeg.model.shares import Share, first_sites, held_range, holders, shares
 from smeg.model.static_clients import static_clients
 from smeg.model.tags import tag_documents, tags_of_members
-from smeg.model.tracked_map import changed_keys
+from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.routing.advertisement_labels import advertised, is_for_routes, networks_behind
 from smeg.rules.network_index import NetworkIndex
 
@@ -87,23 +87,25 @@ def known_entities(
     wall: int,
 ) -> tuple[Entity, ...]:
     """All entities of a mesh, and the internet. Equal documents give equal entities on all nodes."""
-    return KnownEntities(mesh).update(members, annexes, admin_documents, wall)
+    known = KnownEntities(mesh)
+    known.update(members, annexes, admin_documents, wall)
+    return (*(known.of_members[key] for key in members), *known.others)
 
 
 class KnownEntities:
-    """Gives the `known_entities` of one snapshot after another. It keeps those of unchanged members."""
+    """Follows the `known_entities` of one snapshot after another. It keeps those of unchanged members."""
 
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
         self._members = Members()
         self._numbers = Ipv4Numbers()
         self._settings: object = None
-        """The settings of the mesh from which `_of_members` was made."""
-        self._of_members: dict[NodeKey, Entity] = {}
+        """The settings of the mesh from which `of_members` was made."""
+        self.of_members: TrackedMap[NodeKey, Entity] = TrackedMap()
+        self.others: tuple[Entity, ...] = ()
+        """The phones, the networks and the internet."""
 
-    def update(
-        self, members: Members, annexes: Annexes, admin_documents: Collection[AdminDocument], wall: int
-    ) -> tuple[Entity, ...]:
+    def update(self, members: Members, annexes: Annexes, admin_documents: Collection[AdminDocument], wall: int) -> None:
         network, before = ipv4.network_of(self._mesh, admin_documents).network, self._numbers.kept
         numbers = self._numbers.update(members, annexes)
         # A former address ends with time.
@@ -113,10 +115,9 @@ class KnownEntities:
         self._members, self._settings = members, settings
         present = {key: members[key] for key in changed if key in members}
         tags = tags_of_members(present, admin_documents)
-        for key in changed - present.keys():
-            self._of_members.pop(key, None)
+        entities: dict[NodeKey, Entity | None] = dict.fromkeys(changed)
         for key, member in present.items():
-            self._of_members[key] = Entity(
+            entities[key] = Entity(
                 Kind.MEMBER,
                 node_id(key)[:ID_LENGTH],
                 member.record.name,
@@ -125,9 +126,9 @@ class KnownEntities:
                 member.record.profile.alias,
                 tags.get(key, frozenset()),
             )
+        self.of_members = self.of_members.change(entities)
         advertisers = {key: annexes[key] for key in authors(annexes, is_for_routes) if key in members}
-        return (
-            *map(self._of_members.__getitem__, members),
+        self.others = (
             *_phones(self._mesh, members, annexes, wall),
             *_networks(network, shares(members, annexes), advertisers),
             replace(

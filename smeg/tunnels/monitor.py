@@ -7,13 +7,12 @@ actor. So a node learns early that it needs a direct path to a member, and few p
 2. restarts tunnels that do not answer, each at its next endpoint (`smeg/device/trials.py`);
 3. tests whether UDP works at all, and whether it works again with members that are reached by TCP (`udp_tests.py`);
 4. reports the silent tunnels (`TunnelsSeen`) and the used ones (`TunnelsUsed`) to `smeg/paths`, which agrees on other
-   paths.
+   paths (`reports.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import replace
 
 from smeg import messages as m
 from smeg.core import Message
@@ -37,6 +36,7 @@ from smeg.tunnels.handshakes import (
 )
 from smeg.tunnels.meter import PathMeter
 from smeg.tunnels.path_probes import PathProbes
+from smeg.tunnels.reports import TunnelReports
 from smeg.tunnels.shared_port import SharedPort
 from smeg.tunnels.traffic import members_at, next_hops_to
 from smeg.tunnels.udp_tests import UdpTests
@@ -46,10 +46,6 @@ FAST_POLL = 0.4
 """Seconds between two polls while a tunnel is being set up."""
 IDLE_FACTOR = 3
 """Polls are rarer by this factor while no packet passes."""
-RETRIES_BEFORE_REPORT = 3
-"""Failed handshakes through a relay before they are reported. The first ones often fail because they cross."""
-MAX_DETAILED = 16
-"""If more members than this are silent, not every endpoint that is tried is reported."""
 
 
 class TunnelMonitor:
@@ -96,8 +92,7 @@ class TunnelMonitor:
         self._down: frozenset[NodeKey] = frozenset()
         self._returning_until = 0.0
         """Until when a handshake is expected from a silent member whose daemon is back."""
-        self._report = m.TunnelsSeen(self._mesh, {})
-        self._has_reported_traffic = False
+        self._reports = TunnelReports(planner, self._trials, self._own_endpoints)
 
     def opened(self, now: float) -> None:
         """The interface exists."""
@@ -116,7 +111,7 @@ class TunnelMonitor:
                 # A member may have begun to send its packets by TCP.
                 self.poll_soon(now)
             case m.LivenessChanged():
-                if (self._down - message.down) & self._report.silent.keys():
+                if (self._down - message.down) & self._reports.seen.silent.keys():
                     self._returning_until = now + AFTER_RETURN
                     self._poll_fast_while_connecting(now)
                 self._down = message.down
@@ -182,7 +177,7 @@ class TunnelMonitor:
         self._trials.set_peers(self._interface.planned, relayed)
         self.port.set_relayed(relayed)
         self._update_probes(now)
-        if is_new or (not self._has_reported_traffic and planner.is_client()):
+        if is_new or (not self._reports.has_reported_traffic and planner.is_client()):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
             self._poll_by(now + WAKE_DELAY)
         self._poll_fast_while_connecting(now)
@@ -223,7 +218,7 @@ class TunnelMonitor:
 
     def _poll_fast_while_connecting(self, now: float) -> None:
         """Both ends wait for the handshake of a new path, which takes only a round trip."""
-        report, by_tcp = self._report, self._endpoints.by_tcp
+        report, by_tcp = self._reports.seen, self._endpoints.by_tcp
         dialling = self._planner.view.dialled.keys() - report.direct_works
         is_expected = dialling or now < self._returning_until
         if is_expected or by_tcp.keys() & report.silent.keys() or (report.udp_blocked and not by_tcp):
@@ -274,7 +269,9 @@ class TunnelMonitor:
             self._wake_on_traffic(None)
         elif not self._trials.is_busy:
             self._wake_on_traffic(self._underlay.traffic_descriptor())
-        out = [m.PeerStatsRead(self._mesh, stats), *self._report_tunnels(stats, now), *self._report_traffic(active)]
+        proven = self._use_answered_probes()
+        seen = self._reports.tunnels(stats, proven, self._udp_restored, self._udp.udp_blocked, now)
+        out = [m.PeerStatsRead(self._mesh, stats), *seen, *self._reports.traffic(active)]
         worked = self._endpoints.newly_worked(answered, stats, view, now)
         return [*out, m.EndpointsWorked(self._mesh, worked)] if worked else out
 
@@ -357,57 +354,6 @@ class TunnelMonitor:
         if restored:
             self._udp_restored |= restored.keys()
             self._trials.hurry(self._trials.pending, now)
-
-    # Reports to other actors.
-
-    def _report_tunnels(self, stats: Mapping[bytes, PeerStats], now: float) -> list[Message]:
-        planner, view, last = self._planner, self._planner.view, self._report
-        silent = self._endpoints.silences(self._trials.silent, planner.relayed, view)
-        proven = self._use_answered_probes()
-        # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
-        for key in ({*view.detours, *view.silent_peers} - proven) & planner.relayed.keys():
-            tunnel = stats.get(view.members[key].certified.wireguard)
-            tcp_endpoint = Endpoint(LOCALHOST, planner.tcp.served.get(key, 0))
-            if tunnel is not None and tunnel.endpoint == tcp_endpoint:
-                # The member has begun to send by TCP, which needs no relay.
-                self._endpoints.answers_at(view.members[key], tcp_endpoint)
-            else:
-                silent[key] = last.silent.get(key) or m.Silence(now, ())
-        without_relay = planner.wireguard_keys(view.dialled.keys() - planner.relayed.keys())
-        with_handshake = {key for key, wg in without_relay.items() if wg in stats and stats[wg].age is not None}
-        report = replace(
-            last,
-            silent=silent,
-            direct_works=frozenset(with_handshake | (proven & view.dialled.keys())),
-            udp_restored=self._udp_restored,
-            udp_blocked=self._udp.udp_blocked,
-            silent_through_relay=self._silent_through_relay(),
-        )
-        if replace(report, silent=last.silent) == last and not _differ(silent, last.silent):
-            return []
-        self._report = replace(report, own_endpoints=self._own_endpoints() if silent else ())
-        return [self._report]
-
-    def _silent_through_relay(self) -> frozenset[NodeKey]:
-        failing = {key for key, trial in self._trials.pending.items() if trial.retries >= RETRIES_BEFORE_REPORT}
-        members = map(self._planner.view.members.with_wireguard, failing)
-        return frozenset(member.key for member in members if member is not None and member.key in self._planner.relayed)
-
-    def _report_traffic(self, active: frozenset[NodeKey]) -> list[Message]:
-        """Report the members with which this host exchanges packets, if this node may need agreements with them."""
-        view = self._planner.view
-        negotiates = self._planner.is_client() or view.dialled or view.detours
-        if not negotiates or (not active and self._has_reported_traffic):
-            return []
-        self._has_reported_traffic = True
-        return [m.TunnelsUsed(self._mesh, active, self._own_endpoints())]
-
-
-def _differ(silent: Mapping[NodeKey, m.Silence], before: Mapping[NodeKey, m.Silence]) -> bool:
-    """Whether the silent tunnels have changed enough for another report."""
-    if silent.keys() != before.keys():
-        return True
-    return len(silent) <= MAX_DETAILED and any(silent[key].tried != before[key].tried for key in silent)
 
 
 def _is_by_tcp(endpoint: Endpoint | None) -> bool:

@@ -59,6 +59,18 @@ def test_that_holds_for_many_more_seeds(first: int) -> None:
         check_random_changes(seed)
 
 
+def test_a_client_is_decrypted_as_soon_as_its_relay_cannot_pass_on_encrypted_packets() -> None:
+    mesh = ChangingMesh(1, Role.CLIENT, 60)
+    mesh.name_relays()
+    before, rings = apply(mesh), mesh.members.rings
+    relay = min({rings.favourites(key)[0] for key in rings.clients} - {*rings.favourites(mesh.own)})
+    member = mesh.members[relay]
+    mesh.set_member(relay, replace(member, record=replace(member.record, relays=False)))
+    state = apply(mesh)
+    assert len(state.peers) < len(before.peers)
+    assert state == full_plan(mesh)
+
+
 @pytest.mark.parametrize("role", ROLES)
 def test_a_join_or_a_death_plans_a_few_members_of_hundreds(role: Role, monkeypatch: pytest.MonkeyPatch) -> None:
     mesh = ChangingMesh(1, role, 400)

@@ -46,8 +46,8 @@ WINDOW_SECONDS = 1.5
 """The time from one change to the next."""
 ANNEX_AFTER_SECONDS = 0.3
 """The time from the record of a newcomer to its IPv4 address."""
-REST_SECONDS = 5.0
-"""The time that the daemons get to finish their start."""
+REST_SECONDS, REST_SECONDS_PER_MEMBER = 5.0, 0.001
+"""The time that the daemons get to finish their start. They put off changes of the rules after a long computation."""
 ROLES = (Role.PEER, Role.CLIENT)
 
 
@@ -187,7 +187,7 @@ def costs(kind: Kind, size: int, programs: Iterable[Path]) -> dict[str, list[flo
             daemon.start(processes)
         for daemon in daemons:
             until(partial(daemon.knows, size), f"{daemon.name} has read its disk")
-        time.sleep(REST_SECONDS)
+        time.sleep(REST_SECONDS + REST_SECONDS_PER_MEMBER * size)
         candidates = (founder.invent(number) for number in range(size, size + CHANGES + SPARE_NEWCOMERS))
         newcomers = [each for each in candidates if neighbours.would_be_far(each.person.key, each.role)][:CHANGES]
         dying = list(filter(neighbours.is_far, sorted(each.person.key for each in others)))[:CHANGES]

@@ -1,0 +1,38 @@
+"""The index of annexes and the IPv4 numbers that follow it agree with a scan of all annexes, after any changes."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from random import Random
+
+import pytest
+
+from smeg.documents.annexes import Annex
+from smeg.model import ipv4, seniority
+from smeg.model.annex_table import AnnexTable, authors, labelled
+from smeg.model.ipv4_numbers import Ipv4Numbers
+from smeg.wire import IPV4_SINCE
+from tests.actors.device_bench import members
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_numbers_and_labels_follow_the_changes(seed: int) -> None:
+    random, everybody = Random(seed), members(8)
+    present, annexes, numbers = everybody, AnnexTable(), Ipv4Numbers()
+    for _ in range(400):
+        node, number = random.choice(everybody.ranks.keys), random.randrange(6)
+        if random.random() < 0.3:
+            member = everybody[node]
+            older = replace(member, record=replace(member.record, protocol=IPV4_SINCE))
+            present = present.change({node: random.choice((None, older, *[member] * 8))})
+        else:
+            held = seniority.body({seniority.number_claim(number): random.randrange(1, 9)})
+            label, body = random.choice(((ipv4.LABEL, ipv4.body(number)), (seniority.LABEL, held)))
+            withdraws = label in annexes.get(node, ()) and random.random() < 0.3
+            annexes = annexes.with_annexes(
+                node, {label: None if withdraws else Annex("", b"", b"", node, label, 1, body)}
+            )
+        if random.random() < 0.6:
+            assert dict(numbers.update(present, annexes)) == ipv4.numbers(present, annexes)
+            assert dict(labelled(annexes, ipv4.LABEL)) == labelled(dict(annexes), ipv4.LABEL)
+            assert authors(annexes, seniority.LABEL.__eq__) == authors(dict(annexes), seniority.LABEL.__eq__)
