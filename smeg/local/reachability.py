@@ -140,7 +140,9 @@ class Testers:
         self.pruned: frozenset[NodeKey] = frozenset()
         self.outside: Collection[NodeKey] = ()
         """The testers of the last round that are outside this node's network."""
-        self._seen_peers: frozenset[NodeKey] = frozenset()
+        self._seen = self.members, self.pruned
+        self._seen_peers: set[NodeKey] = set()
+        """The peers that could test when the members and their states were `_seen`."""
         self._new_peers: frozenset[NodeKey] = frozenset()
 
     def is_living_peer(self, key: NodeKey) -> bool:
@@ -151,10 +153,13 @@ class Testers:
 
     def should_ask_new_peers(self) -> bool:
         """Whether there are new peers since the last call. In a large mesh, only a few nodes ask them immediately."""
-        peers = frozenset(self._able(self.members.rings.peers))
-        new = peers - self._seen_peers
-        self._seen_peers = peers
-        if not new or self._random.random() * len(peers) >= ASKERS_PER_NEW_PEER:
+        (members, pruned), self._seen = self._seen, (self.members, self.pruned)
+        changed = self.members.changed_since(members) | (pruned ^ self.pruned)
+        able = frozenset(self._able(filter(self.members.rings.is_peer, changed)))
+        new = able - self._seen_peers
+        self._seen_peers -= changed
+        self._seen_peers |= able
+        if not new or self._random.random() * len(self._seen_peers) >= ASKERS_PER_NEW_PEER:
             return False
         self._new_peers = new
         return True

@@ -2,6 +2,7 @@
 
 All actors of a node share one such table, and so do thousands of simulated nodes. A changed table shares everything
 that is the same with the one before. Equal lists of keys, and equal rings, are the same object in a process.
+`changed_since` gives the difference between two tables without a look at the unchanged members.
 """
 
 from __future__ import annotations

@@ -113,9 +113,8 @@ class KeyNegotiator:
     def _pairs_of(self, wireguard: Collection[bytes]) -> list[Pair]:
         """The pairs with these WireGuard keys, if the keys belong to members."""
         pairs = {pair.wireguard: pair for pair in self._pairs.values()}
-        new = {key for key in wireguard if key not in pairs}
-        for key, member in self._context.members.table.items() if new else ():
-            if member.certified.wireguard in new and (pair := self._pair(key)) is not None:
+        for member in [self._context.members.with_wireguard(key) for key in sorted(wireguard) if key not in pairs]:
+            if member is not None and (pair := self._pair(member.key)) is not None:
                 pairs[pair.wireguard] = pair
         return [pairs[key] for key in wireguard if key in pairs]
 

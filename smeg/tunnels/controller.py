@@ -1,13 +1,13 @@
 """Keeps one WireGuard interface as its mesh needs it. This is the logic of the Device actor.
 
 1. Each message about the mesh goes to the planner (`smeg/device/interface_planner.py`), which may become outdated.
-2. When the inbox is empty, the planner computes the desired state, and `Interface.apply` applies the differences.
+2. When the inbox is empty, the planner updates the desired state, and `Interface.apply` applies the differences.
 3. The monitor (`monitor.py`) starts handshakes with the new peers, and watches whether they answer.
 
 A failure is retried after 5 s. Every 30 s the interface is read, in case another program has changed it.
 
-Plans are throttled. A node that joins a mesh learns of thousands of members within a second or two, and a plan after
-each message would cost more than verifying the members. So the larger the mesh, the longer the pause between two plans.
+Plans are throttled. A node that joins a mesh learns of thousands of members within a second or two, and where relays
+decrypt, each plan looks at all of them. So the larger the mesh, the longer the pause between two plans.
 """
 
 from __future__ import annotations
