@@ -198,7 +198,8 @@ class SimulatedStage:
                 self._device_applied(host.name, message.mesh, message.plan)
             case m.MeshStopped(_, Problem(code)):
                 self._observer.noticed(host.name, code)
-            case m.ProblemsChanged(mesh, source, problems):
+            case m.ProblemsChanged(mesh, source, problems) if source != ActorKind.NODE:
+                # The other cases count the problems of Node.
                 codes = {problem.code for problem in problems}
                 for code in sorted(codes - self._problem_codes.get((host.name, mesh, source), set())):
                     self._observer.noticed(host.name, code)
