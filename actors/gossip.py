@@ -22,6 +22,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key
+from smeg.edges.gossip.connections import SLACK_SECONDS
 from smeg.edges.gossip.datagrams import TunnelSockets
 from smeg.edges.gossip.dial_back import DialBacks
 from smeg.edges.gossip.events import (
@@ -48,7 +49,6 @@ from smeg.schedule import Schedule
 
 COUNT_EVERY = 2.0
 """Seconds between two reports of the counters."""
-COUNT_SLACK_SECONDS = 1.0
 QUIET_COUNT_SECONDS = 10.0
 """The time between two reports while only the datagrams of heartbeats arrive."""
 MEASURE_EVERY = 1.0
@@ -112,6 +112,8 @@ class GossipActor(Actor):
         self._has_received = False
         """Whether a message has come since the last measurement. On idle connections the kernel measures nothing."""
         self._beats = Beats(self._switchboard)
+        self._only_datagrams = False
+        """Whether nothing but datagrams of heartbeats came or went since the last `act`. They give it no work."""
 
     @property
     def outbox(self) -> Outbox:
@@ -133,22 +135,26 @@ class GossipActor(Actor):
         return [m.GossipReady(transport.port, self._addresses.local)]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        out = self._handle(message, now)
+        out: Iterable[Message] = []
+        match message:
+            case m.Readable(descriptors) if descriptors == {self._beats.descriptor}:
+                out = self._beats.read(self.transport, now)
+            case m.Spread():
+                self._only_datagrams &= self.outbox.spread(message, now)
+            case _:
+                self._only_datagrams = False
+                out = self._handle(message, now)
         # A busy actor's inbox may not be empty for long, and redials and timeouts must not wait for that.
         is_overdue = self.address.waiting and now >= self._settled_at + MAX_TIMER_DELAY
         return [*out, *self.settle(now)] if is_overdue else out
 
     def _handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
-            case m.Readable(descriptors) if descriptors == {self._beats.descriptor}:
-                return self._beats.read(self.transport, now)
             case m.Readable():
                 self._count_at = min(self._count_at, self._counted_at + COUNT_EVERY)
                 self._addresses.check_kernel(now)
                 self._tunnels.forward_packets(now)
                 return [*self._read(now), *self._beats.read(self.transport, now)]
-            case m.Spread():
-                self.outbox.spread(message, now)
             case m.SendMember() | m.SendStranger():
                 self.outbox.send(message, now)
             case m.Watched():
@@ -185,6 +191,10 @@ class GossipActor(Actor):
 
     def settle(self, now: float) -> Iterable[Message]:
         self._settled_at = now
+        is_deadline_far = now + SLACK_SECONDS < (self.next_deadline() or now)
+        if self._only_datagrams and is_deadline_far and not self.transport.pending():
+            return []
+        self._only_datagrams = True
         return super().settle(now)
 
     def problems(self) -> Iterable[Problem]:
@@ -284,7 +294,7 @@ class GossipActor(Actor):
             self._measure_at = now + MEASURE_EVERY
             for curve, line in self.transport.lines().items():
                 self._lines.measured(curve, line)
-        if schedule.is_due(self._count_at, COUNT_SLACK_SECONDS):
+        if schedule.is_due(self._count_at, SLACK_SECONDS):
             self._counted_at, self._count_at = now, now + QUIET_COUNT_SECONDS
             out.append(self._counters())
         if self.transport.pending():

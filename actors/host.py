@@ -45,6 +45,8 @@ ROUTE_TIMEOUT = 2.0
 OFFER_TIMEOUT = 7.0
 """Seconds for which `exit offer` waits until the offer is checked."""
 CHECK_EVERY = 30.0
+PLAIN_CHECK_SECONDS = 120.0
+"""Instead of `CHECK_EVERY` on a host that has only its tunnels: no IPv4, shares, exits or rules."""
 RETRY_AFTER = 5.0
 """Seconds until the next check, if something could not be set up."""
 PAUSE_FACTOR = 20.0
@@ -185,9 +187,15 @@ class HostActor(Actor):
         cost = ended - schedule.now
         self._paused_until = ended + min(PAUSE_FACTOR * cost, max(LONGEST_PAUSE, 4 * cost))
         has_failed = self._outcome is not None and self._outcome.applied.is_worth_retrying
-        regular = ended + (RETRY_AFTER if has_failed else CHECK_EVERY)
+        regular = ended + (RETRY_AFTER if has_failed else PLAIN_CHECK_SECONDS if self._is_plain() else CHECK_EVERY)
         self._check_at = regular if was_due else min(self._check_at, regular)
         schedule.wake_at(self._check_at)
+
+    def _is_plain(self) -> bool:
+        assert self._outcome is not None, "the host was checked"
+        plan = self._outcome.plan
+        has_filter = any(each.filter is not None for each in self._filters.values())
+        return not (plan.keeps_in or plan.routes or plan.rules or plan.sysctls or plan.openings or has_filter)
 
     def _load_filters(self, meshes: Iterable[str]) -> Iterator[Message]:
         """Load the tables with the rules of these meshes, where they differ from those in the kernel."""

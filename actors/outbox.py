@@ -67,8 +67,10 @@ class Outbox:
         else:
             self._hold(target, message, now)
 
-    def spread(self, message: m.Spread, now: float) -> None:
+    def spread(self, message: m.Spread, now: float) -> bool:
+        """Returns whether the message went to all receivers as a datagram."""
         connected: list[bytes] = []
+        datagrams = 0
         for key in message.to:
             try:
                 target = self._switchboard.member(message.mesh, key)
@@ -77,10 +79,13 @@ class Outbox:
                 continue
             if not self._is_ready(target):
                 self._hold(target, m.SendMember(message.mesh, message.channel, key, message.payload), now)
-            elif not self._beats.send(target, message, self.transport, self.resolve, now):
+            elif self._beats.send(target, message, self.transport, self.resolve, now):
+                datagrams += 1
+            else:
                 connected.append(target.curve)
         if connected:
             self.transport.spread(connected, message.mesh, message.channel.value, message.payload)
+        return datagrams == len(message.to)
 
     def send_packets(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> bool:
         """Send WireGuard packets over the gossip connection. They are never held back. Returns whether they were

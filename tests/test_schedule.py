@@ -33,3 +33,9 @@ def test_a_time_that_is_always_due_does_not_stop_a_core() -> None:
     rounds: list[bool] = []
     _, again = act_until_settled(lambda schedule: rounds.append(schedule.is_due(0.0)) or [], 5.0)
     assert (len(rounds), again) == (MOST_ROUNDS, 5.0)
+
+
+def test_slack_delays_the_wake_up_but_not_a_core_that_is_awake() -> None:
+    early, awake = Schedule(4.0), Schedule(5.0)
+    assert (early.is_due(5.0, slack=0.5), early.deadline) == (False, 5.5)
+    assert awake.is_due(5.0, slack=0.5)

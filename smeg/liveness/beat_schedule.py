@@ -14,7 +14,6 @@ Times are monotonic seconds.
 from __future__ import annotations
 
 from math import remainder
-from random import Random
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import BEAT_EVERY, METERED_EVERY
@@ -35,8 +34,8 @@ STALL_REPORTED_SECONDS = 60.0
 
 
 class BeatSchedule:
-    def __init__(self, recipients: Recipients, random: Random) -> None:
-        self._patience = random.uniform(0, EARLY_SECONDS)
+    def __init__(self, recipients: Recipients) -> None:
+        self._patience = 0.0
         """How long a heartbeat waits for another to arrive. It differs between nodes, so that one sets off the rest."""
         self._recipients = recipients
         self.next_at: float | None = None
@@ -48,6 +47,11 @@ class BeatSchedule:
         self._stall = self._stalled_at = 0.0
         self._epoch = 0
         self._epoch_began: float | None = None
+
+    def begin(self, now: float, share: float) -> None:
+        """`share` is a random number between 0 and 1."""
+        self.next_at = now + share * BEAT_EVERY
+        self._patience = share * EARLY_SECONDS
 
     def follow(self, epoch: int, now: float) -> None:
         """Note when the current epoch has reached this node."""

@@ -18,7 +18,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem, RemoteError
 from smeg.liveness.anti_entropy import EMPTY_ROOT, AntiEntropy
-from smeg.liveness.beat import BEAT_EVERY, Beat
+from smeg.liveness.beat import Beat
 from smeg.liveness.beat_schedule import BeatSchedule
 from smeg.liveness.detection import Detection
 from smeg.liveness.dissemination import Dissemination
@@ -59,7 +59,7 @@ class Heartbeat(Scheduled):
         self._epochs = Epochs(own, refresh, states, self._leadership, recipients, random)
         self._dissemination = Dissemination(own, refresh, states, recipients, self._epochs)
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination)
-        self._beats = BeatSchedule(recipients, random)
+        self._beats = BeatSchedule(recipients)
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
         self._reports = LivenessReports(mesh, states)
         self._inputs: tuple[object, ...] = ()
@@ -69,7 +69,7 @@ class Heartbeat(Scheduled):
     def begin(self, now: float) -> list[Message]:
         self._leadership.begin(now)
         self._epochs.begin(now)
-        self._beats.next_at = now + self._random.uniform(0, BEAT_EVERY)
+        self._beats.begin(now, self._random.random())
         return []
 
     def handle(self, message: Message, now: float) -> list[Message]:

@@ -27,7 +27,7 @@ SWEEP_STRANGERS_EVERY = 0.25
 SWEEP_ALL_EVERY = 2.0
 """Seconds between two checks of all connections."""
 SLACK_SECONDS = 0.6
-"""That check may wait this long for a heartbeat, which wakes the actor anyway."""
+"""Regular work, like that check, may wait this long for a heartbeat, which wakes the Gossip actor anyway."""
 _PING_BYTES_RATE = 64.0
 """Bytes a second that may arrive without being delivered: the ZeroMQ pings and pongs of older versions never are."""
 
