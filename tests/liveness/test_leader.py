@@ -33,7 +33,7 @@ def test_dead_leaders_are_followed_by_the_next() -> None:
     gone = list(bench.known)[:dead]
     bench.kill(*gone)
     assert bench.run(dead * (SILENT_EPOCHS + 1) * HB + HB, partial(bench.agree, *gone))
-    epoch = max(view.epoch for view in bench.views.values())
+    epoch = max(bench.cores[key]._refresh.epoch for key in bench.living)
     bench.run(3 * HB)
     leaders = {bench.views[key].leader for key in bench.living}
     assert leaders == {list(bench.known)[dead]}
