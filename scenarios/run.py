@@ -34,8 +34,8 @@ from scenarios.searching.attempt import DEFECTS
 from scenarios.searching.commands import SEED, Within, draw_command, shrink_command, soak_command
 from scenarios.simulated.stage import SimulatedStage
 from smeg import __version__
-from smeg.cli.parameters import Whole
 from smeg.cli.sections import Sections
+from smeg.edges.system.argument_types import Whole
 from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError
 

@@ -2,7 +2,7 @@
 
 A request is `{"version": 1, "command": str, "arguments": {…}}`. An answer is `{"version": 1, "ok": true, "result":
 {…}}` or `{"version": 1, "ok": false, "error": {"code", "message", "hint"}}`. Other fields are ignored. The commands and
-their arguments are checked elsewhere. A request may contain a token, so no error ever contains bytes of a request.
+their arguments are in `smeg/commands/`. A request may contain a token, so no error here ever contains its bytes.
 """
 
 from __future__ import annotations
@@ -18,13 +18,9 @@ from smeg.errors import LocalError, Problem, RemoteError
 
 VERSION = 1
 MAX_REQUEST = 1024 * 1024
-"""bytes."""
+"""The most bytes of a request."""
 MAX_REPLY = 16 * 1024 * 1024
-"""bytes."""
-TOKEN_HOURS = 24
-"""How long a token from `invite` is valid by default."""
-OFFER_TIMEOUT = 45.0
-"""seconds for which a program waits for the answer to an offer. The first one may have to reload firewalld."""
+"""The most bytes of an answer."""
 _COMMAND = re.compile(r"[a-z][a-z0-9-]{0,63}")
 _CODE = re.compile(r"[a-z0-9][a-z0-9-]{0,63}")
 
@@ -117,8 +113,3 @@ def _fields(data: bytes, code: str, what: str) -> dict[str, Any]:
             "use the same release of smeg-cli and smeg-node",
         )
     return fields
-
-
-def least_timeout(command: str, arguments: Mapping[str, Any]) -> float:
-    """The seconds that the daemon may need for a request. 0 if it needs no longer than for most."""
-    return OFFER_TIMEOUT if command in ("share", "unshare") or (command == "exit" and "offer" in arguments) else 0.0

@@ -12,11 +12,13 @@ from hypothesis import strategies as st
 
 from scenarios.script.reading import parse as parse_script
 from scenarios.script.values import offset, share
-from smeg.api.models import Inviting
+from smeg.api.schemas import body_model
 from smeg.cli import parameters
+from smeg.commands.invitations import Inviting
 from smeg.config.configuration import parse
 from smeg.config.values import endpoint, listening_endpoint, prefix, read_prefix_rule
 from smeg.dns_labels import label
+from smeg.edges.system import argument_types
 from smeg.notation import duration, duration_text, number, read_boolean, seconds, size, whole_number
 from tests.builders import QUICK
 
@@ -182,5 +184,5 @@ def test_any_text_is_read_or_refused(text: str, read: Callable[[str], object]) -
 def test_a_duration_is_written_in_the_same_way_everywhere(written: str, meaning: float) -> None:
     assert parse(f"restartGrace: '{written}'", "node.yaml").restart_grace == meaning
     assert parse_script(f"hosts: {{peers: {{count: 3}}}}\nlasts: '{written}'", "made.yaml").lasts == meaning
-    assert parameters.duration(written) == parameters.seconds(written) == meaning
-    assert Inviting.model_validate({"expires": written}).expires == meaning
+    assert parameters.Duration(10**9)(written) == argument_types.seconds(written) == meaning
+    assert body_model(Inviting, ["expires"]).model_validate({"expires": written}).expires == meaning

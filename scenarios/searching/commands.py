@@ -21,7 +21,7 @@ from scenarios.searching.attempt import attempt
 from scenarios.searching.drawing import draw
 from scenarios.searching.shrinking import Shrinker, header_comment
 from scenarios.searching.soaking import ACCOUNT, SoakLimits, SoakState, load, soak
-from smeg.cli.parameters import Whole
+from smeg.edges.system.argument_types import Whole
 from smeg.errors import LocalError
 
 

@@ -1,4 +1,4 @@
-"""The checks of `smeg-cli doctor`, with advice for each that fails. `smeg/cli/doctor.py` gathers the facts.
+"""The checks of `smeg-cli doctor`, with advice for each that fails. `smeg/steps/doctor.py` gathers the facts.
 
 Every check has a result, even if all is well, so that the user sees what was checked. If a fact could not be
 determined, the result is "unknown", not an error. These are pure functions.

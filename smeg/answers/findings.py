@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any
 
+from smeg.commands.meshes import PortTest
 from smeg.errors import Problem
 
 Port = tuple[str, int]
@@ -64,7 +64,7 @@ class MeshTest:
     interface: str
     port: int
     """The UDP port of this interface."""
-    results: tuple[Mapping[str, Any], ...] = ()
+    results: tuple[PortTest, ...] = ()
     """For each member: its name as `member`, and whether `tcp`, `udp` and `ping` arrived. Tests that it could not do
     are missing."""
     unanswered: tuple[str, ...] = ()

@@ -13,7 +13,10 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-Row = Mapping[str, Any]
+from smeg.commands.members import MemberRow
+from smeg.commands.routes import RouteRow
+from smeg.commands.values import MeshName
+
 _DEFAULT = "::/0"
 
 
@@ -87,7 +90,9 @@ class Graph:
         self.nodes[key] = Node(key, node.kind, node.label, node.state, tuple(dict.fromkeys((*node.marks, mark))))
 
 
-def graph_of(meshes: Iterable[Row], members: Mapping[str, Sequence[Row]], routes: Iterable[Row]) -> Graph:
+def graph_of(
+    meshes: Iterable[MeshName], members: Mapping[str, Sequence[MemberRow]], routes: Iterable[RouteRow]
+) -> Graph:
     """`members` is by mesh id. `routes` has the rows of all meshes. Missing values are left out, because the daemon may
     be older."""
     graph = Graph()
@@ -108,10 +113,10 @@ def graph_of(meshes: Iterable[Row], members: Mapping[str, Sequence[Row]], routes
     return graph
 
 
-def _member(graph: Graph, row: Row, mesh: str) -> str:
+def _member(graph: Graph, row: MemberRow, mesh: str) -> str:
     key = f"node {row.get('node', '')}"
     kind = Kind.CLIENT if row.get("role") == "client" else Kind.PEER
-    marks = tuple(mark for mark in ("self", "leader") if row.get(mark) is True)
+    marks = tuple(mark for mark in ("self", "leader", "exit") if row.get(mark) is True)
     label = str(row.get("name") or row.get("node", ""))
     graph.add(Node(key, kind, label, str(row.get("state", "")), marks))
     via = row.get("via")
@@ -131,7 +136,7 @@ def _member(graph: Graph, row: Row, mesh: str) -> str:
     return key
 
 
-def _route(graph: Graph, route: Row, ids: Mapping[str, str]) -> None:
+def _route(graph: Graph, route: RouteRow, ids: Mapping[str, str]) -> None:
     """Add the bridges of one route, from mesh to mesh, and the prefix behind the last one."""
     meshes, bridges = _texts(route.get("path")), _texts(route.get("bridges"))
     if not meshes or not bridges:

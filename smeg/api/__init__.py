@@ -3,8 +3,10 @@
 A script asks for `GET /api/v2/meshes/home/members`:
 
 1. `serving.py` accepts the connection, and `guard.py` checks host, origin, token, size and rate.
-2. `app.py` leads to the operation, which sends a request over the daemon's control socket (`daemon.py`).
+2. `app.py` leads to the operation, which `operations.py` has made from the command's declaration in `smeg/commands/`.
+   It checks the arguments, and sends them over the daemon's control socket (`daemon.py`).
 3. The daemon's answer is returned as JSON. An error keeps its code, and gets an HTTP status.
 
-The web page in `page/` uses the same operations.
+The files of the topics have only the operations that do more than send one command. The web page in `page/` uses
+the same operations.
 """

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
+from typing import Any, TypedDict
 
 from fastapi import Depends, FastAPI, Security
 from fastapi.routing import APIRoute
@@ -27,8 +27,10 @@ from smeg.api import (
     status,
 )
 from smeg.api.daemon import Daemon
-from smeg.api.models import Failure
+from smeg.api.operations import declared_operations
 from smeg.api.responses import PREDECESSOR_PREFIX, install_error_handlers, known_parameters
+from smeg.api.schemas import answer_model
+from smeg.commands.values import ProblemRow
 
 PAGE = Path(__file__).parent / "page"
 _TOPICS = (status, meshes, members, invitations, admins, profile, devices, routes, exits, shares, rules, events)
@@ -50,6 +52,10 @@ _ERROR_STATUSES = {
 }
 
 
+class Failure(TypedDict):
+    error: ProblemRow
+
+
 def make_app(daemon: Daemon) -> FastAPI:
     app = FastAPI(
         title="smegmesh",
@@ -66,8 +72,8 @@ def make_app(daemon: Daemon) -> FastAPI:
     # `Guard` checks the token. This only adds it to the description of the API.
     token = Security(HTTPBearer(auto_error=False, description="The line in smeg-api's token file."))
     dependencies = [token, Depends(known_parameters)]
-    for module in _TOPICS:
-        app.include_router(module.router, prefix="/api/v2", responses=errors, dependencies=dependencies)
+    for router in (*(topic.router for topic in _TOPICS), declared_operations()):
+        app.include_router(router, prefix="/api/v2", responses=errors, dependencies=dependencies)
     app.include_router(
         predecessor_paths.router,
         prefix=PREDECESSOR_PREFIX,
@@ -90,7 +96,7 @@ def _error_responses() -> dict[int | str, dict[str, Any]]:
     errors: dict[int | str, dict[str, Any]] = {
         code: {"description": meaning, "content": content} for code, meaning in _ERROR_STATUSES.items()
     }
-    errors[400] = {"description": _ERROR_STATUSES[400], "model": Failure}
+    errors[400] = {"description": _ERROR_STATUSES[400], "model": answer_model(Failure)}
     return errors
 
 

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 from fastapi import Depends, Request
 
-from smeg.edges.serving.control import call
+from smeg.commands.declaration import Call, R
+from smeg.edges.serving.control import send
 from smeg.errors import Problem
-from smeg.requests import least_timeout
 
 _STATUS: Mapping[str, int] = {
     "bad-argument": 400,
@@ -55,11 +55,9 @@ class Daemon:
     timeout: float = 10.0
     """Seconds to wait for an answer."""
 
-    def ask(self, command: str, arguments: Mapping[str, Any] | None = None, timeout: float = 0.0) -> dict[str, Any]:
-        """Send a command, and return its result. Waits for `timeout` seconds, or for the usual time if that is longer.
-        Blocks. Raises `SmegError`."""
-        asked = arguments or {}
-        return call(self.socket, command, asked, max(timeout, self.timeout, least_timeout(command, asked)))
+    def ask(self, call: Call[R], /) -> R:
+        """Send a command, and return its answer. Blocks. Raises `SmegError`."""
+        return send(self.socket, call, max(self.timeout, call.timeout_seconds))
 
 
 def _daemon_of(request: Request) -> Daemon:

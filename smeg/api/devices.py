@@ -2,68 +2,45 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, NotRequired, TypedDict
 
-from fastapi import APIRouter, Path, Query, Response
-from pydantic import BaseModel, Field
+from fastapi import APIRouter
 
-from smeg.api.bodies import Body
-from smeg.api.daemon import DaemonParam
-from smeg.api.models import Configuration
-from smeg.api.notations import (
-    DURATION,
-    Address,
-    Label,
-    MeshInPath,
-)
-from smeg.api.qr import svg
-from smeg.api.responses import json
-from smeg.cli.exporting import add_static_client
-from smeg.commands.devices import MAX_STATIC_LIFETIME
+from smeg.api.daemon import Daemon
+from smeg.api.operations import operation
+from smeg.api.qr import WantsQr, WithQr, with_qr
+from smeg.commands.declaration import Http
+from smeg.commands.devices import TimedDevice
+from smeg.commands.routes import PLAN
+from smeg.commands.values import InMesh, Value
 from smeg.device.wg_quick import wg_quick
+from smeg.steps.devices import NewClient, add_static_client
 
 router = APIRouter()
 
 
-class NewDevice(Body):
-    name: Label = Field(examples=["phone"])
-    expires: Annotated[int, Field(ge=1, le=MAX_STATIC_LIFETIME), DURATION] | None = Field(
-        None, description="seconds, or a duration like `30d`; a year without it", examples=[2592000]
-    )
-    dns: list[Address] = Field([], max_length=8, description="DNS servers for the device.", examples=[["9.9.9.9"]])
+class NewDevice(TimedDevice, WantsQr):
+    dns: NotRequired[Annotated[list[str], Value("addresses", example=["9.9.9.9"])]]
+    """DNS servers for the device."""
 
 
-class MadeDevice(BaseModel):
-    name: str
-    address: str
-    expires: int
-    configuration: str = Field(description="For WireGuard on the device; holds its private key.")
-    qr: str | None = Field(None, description="The same as a QR code in SVG; only on request.")
+class Configuration(TypedDict):
+    configuration: str
 
 
-class DeletedDevice(BaseModel):
-    name: str
+class MadeDevice(NewClient, Configuration, WithQr):
+    pass
 
 
-@router.post("/meshes/{mesh}/devices", status_code=201, response_model=MadeDevice)
-def add_device(
-    daemon: DaemonParam,
-    mesh: MeshInPath,
-    body: NewDevice,
-    qr: Annotated[bool, Query(description="Include the file as a QR code, for a phone.")] = False,
-) -> Response:
+@operation(router, Http("POST /meshes/{mesh}/devices", status=201, query=("qr",)))
+def add_device(daemon: Daemon, arguments: NewDevice) -> MadeDevice:
     """Add a device that cannot run smeg-node, behind this node. The answer has the only copy of its private key."""
-    client, text = add_static_client(daemon.ask, mesh, body.name, body.expires, body.dns)
-    return json({**client, "configuration": text, **({"qr": svg(text)} if qr else {})}, 201)
+    mesh, name, expires = arguments["mesh"], arguments["name"], arguments.get("expires")
+    client, text = add_static_client(daemon.ask, mesh, name, expires, arguments.get("dns", ()))
+    return {**client, "configuration": text, **with_qr(arguments, text)}
 
 
-@router.delete("/meshes/{mesh}/devices/{name}", response_model=DeletedDevice)
-def delete_device(daemon: DaemonParam, mesh: MeshInPath, name: Annotated[Label, Path(examples=["phone"])]) -> Response:
-    """Remove a device that this node has added."""
-    return json(daemon.ask("delete-static", {"mesh": mesh, "name": name}))
-
-
-@router.get("/meshes/{mesh}/wg-quick", response_model=Configuration)
-def export(daemon: DaemonParam, mesh: MeshInPath) -> Response:
+@operation(router, Http("GET /meshes/{mesh}/wg-quick"))
+def export(daemon: Daemon, arguments: InMesh) -> Configuration:
     """The present configuration of the interface as a file for wg-quick, without the private key."""
-    return json({"configuration": wg_quick(daemon.ask("plan", {"mesh": mesh}), None)})
+    return {"configuration": wg_quick(daemon.ask(PLAN({"mesh": arguments["mesh"]})), None)}

@@ -15,7 +15,6 @@ import anyio
 import orjson
 from fastapi import APIRouter, Header, Query, Response
 from fastapi.responses import StreamingResponse
-from pydantic import BaseModel, Field
 from starlette.exceptions import HTTPException
 
 from smeg.answers.journal import MAX_EVENTS
@@ -24,8 +23,10 @@ from smeg.api.notations import (
     OneMesh,
 )
 from smeg.api.responses import json
-from smeg.cli.program import problem_fields
+from smeg.api.schemas import answer_model
+from smeg.commands.node import EVENTS, Events, Watching
 from smeg.errors import SmegError
+from smeg.steps.errors import problem_fields
 
 router = APIRouter()
 
@@ -38,25 +39,7 @@ _PERMITS = BoundedSemaphore(MAX_STREAMS)
 Last = Annotated[int, Query(ge=0, le=MAX_EVENTS, description="The number of past events to begin with.")]
 
 
-class Event(BaseModel):
-    number: int
-    time: int = Field(description="seconds since 1970")
-    kind: str
-    mesh: str
-    node: str
-    name: str
-    text: str
-    code: str = Field("", description="of a problem")
-
-
-class Events(BaseModel):
-    run: str
-    next: int
-    missed: int
-    events: list[Event]
-
-
-@router.get("/events", response_model=Events)
+@router.get("/events", response_model=answer_model(Events))
 def events(
     daemon: DaemonParam,
     mesh: OneMesh = None,
@@ -65,8 +48,10 @@ def events(
     since: Annotated[int | None, Query(ge=0, le=2**53, description="`next` of an earlier answer.")] = None,
 ) -> Response:
     """The last events, or those since an earlier answer."""
-    cursor = {"run": run, "since": since} if run is not None and since is not None else {"last": last}
-    return json(daemon.ask("events", {"mesh": mesh, **cursor}))
+    continues = run is not None and since is not None
+    return json(
+        daemon.ask(EVENTS({"mesh": mesh, "run": run, "since": since} if continues else {"mesh": mesh, "last": last}))
+    )
 
 
 @router.get(
@@ -83,9 +68,9 @@ async def stream(
     if not _PERMITS.acquire(blocking=False):
         raise HTTPException(429, f"{MAX_STREAMS} streams are open")
     try:
-        first: dict[str, Any] = {"mesh": mesh, **(_cursor_of(last_event_id) or {"last": last})}
+        first = _after(mesh, last_event_id) or {"mesh": mesh, "last": last}
         # An error in the request gets an HTTP status, and is not reported in the stream.
-        answer = await anyio.to_thread.run_sync(daemon.ask, "events", first)
+        answer = await anyio.to_thread.run_sync(daemon.ask, EVENTS(first))
     except BaseException:
         _PERMITS.release()
         raise
@@ -94,7 +79,7 @@ async def stream(
     return StreamingResponse(_event_stream(daemon, mesh, answer), media_type="text/event-stream", headers=headers)
 
 
-async def _event_stream(daemon: Daemon, mesh: str | None, answer: Mapping[str, Any]) -> AsyncIterator[bytes]:
+async def _event_stream(daemon: Daemon, mesh: str | None, answer: Events) -> AsyncIterator[bytes]:
     """The events in `answer`, and all later ones. Releases the permit of the stream when the client has gone."""
     try:
         quiet_seconds = 0.0
@@ -104,16 +89,16 @@ async def _event_stream(daemon: Daemon, mesh: str | None, answer: Mapping[str, A
             for event in answer.get("events") or []:
                 yield _message(str(event.get("kind")), event, f"{answer.get('run')}:{event.get('number')}")
                 quiet_seconds = 0.0
-            cursor = {"mesh": mesh, "run": answer.get("run"), "since": answer.get("next")}
+            cursor = EVENTS({"mesh": mesh, "run": answer["run"], "since": answer["next"]})
             await anyio.sleep(POLL_INTERVAL_SECONDS)
             quiet_seconds += POLL_INTERVAL_SECONDS
             if quiet_seconds >= KEEPALIVE_INTERVAL:
                 yield b": still there\n\n"
                 quiet_seconds = 0.0
             try:
-                answer = await anyio.to_thread.run_sync(daemon.ask, "events", cursor)
+                answer = await anyio.to_thread.run_sync(daemon.ask, cursor)
             except SmegError as error:
-                answer = {"run": cursor["run"], "next": cursor["since"]}
+                answer = {**answer, "events": []}
                 if not daemon_gone:
                     yield _message("away", problem_fields(error.problem))
                 daemon_gone = True
@@ -125,10 +110,11 @@ async def _event_stream(daemon: Daemon, mesh: str | None, answer: Mapping[str, A
         _PERMITS.release()
 
 
-def _cursor_of(text: str | None) -> dict[str, Any] | None:
+def _after(mesh: str | None, text: str | None) -> Watching | None:
     """The arguments that ask for the events after the one with this id. None if the text is not an id."""
     run, _, number = (text or "").rpartition(":")
-    return {"run": run, "since": int(number) + 1} if run and number.isascii() and number.isdigit() else None
+    is_id = run and number.isascii() and number.isdigit()
+    return {"mesh": mesh, "run": run, "since": int(number) + 1} if is_id else None
 
 
 def _message(kind: str, content: Mapping[str, Any], event_id: str = "") -> bytes:

@@ -2,93 +2,61 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import NotRequired
 
-from fastapi import APIRouter, Path, Query, Response
-from pydantic import BaseModel, Field
+from fastapi import APIRouter
 
-from smeg.api.bodies import Inviting, Rights
-from smeg.api.daemon import DaemonParam
-from smeg.api.notations import (
-    MeshInPath,
-    Name,
-    Truth,
-)
-from smeg.api.qr import svg
-from smeg.api.responses import json
-from smeg.cli.inviting import CODE_SECONDS, new_code, new_token, private_address_note, tokens_of
+from smeg.api.daemon import Daemon
+from smeg.api.operations import operation
+from smeg.api.qr import WantsQr, WithQr, with_qr
+from smeg.commands.declaration import Http
+from smeg.commands.invitations import Admitting, Inviting, NewToken, Tokens
+from smeg.commands.values import Changed, InMesh
+from smeg.steps.inviting import CODE_SECONDS, new_code, new_token, private_address_note, tokens_of
 
 router = APIRouter()
 
 
-class Invite(BaseModel):
-    token: str = Field(description="A secret: anyone who has it can join.")
-    qr: str | None = Field(None, description="The token as a QR code in SVG; only on request.")
+class InvitingWithQr(Inviting, WantsQr):
+    pass
 
 
-class ShortCode(BaseModel):
-    code: str = Field(description="A secret, which works once.", examples=["7-amber-fox@203.0.113.7"])
-    seconds: int = Field(description="How long it works.")
-    command: str = Field(description="What to type on the new machine.")
-    note: str = Field(description="What a machine in another network needs; may be empty.")
+class Invite(NewToken, WithQr):
+    pass
 
 
-class ListedToken(BaseModel):
-    id: str
-    state: Literal["valid", "expired", "cancelled", "used up"]
-    made: int = Field(description="seconds since 1970")
-    expires: int = Field(description="seconds since 1970")
-    uses: int
-    used_by: list[str] = Field(description="Names of members.")
-    role: Literal["peer", "client"]
-    prefixes: list[str]
-    exit: bool
-
-
-class Tokens(BaseModel):
-    tokens: list[ListedToken]
-
-
-class CancelledToken(BaseModel):
-    id: str
-    used_by: list[str] = Field(description="Names of the members that joined with it, and stay.")
-
-
-@router.post("/meshes/{mesh}/invites", status_code=201, response_model=Invite)
-def invite(
-    daemon: DaemonParam,
-    mesh: MeshInPath,
-    body: Inviting,
-    qr: Annotated[bool, Query(description="Include the token as a QR code.")] = False,
-) -> Response:
+@operation(router, Http("POST /meshes/{mesh}/invites", status=201, query=("qr",)))
+def invite(daemon: Daemon, arguments: InvitingWithQr) -> Invite:
     """Create a token with which others can join. Needs the mesh's admin key on this node."""
-    token = new_token(daemon.ask, {"mesh": mesh, **body.model_dump()})
-    return json({"token": token, **({"qr": svg(token)} if qr else {})}, 201)
+    token = new_token(daemon.ask, arguments)
+    return {"token": token, "changed": True, **with_qr(arguments, token)}
 
 
-@router.post("/meshes/{mesh}/codes", status_code=201, response_model=ShortCode)
-def make_code(daemon: DaemonParam, mesh: MeshInPath, body: Rights) -> Response:
+class ShortCode(Changed):
+    code: str
+    """A secret, which works once, such as `7-amber-fox@203.0.113.7`."""
+    seconds: int
+    """How long it works."""
+    command: str
+    """The command for the new machine."""
+    note: str
+    """Advice for a machine in another network; may be empty."""
+
+
+@operation(router, Http("POST /meshes/{mesh}/codes", status=201))
+def make_code(daemon: Daemon, arguments: Admitting) -> ShortCode:
     """Create a short code with which one machine can join within ten minutes. Needs an admin key on this node."""
-    code = new_code(daemon.ask, mesh, body.model_dump(), daemon.socket)
-    note = private_address_note(daemon.ask, code)
-    return json({"code": str(code), "seconds": CODE_SECONDS, "command": f"sudo smeg-cli up {code}", "note": note}, 201)
+    code = new_code(daemon.ask, arguments, daemon.socket)
+    command, note = f"sudo smeg-cli up {code}", private_address_note(daemon.ask, code)
+    return {"code": str(code), "seconds": CODE_SECONDS, "command": command, "note": note, "changed": True}
 
 
-@router.get("/meshes/{mesh}/tokens", response_model=Tokens)
-def list_tokens(
-    daemon: DaemonParam,
-    mesh: MeshInPath,
-    all: Annotated[Truth, Query(description="Include expired, cancelled and used tokens.")] = False,
-) -> Response:
+class ChoosingTokens(InMesh):
+    all: NotRequired[bool]
+    """Include expired, cancelled and used tokens."""
+
+
+@operation(router, Http("GET /meshes/{mesh}/tokens"))
+def list_tokens(daemon: Daemon, arguments: ChoosingTokens) -> Tokens:
     """The tokens with which nodes can join. A node knows the tokens that it created, and all used ones."""
-    return json(tokens_of(daemon.ask, mesh, all))
-
-
-@router.delete("/meshes/{mesh}/tokens/{token}", response_model=CancelledToken)
-def cancel_token(
-    daemon: DaemonParam,
-    mesh: MeshInPath,
-    token: Annotated[Name, Path(description="Its id.", examples=["mfrggzdfmztw"])],
-) -> Response:
-    """Cancel a token. Nodes that have joined with it stay."""
-    return json(daemon.ask("cancel-token", {"mesh": mesh, "token": token}))
+    return tokens_of(daemon.ask, arguments["mesh"], arguments.get("all", False))

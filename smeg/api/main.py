@@ -10,11 +10,11 @@ from pathlib import Path
 import click
 
 from smeg import __version__
-from smeg.cli.parameters import Whole, seconds
-from smeg.cli.program import report, report_error
-from smeg.cli.settings import default_socket
 from smeg.config.values import private_address
+from smeg.edges.serving.control import default_socket
+from smeg.edges.system.argument_types import Whole, seconds
 from smeg.edges.system.standard_streams import Program
+from smeg.edges.disk.volumes import state_folder
 from smeg.errors import LocalError, SmegError
 from smeg.folders import default_folders
 
@@ -49,23 +49,29 @@ def main(
         from smeg.api.serving import listen, make_server
         from smeg.api.token_file import read_or_make_token
     except ModuleNotFoundError as error:
-        report("error", f"the package {error.name} is not installed")
-        report("hint", f"run `{sys.executable} -m pip install fastapi uvicorn`")
+        _report("error", f"the package {error.name} is not installed")
+        _report("hint", f"run `{sys.executable} -m pip install fastapi uvicorn`")
         sys.exit(1)
     try:
         host = _address(address)
-        file = token_file or default_folders(os.geteuid() == 0, os.environ)[0] / "api.token"
+        file = token_file or state_folder(default_folders(os.geteuid() == 0, os.environ)[0]) / "api.token"
         token = read_or_make_token(file)
         with listen(host, port) as listening:
             bound = int(listening.getsockname()[1])
             policy = AccessPolicy(known_hosts(host, bound, names), token, local_names(host))
             app = Guard(make_app(Daemon(socket or default_socket(), timeout)), policy)
             shown = f"[{host}]" if ":" in host else host
-            report("serving", f"http://{shown}:{bound}/ with the token in {file}")
+            _report("serving", f"http://{shown}:{bound}/ with the token in {file}")
             make_server(app).run([listening])
     except SmegError as error:
-        report_error(error.problem)
+        _report("error", error.problem.message)
+        _report("hint", error.problem.hint)
         sys.exit(1)
+
+
+def _report(label: str, text: str) -> None:
+    if text:
+        click.echo(f"{label}: {text}", err=True)
 
 
 def known_hosts(address: str, port: int, names: tuple[str, ...]) -> frozenset[str]:

@@ -5,24 +5,32 @@ The OpenAPI description lists these notations, too.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
-from typing import Annotated, Any
+from types import GenericAlias, UnionType
+from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from fastapi import Path, Query
 from pydantic import AfterValidator, Field, GetCoreSchemaHandler, GetJsonSchemaHandler
 from pydantic_core import CoreSchema, core_schema
 
 from smeg import notation
-from smeg.cli.joining import MAX_TOKEN
+from smeg.commands.checking import objection
+from smeg.commands.values import Notation, Value
 from smeg.config.values import granted_prefix, label, normalised_text, tag
 from smeg.documents.pasted_tokens import bare_token
+from smeg.documents.profile import MAX_DESCRIPTION_BYTES, MAX_TEXT, MAX_TEXTS
 from smeg.errors import LocalError
 from smeg.local.codes import is_code
 from smeg.model.ipv4 import read_range
 from smeg.model.shared_here import read_network
+from smeg.model.tags import MAX_TAGS
+from smeg.rules.reading import MAX_TEXT as MAX_TEXT_OF_RULES
+from smeg.steps.ipv4 import NO_IPV4
+from smeg.steps.joining import MAX_TOKEN
 
+MAX_PREFIXES = 64
 _BLANK = "[ \\t\\r\\n]*"
 
 
@@ -33,13 +41,18 @@ class FromText:
     read: Callable[[str], object]
     pattern: str = ""
     """The pattern of the text, if the type itself is not text. Blanks around it are ignored."""
+    limits: Value | None = None
+    """Checked here, where the message can still show what was written."""
 
     def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
         def convert(value: object) -> object:
             if isinstance(value, float) and value.is_integer():
                 # JSON does not distinguish 443.0 from 443.
-                return int(value)
-            return self.read(value) if isinstance(value, str) else value
+                value = int(value)
+            found = self.read(value) if isinstance(value, str) else value
+            if self.limits is not None and type(found) is int and (reason := objection(self.limits, found)):
+                raise ValueError(f"{notation.short_repr(value)} {reason}")
+            return found
 
         return core_schema.no_info_before_validator_function(convert, handler(source))
 
@@ -70,33 +83,70 @@ def _alias(text: str) -> str:
     return label(text) if text.strip() else ""
 
 
+def _range(text: str) -> str:
+    return str(read_range(notation.single_spaced(text)))
+
+
+def _prefix(text: str) -> str:
+    return str(granted_prefix(notation.single_spaced(text)))
+
+
+def _invitation(text: str) -> str:
+    return text if is_code(text) else bare_token(text)
+
+
 WHOLE = FromText(notation.whole_number, "[0-9]{1,9}")
 SECONDS = FromText(notation.seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.DURATION_PATTERN}")
 DURATION = FromText(_whole_seconds, f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
 """Whole seconds."""
-Truth = Annotated[bool, FromText(notation.read_boolean, notation.BOOLEAN_PATTERN)]
 Label = Annotated[str, FromText(label)]
 """A name in any script, as a DNS label."""
-Tag = Annotated[str, FromText(tag)]
 Alias = Annotated[str, FromText(_alias)]
 """A label, or an empty string."""
-Prefix = Annotated[str, AfterValidator(lambda text: str(granted_prefix(notation.single_spaced(text))))]
-Network = Annotated[str, AfterValidator(_network)]
-"""An IPv4 or IPv6 network, or an address in it with the length of the network."""
-MeshRange = Annotated[str, AfterValidator(lambda text: str(read_range(notation.single_spaced(text))))]
-"""The IPv4 network of a mesh."""
 Name = Annotated[str, Field(min_length=1, max_length=128), AfterValidator(lambda text: text.strip() or text)]
 """A mesh or a node: its name, its id, or a unique prefix of its id."""
 Token = Annotated[str, Field(min_length=1, max_length=MAX_TOKEN), AfterValidator(bare_token)]
 """A token. Text that was pasted around it is removed."""
-Invitation = Annotated[
-    str,
-    Field(min_length=1, max_length=MAX_TOKEN),
-    AfterValidator(lambda text: text if is_code(text) else bare_token(text)),
-]
-"""A token or a short code."""
-Address = Annotated[str, AfterValidator(lambda text: str(ip_address(text.strip())))]
 MeshInPath = Annotated[
     Name, Path(description="The mesh: its name, its id or a unique beginning of the id.", examples=["paris"])
 ]
 OneMesh = Annotated[Name | None, Query(alias="mesh", description="Only this mesh.", examples=["paris"])]
+_NOTATIONS: Mapping[Notation, Any] = {
+    "name": Name,
+    "label": Label,
+    "alias": Alias,
+    "description": Annotated[str, Field(max_length=MAX_DESCRIPTION_BYTES)],
+    "service": Annotated[str, Field(min_length=1, max_length=15, pattern="^[A-Za-z0-9]+(-[A-Za-z0-9]+)*$")],
+    "texts": Annotated[list[Annotated[str, Field(max_length=MAX_TEXT)]], Field(max_length=MAX_TEXTS)],
+    "tags": Annotated[list[Annotated[str, FromText(tag)]], Field(max_length=MAX_TAGS)],
+    "prefixes": Annotated[list[Annotated[str, AfterValidator(_prefix)]], Field(max_length=MAX_PREFIXES)],
+    "network": Annotated[str, AfterValidator(_network)],
+    "range": Annotated[str, AfterValidator(_range)],
+    "range or none": Annotated[str, AfterValidator(lambda text: text if text == NO_IPV4 else _range(text))],
+    "addresses": Annotated[
+        list[Annotated[str, AfterValidator(lambda text: str(ip_address(text.strip())))]], Field(max_length=8)
+    ],
+    "invitation": Annotated[str, Field(min_length=1, max_length=MAX_TOKEN), AfterValidator(_invitation)],
+    "rules": Annotated[str, Field(max_length=MAX_TEXT_OF_RULES)],
+}
+
+
+def request_type(hint: Any) -> Any:
+    """The type by which pydantic reads an argument that is declared as `hint`."""
+    if get_origin(hint) in (Union, UnionType):
+        return request_type(get_args(hint)[0]) | None
+    hint, value = get_args(hint) if get_origin(hint) is Annotated else (hint, Value())
+    if value.notation in _NOTATIONS:
+        return _NOTATIONS[value.notation]
+    if value.notation == "plain":
+        return hint
+    if hint is bool:
+        return Annotated[bool, FromText(notation.read_boolean, notation.BOOLEAN_PATTERN)]
+    if hint is int:
+        written = replace(DURATION if value.notation == "duration" else WHOLE, limits=value)
+        return Annotated[int, Field(ge=value.low, le=value.high), written]
+    if get_origin(hint) is Literal:
+        return Annotated[hint, choice(*get_args(hint))]
+    if get_origin(hint) is list:
+        hint = GenericAlias(list, request_type(get_args(hint)[0]))
+    return Annotated[hint, Field(min_length=value.low, max_length=value.high)]

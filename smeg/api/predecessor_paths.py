@@ -8,20 +8,21 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Mapping
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Response
 from pydantic import BaseModel, Field
 
-from smeg.api.bodies import Body
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.notations import WHOLE, Alias, Label, MeshInPath, Token
 from smeg.api.responses import json
-from smeg.cli.joining import JOIN_TIMEOUT
+from smeg.api.schemas import Body
+from smeg.commands.members import MEMBERS, MemberRow
+from smeg.commands.meshes import JOIN_MESH, LIST_MESHES, NEW_MESH
+from smeg.commands.profile import PUT_ALIAS, PUT_DESCRIPTION
+from smeg.commands.routes import PLAN, ROUTES, PeerRow, RouteRow
 from smeg.errors import LocalError, SmegError
 
-Row = Mapping[str, Any]
 _SECOND = 1_000_000_000
 """In nanoseconds, the predecessor's unit of the keep-alive interval."""
 
@@ -111,8 +112,7 @@ router = APIRouter(responses=_ERRORS)
 @router.get("/meshes", response_model=list[OldMesh], name="old_meshes")
 def meshes(daemon: DaemonParam) -> Response:
     """All meshes with their nodes."""
-    known = daemon.ask("list-meshes").get("meshes") or []
-    return json([_mesh(daemon, str(row.get("id", ""))) for row in known])
+    return json([_mesh(daemon, row["id"]) for row in daemon.ask(LIST_MESHES({}))["meshes"]])
 
 
 @router.get("/mesh/{mesh}", response_model=OldMesh, name="old_mesh")
@@ -126,7 +126,7 @@ def create(daemon: DaemonParam, body: OldCreating) -> Response:
     """Create a mesh."""
     _refuse_port(body.port)
     name = body.name or f"mesh-{secrets.token_hex(4)}"
-    mesh_id = str((daemon.ask("new-mesh", {"name": name}).get("mesh") or {}).get("id", ""))
+    mesh_id = daemon.ask(NEW_MESH({"name": name}))["mesh"]["id"]
     _set_profile(daemon, mesh_id, body)
     return json({"meshid": mesh_id, **body.notes()})
 
@@ -137,15 +137,16 @@ def join(daemon: DaemonParam, body: OldJoining) -> Response:
     _refuse_port(body.port)
     if not body.bootstrap.startswith("smeg"):
         raise LocalError("no-token", "joining needs a token: put the token of an invitation into bootstrap")
-    joined = daemon.ask("join-mesh", {"token": body.bootstrap}, JOIN_TIMEOUT)
-    _set_profile(daemon, str((joined.get("mesh") or {}).get("id", "")), body)
+    joined = daemon.ask(JOIN_MESH({"token": body.bootstrap}))
+    _set_profile(daemon, joined["mesh"]["id"], body)
     return json({"status": "success", **body.notes()})
 
 
 def _set_profile(daemon: Daemon, mesh: str, body: OldSettings) -> None:
-    for name in ("alias", "description"):
-        if text := getattr(body, name):
-            daemon.ask(f"put-{name}", {"mesh": mesh, name: text})
+    if body.alias:
+        daemon.ask(PUT_ALIAS({"mesh": mesh, "alias": body.alias}))
+    if body.description:
+        daemon.ask(PUT_DESCRIPTION({"mesh": mesh, "description": body.description}))
 
 
 def _refuse_port(port: int | None) -> None:
@@ -156,42 +157,36 @@ def _refuse_port(port: int | None) -> None:
 
 
 def _mesh(daemon: Daemon, name: str) -> dict[str, Any]:
-    answer = daemon.ask("members", {"mesh": name})
-    reference = answer.get("mesh") or {}
-    routes = daemon.ask("routes", {"mesh": reference.get("id")}).get("routes") or []
+    answer = daemon.ask(MEMBERS({"mesh": name}))
+    mesh_id = answer["mesh"]["id"]
+    routes = daemon.ask(ROUTES({"mesh": mesh_id}))["routes"]
     try:
-        peers = {row.get("public_key"): row for row in daemon.ask("plan", {"mesh": reference.get("id")})["peers"]}
+        peers = {row["public_key"]: row for row in daemon.ask(PLAN({"mesh": mesh_id}))["peers"]}
     except SmegError:
         # The interface is not set up yet.
         peers = {}
-    nodes = [_node(row, routes, peers.get(row.get("wireguard")) or {}) for row in answer.get("members") or []]
-    return {"meshid": str(reference.get("id", "")), "nodes": {node["wgHost"]: node for node in nodes}}
+    nodes = [_node(row, routes, peers.get(row["wireguard"])) for row in answer["members"]]
+    return {"meshid": mesh_id, "nodes": {node["wgHost"]: node for node in nodes}}
 
 
-def _node(row: Row, routes: list[Row], peer: Row) -> dict[str, Any]:
-    age = row.get("handshake_age")
-    services = {
-        str(service.get("name")): f"{service.get('protocol')}/{service.get('port')}"
-        for service in row.get("services") or []
-    }
+def _node(row: MemberRow, routes: list[RouteRow], peer: PeerRow | None) -> dict[str, Any]:
+    age = row["handshake_age"]
     return {
-        "alias": str(row.get("alias") or row.get("name") or ""),
-        "wgHost": f"{row.get('address')}/128",
-        "wgEndpoint": next(iter(row.get("endpoints") or []), ""),
+        "alias": row["alias"] or row["name"],
+        "wgHost": f"{row['address']}/128",
+        "wgEndpoint": next(iter(row["endpoints"]), ""),
         "endpoint": "",
-        "timestamp": int(time.time() - age) if isinstance(age, int | float) else 0,
-        "description": str(row.get("description") or ""),
-        "publicKey": str(row.get("wireguard") or ""),
+        "timestamp": 0 if age is None else int(time.time() - age),
+        "description": row["description"],
+        "publicKey": row["wireguard"],
         "routes": [
-            {"prefix": route.get("prefix"), "path": route.get("path") or []}
-            for route in routes
-            if route.get("node") == row.get("node") and route.get("node")
+            {"prefix": route["prefix"], "path": route["path"]} for route in routes if route["node"] == row["node"]
         ],
-        "services": services,
+        "services": {each["name"]: f"{each['protocol']}/{each['port']}" for each in row["services"]},
         "stats": {
-            "totalTransmit": row.get("sent") or 0,
-            "totalReceived": row.get("received") or 0,
-            "keepaliveInterval": int(peer.get("keepalive") or 0) * _SECOND,
-            "allowedIps": peer.get("allowed_ips") or [],
+            "totalTransmit": row["sent"],
+            "totalReceived": row["received"],
+            "keepaliveInterval": peer["keepalive"] * _SECOND if peer else 0,
+            "allowedIps": peer["allowed_ips"] if peer else [],
         },
     }

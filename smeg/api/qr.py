@@ -3,8 +3,25 @@
 from __future__ import annotations
 
 import io
+from typing import Annotated, NotRequired, TypedDict
 
 import segno
+
+from smeg.commands.values import Value
+
+
+class WantsQr(TypedDict):
+    qr: NotRequired[Annotated[bool, Value("plain")]]
+    """Include the secret as a QR code."""
+
+
+class WithQr(TypedDict):
+    qr: NotRequired[str | None]
+    """The secret as a QR code in SVG; only on request."""
+
+
+def with_qr(arguments: WantsQr, text: str) -> WithQr:
+    return {"qr": svg(text)} if arguments.get("qr") else {}
 
 
 def svg(text: str) -> str | None:

@@ -13,8 +13,8 @@ from typing import Any
 
 import orjson
 
-from smeg.cli.queries import search
 from smeg.errors import LocalError
+from smeg.steps.queries import search
 
 TIMEOUT_SECONDS = 5
 MEMORY = 1024 * 1024 * 1024

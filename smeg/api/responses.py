@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import orjson
@@ -11,10 +12,13 @@ from fastapi.routing import APIRoute
 from starlette.exceptions import HTTPException
 
 from smeg.api.daemon import status_of
-from smeg.cli.program import problem_fields
 from smeg.errors import Problem, SmegError
+from smeg.notation import short_repr
+from smeg.steps.errors import problem_fields
 
 PREDECESSOR_PREFIX = "/api/v1"
+_SECRETS = ("token", "bootstrap")
+"""The fields whose values no message repeats."""
 _MAX_MISTAKES = 5
 """The most mistakes of one request that are reported."""
 
@@ -76,13 +80,23 @@ def known_parameters(request: Request) -> None:
     known = {field.alias for field in route.dependant.query_params}
     for name in request.query_params:
         if name not in known:
-            raise RequestValidationError([{"loc": ("query", name[:64]), "msg": "is not known"}])
+            raise RequestValidationError([{"loc": ("query", name), "type": "extra_forbidden", "msg": ""}])
 
 
 def _describe(mistake: Any) -> str:
-    """The location and the description of a mistake."""
-    location = tuple(mistake.get("loc", ()))
-    reason = str((mistake.get("ctx") or {}).get("error", ""))
-    if mistake.get("type") == "json_invalid":
-        return f"{location[0]}: is not valid JSON at character {location[-1]}: {reason}"
-    return f"{'.'.join(str(part) for part in location)}: {reason or mistake.get('msg', 'is wrong')}"
+    """The field with a mistake, the value that was sent, and what is wrong with it."""
+    place, *inner = mistake["loc"]
+    reason = str((mistake.get("ctx") or {}).get("error", "")) or mistake["msg"]
+    match mistake["type"]:
+        case "json_invalid":
+            return f"{place}: is not valid JSON at character {inner[-1]}: {reason}"
+        case "missing":
+            return f"{inner[0] if inner else place} is missing"
+        case "extra_forbidden":
+            return f"{short_repr(inner[0])} is not known"
+    if not inner or inner[0] in _SECRETS:
+        return f"{inner[0] if inner else place}: {reason}"
+    # pydantic begins with the kind of the value, as in "Input should be", and the parsers with a verb or the value.
+    reason, sent = re.sub("^(Input|String|List) (?=should)", "", reason), short_repr(mistake["input"])
+    lacks_value = re.match("(should|is|has) ", reason) and sent not in reason
+    return f"{inner[0]}: {sent} {reason}" if lacks_value else f"{inner[0]}: {reason}"

@@ -1,132 +1,78 @@
-"""Operations on shared networks: those behind other members, and those behind this host."""
+"""Operations on shared networks, and on IPv4 addresses."""
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, NotRequired, TypedDict
 
-from fastapi import APIRouter, Query, Response
-from pydantic import BaseModel, Field
+from fastapi import APIRouter
 
-from smeg.api.bodies import Body
-from smeg.api.daemon import DaemonParam
-from smeg.api.models import MeshName, NodeName, Problem
-from smeg.api.notations import (
-    Label,
-    MeshInPath,
-    MeshRange,
-    Network,
-    Truth,
-)
-from smeg.api.responses import json
-from smeg.cli.ipv4 import disable_ipv4, enable_ipv4
-from smeg.cli.sharing import share_network
+from smeg.api.daemon import Daemon
+from smeg.api.operations import operation
+from smeg.commands.declaration import Http
+from smeg.commands.shares import SHARES, UNSHARE, OneNetwork, ShareList
+from smeg.commands.values import Changed, InMesh, Nothing, Value
+from smeg.steps.ipv4 import disable_ipv4, enable_ipv4
+from smeg.steps.sharing import SharedNetwork, share_network
 
 router = APIRouter()
-Range = Annotated[
-    MeshRange | None, Query(alias="range", description="The IPv4 network of the mesh.", examples=["10.20.0.0/16"])
-]
+_AlsoAs = TypedDict("_AlsoAs", {"as": NotRequired[Annotated[str, Value("network", example="10.201.0.0/24")] | None]})
 
 
-class Sharing(Body):
-    network: Network = Field(description="A network that this host reaches.", examples=["192.168.1.0/24"])
-    also_as: Network | None = Field(
-        None,
-        alias="as",
-        description="Other addresses for the same machines, if `network` is also somewhere else.",
-        examples=["10.201.0.0/24"],
-    )
-    site: Label | None = Field(
-        None,
-        description="A name for the site of the network; by default the name of this node. Nodes that share the same "
-        "network at the same site replace each other.",
-        examples=["office"],
-    )
-    translate: Truth = Field(
-        True,
-        description="Without it, machines there see the members' own addresses, and need a route back.",
-        examples=[True],
-    )
-    both_ways: Truth = Field(
-        False, description="Let machines there begin connections to members and other shares.", examples=[False]
-    )
+class Sharing(OneNetwork, _AlsoAs):
+    site: NotRequired[Annotated[str, Value("label", example="office")] | None]
+    """A name for the site of the network; by default the name of this node. Nodes that share the same network at the
+    same site replace each other."""
+    translate: NotRequired[bool]
+    """Default: true. Without it, machines there see the members' own addresses, and need a route back."""
+    both_ways: NotRequired[bool]
+    """Let machines there begin connections to members and other shares."""
 
 
-class Share(NodeName):
-    network: str
-    range: str = Field(description="Other addresses for the same machines, in case two sites have the same network.")
-    mesh: str
-    state: str = Field(description="`alive`, `pruned`, `unknown`, or `self` for this node.")
-    site: str
-    translated: bool = Field(description="Whether the network needs no route back to the mesh.")
-    used: bool
-    both_ways: bool = Field(False, description="For IPv6 this is known only of this node's own networks.")
-    declined: bool = Field(False, description="Whether `importRoutes` keeps this node from using it.")
+class ChangedShares(ShareList, Changed):
+    pass
 
 
-class WithheldShare(NodeName):
-    network: str
-    mesh: str
-    state: str
-    reason: str = Field(description="Why the member does not offer it at the moment, in its own words.")
+class Shared(SharedNetwork, ShareList):
+    pass
 
 
-class MeshOfShare(MeshName):
-    may_share: bool = Field(description="Whether this node may share the network that was asked about there.")
-    may_ask_for_ipv4: bool = Field(description="Whether it may give all members IPv4 addresses.")
-    ipv4_for_all: bool = Field(description="Whether an admin has done so, or this node asks for it.")
-    exported: bool = Field(True, description="Whether `exportRoutes` lets the network that was asked about in.")
-    prefix: str = Field("", description="The IPv6 network of the mesh.")
-    ipv4_network: str = Field("", description="Its IPv4 network.")
+class WithRange(InMesh):
+    range: NotRequired[Annotated[str, Value("range", example="10.20.0.0/16")] | None]
+    """The IPv4 network of the mesh."""
 
 
-class Shares(BaseModel):
-    shares: list[Share]
-    withheld: list[WithheldShare] = Field([], description="Networks that members are set to share, but cannot now.")
-    meshes: list[MeshOfShare]
-
-
-class RouterRoute(BaseModel):
-    mesh: str
-    to: str = Field(description="The network of the mesh.")
-    via: str = Field(description="The address of this host in the shared network. Empty if it is not known.")
-
-
-class Shared(Shares):
-    problems: list[Problem] = Field(description="Empty if the members reach the network. The setting stays anyway.")
-    router_routes: list[RouterRoute] = Field(description="For `both_ways`, unless this host is the network's router.")
-
-
-@router.get("/shares", response_model=Shares)
-def shares(daemon: DaemonParam) -> Response:
+@operation(router, Http("GET /shares"))
+def shares(daemon: Daemon, arguments: Nothing) -> ShareList:
     """The networks that members share."""
-    return json(daemon.ask("shares"))
+    return daemon.ask(SHARES({}))
 
 
-@router.put("/shares", response_model=Shared)
-def share(daemon: DaemonParam, body: Sharing) -> Response:
-    """Let all members reach a network through this host."""
-    result = share_network(daemon.ask, body.network, body.site, body.translate, body.also_as or "", body.both_ways)
-    return json({**result, **daemon.ask("shares")})
+@operation(router, Http("PUT /shares"))
+def share(daemon: Daemon, arguments: Sharing) -> Shared:
+    """Let all members reach a network through this host. `as` gives the same machines other addresses, too, in case
+    the network is also somewhere else."""
+    options = arguments.get("translate", True), arguments.get("as") or "", arguments.get("both_ways", False)
+    result = share_network(daemon.ask, arguments["network"], arguments.get("site"), *options)
+    return {**result, **daemon.ask(SHARES({}))}
 
 
-@router.delete("/shares", response_model=Shares)
-def unshare(
-    daemon: DaemonParam, network: Annotated[Network, Query(description="A network that this host shares.")]
-) -> Response:
+@operation(router, Http("DELETE /shares"))
+def unshare(daemon: Daemon, arguments: OneNetwork) -> ChangedShares:
     """Stop sharing a network."""
-    daemon.ask("unshare", {"network": network})
-    return shares(daemon)
+    return _listed(daemon, daemon.ask(UNSHARE(arguments)))
 
 
-@router.put("/meshes/{mesh}/ipv4", response_model=Shares)
-def ask_for_ipv4(daemon: DaemonParam, mesh: MeshInPath, net: Range = None) -> Response:
+@operation(router, Http("PUT /meshes/{mesh}/ipv4", query=("range",)))
+def ask_for_ipv4(daemon: Daemon, arguments: WithRange) -> ChangedShares:
     """Give all members IPv4 addresses."""
-    enable_ipv4(daemon.ask, mesh, net or "")
-    return shares(daemon)
+    return _listed(daemon, enable_ipv4(daemon.ask, arguments["mesh"], arguments.get("range") or ""))
 
 
-@router.delete("/meshes/{mesh}/ipv4", response_model=Shares)
-def ask_for_none(daemon: DaemonParam, mesh: MeshInPath) -> Response:
+@operation(router, Http("DELETE /meshes/{mesh}/ipv4"))
+def ask_for_none(daemon: Daemon, arguments: InMesh) -> ChangedShares:
     """Take the IPv4 addresses back. Members keep them while anybody shares an IPv4 network or asks for IPv4."""
-    disable_ipv4(daemon.ask, mesh)
-    return shares(daemon)
+    return _listed(daemon, disable_ipv4(daemon.ask, arguments["mesh"]))
+
+
+def _listed(daemon: Daemon, result: Changed) -> ChangedShares:
+    return {**daemon.ask(SHARES({})), "changed": result.get("changed", True)}

@@ -9,8 +9,8 @@ import shlex
 import stat
 from pathlib import Path
 
-from smeg.cli.files import PRIVATE, new_file
 from smeg.documents.keys import Secret
+from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError
 
 _FORM = re.compile(r"[\x21-\x7e]{32,512}")

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 import click
 
-from smeg.cli.parameters import NODE, duration, mesh_argument
+from smeg.cli.parameters import NODE, Duration, mesh_argument
 from smeg.cli.program import report, shared_options, show_done, with_settings
-from smeg.cli.settings import CliSettings, only_set
-from smeg.cli.tables import Cell, Row, local_time, rows_of, short_id, show_rows
+from smeg.cli.settings import CliSettings
+from smeg.cli.tables import Cell, local_time, short_id, show_rows
+from smeg.commands.admins import ADMIN_ADD, ADMIN_LIST, ADMIN_REMOVE, AdminList, AdminRow
+from smeg.limits import LIFETIME
 
 
 @click.group()
@@ -24,24 +23,24 @@ def admin() -> None:
 @with_settings
 def list_(settings: CliSettings, mesh: str) -> None:
     """List the admins of MESH."""
-    settings.show(settings.ask("admin-list", {"mesh": mesh}), _show_admins)
+    settings.show(settings.ask(ADMIN_LIST({"mesh": mesh})), _show_admins)
 
 
-def _show_admins(result: Mapping[str, Any]) -> None:
-    columns: dict[str, Cell] = {
+def _show_admins(result: AdminList) -> None:
+    columns: dict[str, Cell[AdminRow]] = {
         "ADMIN": _admin_name,
         "KEY": lambda row: short_id(row, "key"),
         "SINCE": lambda row: local_time(row.get("since")),
         "EXPIRES": lambda row: local_time(row.get("expires")),
     }
-    show_rows(rows_of(result, "admins"), columns)
+    show_rows(result.get("admins", []), columns)
     if result.get("root") is True:
         report(
             "hint", "the root key is on this node; `smeg-cli root export FILE` and `root forget` put it in a safe place"
         )
 
 
-def _admin_name(row: Row) -> str:
+def _admin_name(row: AdminRow) -> str:
     name = str(row.get("name") or "(not a member)")
     return f"{name} (this node)" if row.get("self") is True else name
 
@@ -55,7 +54,7 @@ def add(settings: CliSettings, mesh: str, node: str) -> None:
 
     This needs the root key, which is on the node that created MESH. Elsewhere, run `smeg-cli root use FILE` first.
     """
-    result = settings.ask("admin-add", {"mesh": mesh, "node": node})
+    result = settings.ask(ADMIN_ADD({"mesh": mesh, "node": node}))
     show_done(settings, result, f"{node} is an admin of {mesh}")
 
 
@@ -64,7 +63,7 @@ def add(settings: CliSettings, mesh: str, node: str) -> None:
 @click.argument("node", type=NODE)
 @click.option(
     "--undo",
-    type=duration,
+    type=Duration(LIFETIME),
     metavar="TIME",
     help="Also undo what NODE did in the last TIME, such as 2h, and remove the nodes that it invited.",
 )
@@ -75,5 +74,5 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> Non
     NODE stays a member, unless you run `smeg-cli evict`. Nothing that it signs from now on is valid, and its unused
     tokens stop working. NODE can also be a key that `admin list` shows.
     """
-    result = settings.ask("admin-remove", {"mesh": mesh, "node": node, **only_set(undo=undo)})
+    result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))
     show_done(settings, result, f"{node} is no longer an admin of {mesh}")

@@ -15,11 +15,10 @@ from typing import Any
 
 import click
 
-from smeg.cli.configuring import configured
-from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import FILE, config_option
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.commands.node import BACKUP, BACKUP_WRITTEN
 from smeg.decoding import decode
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import restore_archive
@@ -27,10 +26,10 @@ from smeg.edges.disk.keyfiles import private_folder
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.disk.sealed import check, seal, unseal
 from smeg.edges.disk.store import Store
+from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError
+from smeg.steps.configuring import configured
 
-_BACKUP_TIMEOUT = 60.0
-"""Seconds for the daemon to copy its state."""
 _MAX_PASSPHRASE_BYTES = 4096
 _MAX_ATTEMPTS = 3
 """How often a passphrase can be typed."""
@@ -61,7 +60,7 @@ def backup(settings: CliSettings, file: Path, passphrase_file: str | None, confi
             with suppress(LocalError):
                 # The backup is complete even if this fails. Then only the reminder in `status` remains.
                 confirm_written()
-    show_done(settings, {"file": str(file)}, f"the backup is in {file}; keep it on another machine")
+    show_done(settings, {"file": str(file), "changed": True}, f"the backup is in {file}; keep it on another machine")
 
 
 @click.command()
@@ -87,7 +86,7 @@ def restore(settings: CliSettings, file: Path, passphrase_file: str | None, conf
         raise LocalError(error.problem.code, error.problem.message, hint) from None
     with closing(lock):
         names = restore_archive(folder, decrypted(sealed, passphrase_file))
-    settings.show({"meshes": list(names), "folder": str(folder)}, _show_restored)
+    settings.show({"meshes": list(names), "folder": str(folder), "changed": True}, _show_restored)
 
 
 def _show_restored(result: Mapping[str, Any]) -> None:
@@ -102,12 +101,12 @@ def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[t
     try:
         if config_file is not None and settings.socket is None:
             settings.socket = configured(config_file).control_socket
-        answer = settings.ask("backup", {}, _BACKUP_TIMEOUT)
+        answer = settings.ask(BACKUP({}))
     except LocalError as error:
         if error.problem.code != "daemon-not-running":
             raise
     else:
-        path = Path(str(answer.get("archive")))
+        path = Path(answer["archive"])
         try:
             archive = path.read_bytes()
         except OSError as error:
@@ -116,7 +115,7 @@ def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[t
         finally:
             with suppress(OSError):
                 path.unlink()
-        yield archive, lambda: settings.ask("backup-written", {"meshes": answer.get("meshes")})
+        yield archive, lambda: settings.ask(BACKUP_WRITTEN({"meshes": answer.get("meshes", [])}))
         return
     yield from _archive_without_daemon(configured(config_file).state_dir)
 

@@ -7,16 +7,16 @@ from collections.abc import Mapping
 from errno import EROFS
 from pathlib import Path
 
-from smeg.cli.configuring import default_config
-from smeg.cli.files import read_text
 from smeg.config.configuration import parse
 from smeg.config.writing import with_keys
 from smeg.dns_labels import label_or_text
 from smeg.edges.disk.keyfiles import private_folder
 from smeg.edges.system.resolved import is_asked
+from smeg.edges.system.user_files import read_text
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 from smeg.folders import config_files
+from smeg.steps.configuring import default_config
 
 _HEAD = """\
 # The configuration of smeg-node, created by `smeg-cli up`. `smeg-cli config init` prints a file that explains every

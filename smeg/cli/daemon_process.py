@@ -7,15 +7,15 @@ from pathlib import Path
 from typing import Any
 
 from smeg.cli.configuring import check_startable
-from smeg.cli.polling import poll_for
-from smeg.cli.program import Ask
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
-from smeg.cli.tables import object_of
+from smeg.commands.declaration import Ask
+from smeg.commands.node import STATUS
 from smeg.edges.system.service import Service
 from smeg.edges.system.service import service as service_manager
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 from smeg.folders import control_socket, default_folders
+from smeg.steps.polling import poll_for
 
 NOT_AT_BOOT = "smeg-node will not start at boot on this machine: run this command again after every boot"
 _START_TIMEOUT_SECONDS = 30.0
@@ -24,7 +24,7 @@ _START_TIMEOUT_SECONDS = 30.0
 def daemon_answers(settings: CliSettings) -> bool:
     """Whether a daemon answers. Raises `LocalError`, also if --socket was given and no daemon answers there."""
     try:
-        settings.ask("status", {})
+        settings.ask(STATUS({}))
     except LocalError as error:
         if error.problem.code not in DAEMON_ABSENT or settings.socket is not None:
             raise
@@ -52,13 +52,14 @@ def ensure_running(settings: CliSettings) -> dict[str, Any]:
     """
     started = not daemon_answers(settings)
     manager = node_service()
+    was_at_boot = manager.at_boot
     if started:
         check_may_start()
         manager.start()
         _await_daemon(settings.ask, manager)
     elif os.geteuid() == 0:
         manager.enable_at_boot()
-    return {"started": started, "at_boot": manager.at_boot}
+    return {"started": started, "at_boot": manager.at_boot, "changed": started or manager.at_boot != was_at_boot}
 
 
 def restart_daemon(settings: CliSettings) -> None:
@@ -87,7 +88,7 @@ def _await_daemon(ask: Ask, manager: Service) -> None:
     for _ in poll_for(_START_TIMEOUT_SECONDS):
         try:
             # The daemon may answer before it finds that its port is taken, and ends.
-            if object_of(ask("status", {}), "gossip").get("port") != 0:
+            if "gossip" not in (status := ask(STATUS({}))) or status["gossip"].get("port") != 0:
                 return
         except LocalError as error:
             if error.problem.code not in DAEMON_ABSENT:

@@ -7,19 +7,20 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Literal
 
 import click
 
 from smeg.cli.losses import warn_of_losses, yes_option
 from smeg.cli.parameters import NODE, mesh_argument
-from smeg.cli.polling import poll_until
 from smeg.cli.program import UNHEALTHY, report, with_settings
-from smeg.cli.settings import CliSettings, only_set
-from smeg.cli.tables import names_of, rows_of, short_id
+from smeg.cli.settings import CliSettings
+from smeg.cli.tables import names_of, short_id
+from smeg.commands.members import EVICT, EVICTED, Evicted, EvictionProgress
+from smeg.steps.polling import poll_until
 
 APPLY_TIMEOUT_SECONDS = 30.0
-_NOT_APPLIED = {
+_NOT_APPLIED: Mapping[Literal["waiting", "unreached", "unknown"], str] = {
     "waiting": "not yet",
     "unreached": "not reached; they will learn of it when they are back",
     "unknown": "cannot confirm it, because they run an older version",
@@ -50,37 +51,39 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     """
     warn_of_losses(settings, mesh, node, yes)
     start = time.monotonic()
-    result = settings.ask("evict", {"mesh": mesh, "node": node, "reason": reason, **only_set(with_guests=with_guests)})
+    result = settings.ask(EVICT({"mesh": mesh, "node": node, "reason": reason, "with_guests": with_guests}))
+    progress, seconds, waited = None, 0.0, {}
     if wait:
-        result = {**result, **_await_applied(settings, mesh, result.get("tunnels") or (), start)}
-    settings.show(result, lambda _: _show_eviction(mesh, node, result))
-    return UNHEALTHY if result.get("waiting") else 0
+        progress = _await_applied(settings, mesh, result.get("tunnels", ()), start)
+        waited = {**(progress or {}), "seconds": round(seconds := time.monotonic() - start, 2)}
+    settings.show({**result, **waited}, lambda _: _show_eviction(mesh, node, result, progress, seconds))
+    return UNHEALTHY if progress and progress["waiting"] else 0
 
 
-def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], start: float) -> dict[str, Any]:
+def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], start: float) -> EvictionProgress | None:
     """Wait until all members have removed their tunnels to these WireGuard keys. Returns the last answer of `evicted`,
-    with the seconds since `start`."""
+    if there is any key."""
     deadline = start + settings.timeout_or(APPLY_TIMEOUT_SECONDS)
-    answer: dict[str, Any] = {}
+    answer = None
     for tunnel in tunnels:
         for _ in poll_until(deadline):
-            answer = settings.ask("evicted", {"mesh": mesh, "wireguard": tunnel})
+            answer = settings.ask(EVICTED({"mesh": mesh, "wireguard": tunnel}))
             if not answer.get("waiting"):
                 break
-        if answer.get("waiting"):
+        else:
             break
-    return {**answer, "seconds": round(time.monotonic() - start, 2)}
+    return answer
 
 
-def _show_eviction(mesh: str, node: str, result: Mapping[str, Any]) -> None:
+def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProgress | None, seconds: float) -> None:
     """Report the eviction, the members that have applied it, and the members that the evicted node had admitted."""
     report("done", f"evicted {node} from {mesh}")
-    if "applied" in result:
-        report("applied", f"after {result['seconds']:g} s by {names_of(result['applied'])}")
+    if progress is not None:
+        report("applied", f"after {round(seconds, 2):g} s by {names_of(progress['applied'])}")
         for kind, explanation in _NOT_APPLIED.items():
-            if result.get(kind):
-                report(kind, f"{names_of(result[kind])} ({explanation})")
-    admitted = rows_of(result, "guests")
+            if progress.get(kind):
+                report(kind, f"{names_of(progress[kind])} ({explanation})")
+    admitted = result.get("guests", [])
     for stays, explanation in ((False, "removed with it"), (True, "admitted by it, and still members")):
         if names := names_of(row for row in admitted if row.get("stays") is stays):
             report("guests", f"{explanation}: {names}")

@@ -8,12 +8,12 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from smeg.cli.configuring import configured
 from smeg.cli.program import report
 from smeg.edges.disk.exit_switch import read_switch, write_switch
 from smeg.edges.host_setup.keeper import is_blocked, stop_keeping_in
 from smeg.errors import LocalError
 from smeg.model.exits import ExitSwitch
+from smeg.steps.configuring import configured
 
 
 def warn_if_blocked() -> None:
@@ -22,14 +22,17 @@ def warn_if_blocked() -> None:
         report("hint", "to let it leave directly, run `smeg-cli exit off`")
 
 
-def stop_using_exit(config_file: Path | None) -> None:
-    """Remove the block, and keep the next daemon from using an exit. Raises `LocalError`."""
+def stop_using_exit(config_file: Path | None) -> bool:
+    """Remove the block, and keep the next daemon from using an exit. Returns whether anything has changed. Raises
+    `LocalError`."""
     state_folder = configured(config_file).state_dir
     if os.geteuid() != 0:
         message = "smeg-node is not running, and only root can change this host"
         raise LocalError("needs-root", message, "run this as root")
-    write_switch(state_folder, ExitSwitch(use=False, offer=read_switch(state_folder).offer))
+    before = read_switch(state_folder)
+    write_switch(state_folder, after := ExitSwitch(use=False, offer=before.offer))
     lift_exit_guard(state_folder)
+    return after != before
 
 
 def lift_exit_guard(state_folder: Path) -> None:

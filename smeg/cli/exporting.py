@@ -6,28 +6,27 @@ do so.
 
 from __future__ import annotations
 
-import os
 import sys
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import nullcontext, suppress
-from ipaddress import IPv4Network, ip_network
+from contextlib import nullcontext
 from pathlib import Path
-from typing import Any
 
 import click
 
-from smeg.cli.configuring import configured
-from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.network_parameters import address
-from smeg.cli.parameters import FILE, duration, mesh_argument, output_option
-from smeg.cli.program import Ask, report, show_done, with_settings
+from smeg.cli.parameters import FILE, Duration, mesh_argument, output_option
+from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.qr import print_qr_code
-from smeg.cli.settings import CliSettings, only_set
-from smeg.device.wg_quick import static_client, wg_quick
+from smeg.cli.settings import CliSettings
+from smeg.commands.devices import DELETE_STATIC, MAX_STATIC_LIFETIME
+from smeg.commands.routes import PLAN, InterfacePlan
+from smeg.device.wg_quick import wg_quick
 from smeg.dns_labels import label_or_text
-from smeg.documents.keys import new_secret, wireguard_text, x25519_public
+from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.edges.disk.keyfiles import read_secret
+from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError, RemoteError
+from smeg.steps.configuring import configured
+from smeg.steps.devices import add_static_client
 
 
 @click.command()
@@ -41,7 +40,9 @@ from smeg.errors import LocalError, RemoteError
     help="Add a new device called NAME, connected through this node, and export that.",
 )
 @click.option(
-    "--expires", type=duration, help="How long the new device may connect, such as 12h or 30d. Default: a year."
+    "--expires",
+    type=Duration(MAX_STATIC_LIFETIME),
+    help="How long the new device may connect, such as 12h or 30d. Default: a year.",
 )
 @click.option(
     "--dns", type=address, multiple=True, metavar="ADDRESS", help="A DNS server for the new device. Can be repeated."
@@ -81,14 +82,14 @@ def export(
         raise click.UsageError("--expires, --dns and --qr need --static NAME")
     if with_private_key and output is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE, or use a pipe")
-    plan = settings.ask("plan", {"mesh": mesh})
+    plan = settings.ask(PLAN({"mesh": mesh}))
     text = wg_quick(plan, private_key(plan, config_file) if with_private_key else None)
     if output is None:
         settings.show_text("configuration", text)
         return
     with new_file(output, PRIVATE) as write:
         write(text)
-    show_done(settings, {"file": str(output)}, f"saved for wg-quick in {output}")
+    show_done(settings, {"file": str(output), "changed": True}, f"saved for wg-quick in {output}")
 
 
 def _export_static(
@@ -119,58 +120,19 @@ def _export_static(
         report("hint", "the code contains the private key: anyone who scans it can connect as this device")
 
 
-def _dns_zone() -> str:
-    """The DNS zone in the configuration, or the default if this user cannot read that."""
-    with suppress(LocalError):
-        return configured(None).dns_zone
-    return "smeg"
-
-
-def add_static_client(
-    ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]
-) -> tuple[dict[str, Any], str]:
-    """Add a static client. Returns its name, address and expiry, and its configuration file. This file has the only
-    copy of the private key."""
-    key = new_secret(os.urandom)
-    # The daemon gets only the public key.
-    arguments = {"mesh": mesh, "name": label_or_text(name), "wireguard": wireguard_text(x25519_public(key))}
-    plan = ask("plan", {"mesh": mesh})
-    added = ask("add-static", {**arguments, **only_set(expires=expires)})
-    shared = _shared_networks(ask, plan, added.get("endpoints") or []) if plan.get("ipv4") else []
-    plan = {**plan, "routes": [*(plan.get("routes") or []), *shared]}
-    client = {field: added.get(field) for field in ("name", "address", "expires")}
-    return client, static_client(added, plan, wireguard_text(key.reveal()), dns, _dns_zone() if dns else "")
-
-
-def _shared_networks(ask: Ask, plan: Mapping[str, Any], endpoints: Iterable[str]) -> list[str]:
-    """The shared IPv4 networks for which a static client needs routes: each by its range from `--as`, if it has one.
-
-    Networks that overlap the mesh's own are left out. So are networks that contain one of this node's `endpoints`,
-    because the tunnel would be routed through itself.
-    """
-    rows = [row for row in ask("shares", {})["shares"] if row["mesh"] == plan["mesh"]["name"]]
-    networks = {ip_network(row["range"] or row["network"]) for row in rows}
-    excluded = [IPv4Network(plan["ipv4"])]
-    for endpoint in endpoints:
-        with suppress(ValueError):
-            excluded.append(IPv4Network(endpoint.rpartition(":")[0]))
-    ipv4 = sorted(network for network in networks if isinstance(network, IPv4Network))
-    return [str(network) for network in ipv4 if not any(map(network.overlaps, excluded))]
-
-
 @click.command("delete-static")
 @mesh_argument
 @click.argument("name")
 @with_settings
 def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
     """Remove a device that `export --static` has added."""
-    result = settings.ask("delete-static", {"mesh": mesh, "name": label_or_text(name)})
+    result = settings.ask(DELETE_STATIC({"mesh": mesh, "name": label_or_text(name)}))
     show_done(settings, result, f"{name} is no longer in {mesh}")
 
 
-def private_key(plan: Mapping[str, Any], config_file: Path | None) -> str:
+def private_key(plan: InterfacePlan, config_file: Path | None) -> str:
     """The private key for an interface from `plan`, in base64. Raises `LocalError`."""
-    mesh = str((plan.get("mesh") or {}).get("id", ""))
+    mesh = plan["mesh"]["id"] if "mesh" in plan else ""
     if not mesh.isalnum():
         raise RemoteError(
             "bad-reply", "smeg-node did not say which mesh this is", "use the same release of smeg-cli and smeg-node"

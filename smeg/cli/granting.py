@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
-
 import click
 
 from smeg.cli.network_parameters import prefix, tag
 from smeg.cli.parameters import NODE, mesh_argument
-from smeg.cli.program import Ask, report, with_settings
-from smeg.cli.settings import CliSettings, only_set
-from smeg.errors import LocalError
+from smeg.cli.program import report, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.admins import GRANT, RightsOfNode
+from smeg.commands.members import RoleName
 
 
 @click.command()
@@ -29,7 +27,7 @@ def grant(
     node: str,
     prefixes: tuple[str, ...],
     exit_: bool,
-    role: str | None,
+    role: RoleName | None,
     tags: tuple[str, ...],
 ) -> None:
     """Give a member tags or more rights, such as being an exit.
@@ -39,8 +37,10 @@ def grant(
     """
     if not (prefixes or exit_ or role or tags):
         raise click.UsageError("say what to allow: --prefix, --exit, --role or --tag")
-    arguments = {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": role}
-    settings.show(settings.ask("grant", {**arguments, **only_set(tags=tags)}), _show_rights)
+    result = settings.ask(
+        GRANT({"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": role, "tags": list(tags)})
+    )
+    settings.show(result, lambda _: _show_rights(result, bool(tags)))
 
 
 @click.command()
@@ -59,24 +59,19 @@ def revoke(
     """
     if not (prefixes or exit_ or tags):
         raise click.UsageError("say what to take back: --prefix, --exit or --tag")
-    arguments = {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "revoke": True}
-    settings.show(settings.ask("grant", {**arguments, **only_set(tags=tags)}), _show_rights)
+    result = settings.ask(
+        GRANT(
+            {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "revoke": True, "tags": list(tags)}
+        )
+    )
+    settings.show(result, lambda _: _show_rights(result, bool(tags)))
 
 
-def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit_: bool = False) -> bool:
-    """Try to grant rights to a node. Returns whether that worked; it does only if this node is an admin."""
-    try:
-        ask("grant", {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": None})
-    except LocalError:
-        return False
-    return True
-
-
-def _show_rights(result: Mapping[str, Any]) -> None:
+def _show_rights(result: RightsOfNode, with_tags: bool) -> None:
     named = [str(prefix) for prefix in result.get("prefixes") or ()]
     # `::/0` stands for any prefix. The right to be an exit is separate: `exit`.
     prefixes = "any prefix" if "::/0" in named else ", ".join(named) or "no prefixes"
     can = "can" if result.get("exit") is True else "cannot"
-    if result.get("tags") is not None:
+    if with_tags and "tags" in result:
         report("done", f"the tags of {result.get('name')}: {', '.join(result['tags']) or 'none'}")
     report("done", f"{result.get('name')} is a {result.get('role')}, may advertise {prefixes}, and {can} be an exit")

@@ -3,26 +3,34 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import TypedDict
 
 import click
 import orjson
 
-from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import MESH, only_mesh
 from smeg.cli.program import UNHEALTHY, report, with_settings
-from smeg.cli.settings import CliSettings, only_set
-from smeg.cli.tables import ID_SHOWN, Cell, local_time, show_rows
+from smeg.cli.settings import CliSettings
+from smeg.cli.tables import Cell, local_time, show_rows
+from smeg.commands.admins import HISTORY, History, HistoryRow
+from smeg.commands.values import ID_SHOWN
 from smeg.documents.keys import from_base64
 from smeg.documents.verifier import Verifier
+from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError
 from smeg.membership.history import history_as_json
 from smeg.membership.ledger import Ledger
 
 KIND = "history"
 """The value of the field `smegmesh` in an exported file."""
+
+
+class _FileFields(TypedDict, total=False):
+    """The fields that --verify and --export add."""
+
+    invalid: int
+    file: str
 
 
 @click.command()
@@ -39,24 +47,27 @@ def history(settings: CliSettings, mesh: str | None, target: Path | None, source
     entries of each kind are kept for a node.
     The exit status is 3 if an entry that an admin has listed is missing, or if a signature in FILE is wrong.
     """
+    more: _FileFields = {}
     if source is not None:
         if target is not None:
             raise click.UsageError("--verify reads a file, and --export writes one: use one of them")
-        result = verify_history(source, mesh)
+        result, invalid = verify_history(source, mesh)
+        more["invalid"] = invalid
     else:
         mesh = only_mesh(settings) if mesh is None else mesh
-        result = settings.ask("history", {"mesh": mesh, **only_set(documents=target is not None)})
-    documents = result.pop("documents", None)
+        result = settings.ask(HISTORY({"mesh": mesh, "documents": target is not None}))
     if target is not None:
         with new_file(target, PRIVATE) as write:
-            write(orjson.dumps({"smegmesh": KIND, "mesh": result.get("mesh"), "documents": documents}))
-        result["file"] = str(target)
-    settings.show(result, _show_history)
-    return UNHEALTHY if result.get("missing") or result.get("invalid") else 0
+            write(orjson.dumps({"smegmesh": KIND, "mesh": result.get("mesh"), "documents": result["documents"]}))
+        more["file"] = str(target)
+    shown = {name: value for name, value in result.items() if name != "documents"}
+    settings.show({**shown, **more}, lambda _: _show_history(result, more))
+    return UNHEALTHY if result.get("missing") or more.get("invalid") else 0
 
 
-def verify_history(source: Path, mesh: str | None) -> dict[str, Any]:
-    """The history in a file. All signatures are verified up to the root key of the mesh. Raises `LocalError`."""
+def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
+    """The history in a file, and the number of invalid documents. All signatures are verified up to the root key of the
+    mesh. Raises `LocalError`."""
     try:
         content = orjson.loads(source.read_bytes())
         if content["smegmesh"] != KIND:
@@ -73,11 +84,11 @@ def verify_history(source: Path, mesh: str | None) -> dict[str, Any]:
     # A document waits if it came before the certificate of its signer, so those get a second pass.
     waiting = ledger.accept_documents(documents, wall).waiting
     invalid = len(ledger.accept_documents(waiting, wall).waiting) + sum(ledger.refused.values())
-    return {**history_as_json(ledger), "invalid": invalid}
+    return history_as_json(ledger), invalid
 
 
-def _show_history(result: Mapping[str, Any]) -> None:
-    columns: dict[str, Cell] = {
+def _show_history(result: History, more: _FileFields) -> None:
+    columns: dict[str, Cell[HistoryRow]] = {
         "WHEN": lambda row: local_time(row["at"]),
         "WHAT": "what",
         "WHO": lambda row: str(row["name"] or row["id"][:ID_SHOWN]),
@@ -85,8 +96,8 @@ def _show_history(result: Mapping[str, Any]) -> None:
         "DETAIL": "detail",
     }
     show_rows(result["entries"], columns)
-    if result.get("invalid"):
-        report("problem", f"{result['invalid']} documents are not valid, or do not belong to the mesh")
+    if more.get("invalid"):
+        report("problem", f"{more['invalid']} documents are not valid, or do not belong to the mesh")
     if result["missing"]:
         report("problem", f"{result['missing']} entries are missing that an admin has listed")
     elif result["listed"]:
@@ -94,7 +105,7 @@ def _show_history(result: Mapping[str, Any]) -> None:
     else:
         reason = "no admin has listed the entries yet, so nobody can say whether some are missing"
         report("hint", f"{reason}; admins list new ones every ten minutes")
-    if "file" in result:
-        report("done", f"the signed documents are in {result['file']}")
-    if "invalid" in result:
+    if "file" in more:
+        report("done", f"the signed documents are in {more['file']}")
+    if "invalid" in more:
         report("mesh", f"{result['mesh']}; compare this id with `smeg-cli list-meshes --json` on a member")

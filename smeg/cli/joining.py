@@ -12,27 +12,24 @@ import select
 import sys
 import termios
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from typing import Any
 
 import click
 
 from smeg.cli.meshes import show_membership
-from smeg.cli.program import Ask, report, with_settings
+from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.clock import TOLERATED_SKEW, how_to_set, skew_text
+from smeg.commands.members import MemberRow
+from smeg.commands.meshes import JOIN_MESH
 from smeg.decoding import decode
 from smeg.documents.pasted_tokens import bare_token, token_length
 from smeg.documents.tokens import read_token
-from smeg.edges.serving.code_client import fetch_token
 from smeg.errors import LocalError
 from smeg.local.codes import Code, is_code, parse_code
+from smeg.steps.joining import MAX_TOKEN, join_arguments
 
-JOIN_TIMEOUT = 60.0
-"""In seconds. The daemon gives up earlier, and reports the reason."""
-MAX_TOKEN = 32 * 1024
-"""The most characters of a token. A request to the daemon has room for them."""
 MAX_PASTED = 4 * MAX_TOKEN
 """The most bytes that are read. A token may be in UTF-16, and have other text around it."""
 NEXT_LINE_TIMEOUT = 2.0
@@ -58,8 +55,8 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
     from `smeg-cli invite --code` takes the place of FILE.
     """
     request = join_arguments(settings.ask, read_invitation(file))
-    settings.show(settings.ask("join-mesh", request, JOIN_TIMEOUT), show_membership)
-    report_clock(str(request["token"]))
+    settings.show(settings.ask(JOIN_MESH(request)), show_membership)
+    report_clock(request["token"])
 
 
 def read_invitation(source: str | None) -> str | Code:
@@ -69,17 +66,7 @@ def read_invitation(source: str | None) -> str | Code:
     return _read_token(source)
 
 
-def join_arguments(ask: Ask, invitation: str | Code) -> dict[str, str]:
-    """The arguments of `join-mesh`. A short code is exchanged for its token. Raises `SmegError`."""
-    if isinstance(invitation, str):
-        return {"token": invitation}
-    # A code works only once, so check first that the daemon runs.
-    ask("status", {})
-    token, endpoint = fetch_token(invitation)
-    return {"token": token, "given_at": str(endpoint)}
-
-
-def invited_by(code: Code, members: Iterable[Mapping[str, Any]]) -> bool:
+def invited_by(code: Code, members: Iterable[MemberRow]) -> bool:
     """Whether one of these members has the address that is in a code."""
     hosts = {endpoint.host for endpoint in code.dial_endpoints}
     others = [row for row in members if row.get("self") is not True]

@@ -9,10 +9,9 @@ from typing import Any, TypeVar
 
 import click
 
-from smeg.cli.program import Ask, report
+from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
-from smeg.cli.tables import rows_of
-from smeg.errors import LocalError
+from smeg.steps.losses import losses_of
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -22,19 +21,6 @@ PAUSE = 5.0
 yes_option: Callable[[_F], _F] = click.option(
     "--yes", is_flag=True, help="Do not pause, even if the mesh would lose its last admin or its root key."
 )
-
-
-def losses_of(ask: Ask, mesh: str, node: str | None) -> list[dict[str, Any]]:
-    """The losses of a mesh without `node`: its last admin, or its root key. None stands for this node.
-
-    The list is empty if the daemon is too old to know.
-    """
-    try:
-        return rows_of(ask("parting", {"mesh": mesh, "node": node}), "losses")
-    except LocalError as error:
-        if error.problem.code != "unknown-command":
-            raise
-        return []
 
 
 def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool) -> None:

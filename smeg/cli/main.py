@@ -1,8 +1,8 @@
 """`smeg-cli`: the table of all commands. Only the module of the command that is run is loaded.
 
-A command is a function with click's decorators. Most send one request with `CliSettings.ask`, and print the result with
-`CliSettings.show`. The names of meshes and nodes are sent as they were typed, and the daemon resolves them.
-`program.py` turns every error into a message and an exit status.
+A command is a function with click's decorators. Most send one of `smeg/commands/` with `CliSettings.ask`, and print the
+answer with `CliSettings.show`. The names of meshes and nodes are sent as they were typed, and the daemon resolves
+them. `program.py` turns every error into a message and an exit status.
 """
 
 from __future__ import annotations

@@ -6,27 +6,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from typing import get_args
 
 import click
 
 from smeg.cli.parameters import mesh_argument, one_of
 from smeg.cli.program import with_settings
-from smeg.cli.settings import CliSettings, only_set
-from smeg.cli.tables import (
-    Cell,
-    Row,
-    ago,
-    cell_text,
-    clean,
-    local_time,
-    names_of,
-    rows_of,
-    short_id,
-    show_rows,
-    size_text,
-)
+from smeg.cli.settings import CliSettings
+from smeg.cli.tables import Cell, ago, cell_text, clean, local_time, names_of, short_id, show_rows, size_text
+from smeg.commands.members import MEMBERS, DeviceRow, MemberList, MemberRow, MemberState, PathFields
+from smeg.commands.meshes import MeshRow
 
-STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
+STATES = get_args(MemberState)
 
 
 @click.command()
@@ -34,16 +25,17 @@ STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
 @click.option("--state", "states", type=one_of(STATES), multiple=True,
               help="Show only members in this state; can be repeated.")  # fmt: skip
 @with_settings
-def members(settings: CliSettings, mesh: str, states: tuple[str, ...]) -> None:
+def members(settings: CliSettings, mesh: str, states: tuple[MemberState, ...]) -> None:
     """List the members of MESH and their state.
 
     The states are those that this node sees. Other members may see different ones.
     """
-    settings.show(settings.ask("members", {"mesh": mesh, **only_set(state=states)}), show_members)
+    call = MEMBERS({"mesh": mesh, "state": list(states)} if states else {"mesh": mesh})
+    settings.show(settings.ask(call), show_members)
 
 
-def show_members(result: Row) -> None:
-    rows = sorted(rows_of(result, "members"), key=lambda row: cell_text(row, "name"))
+def show_members(result: MemberList) -> None:
+    rows = sorted(result.get("members", []), key=lambda row: cell_text(row, "name"))
     if rows:
         empty = {title for title in ("ALIAS", "IPV4") if not any(row.get(title.lower()) for row in rows)}
         columns = {title: cell for title, cell in _MEMBER_COLUMNS.items() if title not in empty}
@@ -52,12 +44,12 @@ def show_members(result: Row) -> None:
         click.echo("no members", err=True)
     if remarks := [clean(remark) for remark in _remarks(rows)]:
         click.echo("\n" + "\n".join(remarks))
-    if statics := rows_of(result, "statics"):
+    if statics := result.get("statics", []):
         click.echo()
         show_rows(statics, _STATIC_CLIENT_COLUMNS, _OPTIONAL_COLUMNS)
 
 
-def _remarks(rows: Sequence[Row]) -> Iterator[str]:
+def _remarks(rows: Sequence[MemberRow]) -> Iterator[str]:
     """Remarks on members, for values that are too rare for a column."""
     clients = [row for row in rows if row.get("role") == "client" and row.get("role_reason")]
     for reason in sorted({cell_text(row, "role_reason") for row in clients}):
@@ -69,26 +61,23 @@ def _remarks(rows: Sequence[Row]) -> Iterator[str]:
             yield f"{cell_text(row, 'name')} is also at its former address until {until}: {row['former_address']}"
 
 
-def _admitted_by(row: Row) -> str:
+def _admitted_by(row: MemberRow) -> str:
     """The name of the member that admitted this one."""
     admitter = row.get("admitted_by")
     return cell_text(admitter, "name") if isinstance(admitter, Mapping) else ""
 
 
-def _preshared_key_age(row: Row) -> str:
+def _preshared_key_age(row: MemberRow) -> str:
     """The age of the preshared key of the tunnel with a member; empty if it has none."""
     if row.get("preshared_key") in (None, "none"):
         return ""
     return ago(row["preshared_key_age"]) if "preshared_key_age" in row else "yes"
 
 
-def path_text(row: Row) -> str:
+def path_text(row: PathFields) -> str:
     """The path to a member, with its round-trip time and packet loss."""
     path = row.get("path")
-    if path is None:
-        # Older daemons only report the peers through which a client is reached.
-        return relay_names(row)
-    if path == "self" or (path == "direct" and "handshake_age" in row and row["handshake_age"] is None):
+    if path is None or path == "self" or (path == "direct" and row.get("handshake_age", 0) is None):
         # Without a handshake, it is not known yet whether the tunnel works.
         return ""
     round_trip, loss = row.get("round_trip_ms"), row.get("loss")
@@ -100,12 +89,12 @@ def path_text(row: Row) -> str:
     return " ".join(word for word in parts if word)
 
 
-def relay_names(row: Row) -> str:
+def relay_names(row: MemberRow | MeshRow) -> str:
     """The names of the peers through which a client is reached."""
-    return " ".join(cell_text(each, "name") for each in rows_of(row, "via"))
+    return " ".join(cell_text(each, "name") for each in row.get("via", []))
 
 
-_MEMBER_COLUMNS: Mapping[str, Cell] = {
+_MEMBER_COLUMNS: Mapping[str, Cell[MemberRow]] = {
     "NAME": "name",
     "ALIAS": "alias",
     "NODE": lambda row: short_id(row, "node"),
@@ -114,7 +103,8 @@ _MEMBER_COLUMNS: Mapping[str, Cell] = {
     "STATE": "state",
     # The marks "self" and "leader" have no heading.
     "": lambda row: ",".join(mark for mark in ("self", "leader") if row.get(mark) is True),
-    "PATH": path_text,
+    # Older daemons only report the peers through which a client is reached.
+    "PATH": lambda row: path_text(row) if "path" in row else relay_names(row),
     "ENDPOINTS": "endpoints",
     "HANDSHAKE": lambda row: ago(row.get("handshake_age")),
     "RECEIVED": lambda row: size_text(row.get("received")),
@@ -123,7 +113,7 @@ _MEMBER_COLUMNS: Mapping[str, Cell] = {
     "PRESHARED KEY": _preshared_key_age,
     "IPV4": "ipv4",
 }
-_STATIC_CLIENT_COLUMNS: Mapping[str, Cell] = {
+_STATIC_CLIENT_COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "DEVICE": "name",
     "ADDRESS": "address",
     "STATE": "state",

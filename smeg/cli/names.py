@@ -4,10 +4,20 @@ from __future__ import annotations
 
 import click
 
-from smeg.cli.parameters import Whole, mesh_argument, one_of
+from smeg.cli.parameters import mesh_argument, one_of
 from smeg.cli.program import show_done, with_settings
-from smeg.cli.settings import CliSettings, only_set
+from smeg.cli.settings import CliSettings
+from smeg.commands.profile import (
+    DELETE_SERVICE,
+    PUT_ALIAS,
+    PUT_DESCRIPTION,
+    SET_SERVICE,
+    DeletingService,
+    OwnService,
+    ServiceProtocol,
+)
 from smeg.dns_labels import label_or_text
+from smeg.edges.system.argument_types import Whole
 
 _PROTOCOL = one_of(["tcp", "udp"])
 
@@ -27,7 +37,7 @@ def put_alias(settings: CliSettings, mesh: str, alias: str) -> None:
         if alias
         else f"this node no longer has an alias in {mesh}"
     )
-    show_done(settings, settings.ask("put-alias", {"mesh": mesh, "alias": alias}), message)
+    show_done(settings, settings.ask(PUT_ALIAS({"mesh": mesh, "alias": alias})), message)
 
 
 @click.command("put-description")
@@ -44,7 +54,7 @@ def put_description(settings: CliSettings, mesh: str, text: str) -> None:
         if text
         else f"this node no longer has a description in {mesh}"
     )
-    show_done(settings, settings.ask("put-description", {"mesh": mesh, "description": text}), message)
+    show_done(settings, settings.ask(PUT_DESCRIPTION({"mesh": mesh, "description": text})), message)
 
 
 @click.command("set-service")
@@ -54,15 +64,17 @@ def put_description(settings: CliSettings, mesh: str, text: str) -> None:
 @click.option("--protocol", type=_PROTOCOL, default="tcp", show_default=True, help="The protocol of the service.")
 @click.option("--text", "texts", multiple=True, metavar="KEY=VALUE", help="An attribute for DNS; can be repeated.")
 @with_settings
-def set_service(settings: CliSettings, mesh: str, name: str, port: int, protocol: str, texts: tuple[str, ...]) -> None:
+def set_service(
+    settings: CliSettings, mesh: str, name: str, port: int, protocol: ServiceProtocol, texts: tuple[str, ...]
+) -> None:
     """Announce a service on this node, such as http.
 
     Other members find it in DNS as _NAME._tcp.ALIAS.MESH.smeg. A service that is already announced is replaced. A node
     can announce 16 services with 16 attributes each, and 1536 bytes in all.
     """
-    service = {"name": name.lower(), "port": port, "protocol": protocol, "text": list(texts)}
+    service: OwnService = {"name": name.lower(), "port": port, "protocol": protocol, "text": list(texts)}
     message = f"announced {name.lower()} on {protocol} port {port} to {mesh}"
-    show_done(settings, settings.ask("set-service", {"mesh": mesh, "service": service}), message)
+    show_done(settings, settings.ask(SET_SERVICE({"mesh": mesh, "service": service})), message)
 
 
 @click.command("delete-service")
@@ -70,7 +82,7 @@ def set_service(settings: CliSettings, mesh: str, name: str, port: int, protocol
 @click.argument("name")
 @click.option("--protocol", type=_PROTOCOL, help="Withdraw it only for this protocol. Default: both.")
 @with_settings
-def delete_service(settings: CliSettings, mesh: str, name: str, protocol: str | None) -> None:
+def delete_service(settings: CliSettings, mesh: str, name: str, protocol: ServiceProtocol | None) -> None:
     """Withdraw a service that this node has announced."""
-    arguments = {"mesh": mesh, "name": name, **only_set(protocol=protocol)}
-    show_done(settings, settings.ask("delete-service", arguments), f"{name.lower()} is no longer announced to {mesh}")
+    arguments: DeletingService = {"mesh": mesh, "name": name, "protocol": protocol}
+    show_done(settings, settings.ask(DELETE_SERVICE(arguments)), f"{name.lower()} is no longer announced to {mesh}")

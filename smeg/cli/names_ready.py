@@ -8,15 +8,15 @@ from contextlib import suppress
 
 from smeg.answers.short_names import NOTE_CODES
 from smeg.answers.wording import first_few
-from smeg.cli.configuring import configured
-from smeg.cli.polling import poll_for
 from smeg.cli.settings import CliSettings
-from smeg.cli.tables import rows_of
+from smeg.commands.node import STATUS
 from smeg.config.configuration import Config
 from smeg.edges.system.resolved import is_asked
 from smeg.edges.system.underlay import resolve
 from smeg.errors import LocalError
 from smeg.names.zone import SHORT
+from smeg.steps.configuring import configured
+from smeg.steps.polling import poll_for
 
 _LONG_NAMES_TIMEOUT = 5.0
 """Seconds to wait until the long names of members resolve."""
@@ -34,13 +34,13 @@ def await_names(settings: CliSettings, members: Collection[str], mesh: str) -> l
     long = {name: f"{name}.{mesh}.{config.dns_zone}" for name in members}
     long_deadline = time.monotonic() + _LONG_NAMES_TIMEOUT
     for _ in poll_for(_SHORT_NAMES_TIMEOUT):
-        status = settings.ask("status", {})
+        status = settings.ask(STATUS({}))
         # A member with the name of this host gets no short name.
         wanted = {name for name in members if long[name] not in status.get("long_names", ()) and name != status["name"]}
         missing_long, missing_short = _missing(config, long.values(), wanted)
         if not (missing_long or missing_short) or (missing_long and time.monotonic() >= long_deadline):
             break
-    hints = [f"{note['message']}: {note['hint']}" for note in rows_of(status, "notes") if note["code"] in NOTE_CODES]
+    hints = [f"{note['message']}: {note['hint']}" for note in status.get("notes", []) if note["code"] in NOTE_CODES]
     if late := [name for name in missing_short if long[name] not in missing_long]:
         hints.append(f"there is no short name for {first_few(late)} yet: use {first_few(long[name] for name in late)}")
     return hints

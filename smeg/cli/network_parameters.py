@@ -8,9 +8,9 @@ from __future__ import annotations
 import click
 
 from smeg import notation
-from smeg.cli.parameters import parse_argument
 from smeg.config import values
 from smeg.dns_labels import LABEL_RULE
+from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError
 from smeg.model.ipv4 import read_range
 from smeg.model.shared_here import read_network

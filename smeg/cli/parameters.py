@@ -17,13 +17,17 @@ from click.shell_completion import CompletionItem
 
 from smeg import notation
 from smeg.cli.settings import CliSettings
-from smeg.cli.tables import ID_SHOWN, rows_of
+from smeg.commands.declaration import Call, R
+from smeg.commands.members import MEMBERS
+from smeg.commands.meshes import LIST_MESHES
+from smeg.commands.node import STATUS
+from smeg.commands.values import ID_SHOWN
 from smeg.dns_labels import LABEL_RULE, label
+from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError, SmegError
 from smeg.model.restored import REPLACED
 
 _F = TypeVar("_F", bound=Callable[..., Any])
-_T = TypeVar("_T")
 FILE = click.Path(path_type=Path)
 _COMPLETION_TIMEOUT_SECONDS = 1.0
 _MAX_COMPLETIONS = 200
@@ -50,54 +54,25 @@ def one_of(words: Sequence[str]) -> click.Choice[str]:
     return click.Choice(words, case_sensitive=False)
 
 
-class Whole(click.types.IntParamType):
-    """A whole number from `lowest` to `highest`. click's own range type is hard to read in a help text."""
+class Duration(click.types.IntParamType):
+    """A duration such as `90s`, `10m`, `1h30m` or `7d`, as whole seconds. It is at least a second, unless it
+    `may_be_zero`. The daemon would refuse more than `longest_seconds`, but cannot know what was typed."""
 
-    name = "whole number"
+    name = "duration"
 
-    def __init__(self, lowest: int, highest: int | None = None) -> None:
-        self._lowest = lowest
-        self._highest = highest
-
-    def get_metavar(self, param: click.Parameter, ctx: click.Context) -> str:
-        return "N"
+    def __init__(self, longest_seconds: int, may_be_zero: bool = False) -> None:
+        self._longest_seconds = longest_seconds
+        self._may_be_zero = may_be_zero
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        number = int(super().convert(value, param, ctx))
-        if self._highest is not None and not self._lowest <= number <= self._highest:
-            self.fail(f"{number} is not between {self._lowest} and {self._highest}", param, ctx)
-        if number < self._lowest:
-            self.fail(f"{number} is less than {self._lowest}", param, ctx)
-        return number
-
-
-def duration(text: str) -> int:
-    """A duration such as `90s`, `10m`, `1h30m` or `7d`, as whole seconds. The minimum is one second."""
-    found = round(parse_argument(notation.duration, text))
-    if found < 1:
-        raise click.BadParameter(f"{text!r} is less than a second")
-    return found
-
-
-def duration_or_zero(text: str) -> int:
-    """The same as `duration`, but it may be 0."""
-    return 0 if parse_argument(notation.duration, text) == 0 else duration(text)
-
-
-def seconds(text: str) -> float:
-    """A time to wait, from 0.01 to 3600 seconds, such as `10`, `10s` or `1m30s`."""
-    found = parse_argument(notation.seconds, text)
-    if not 0.01 <= found <= 3600:
-        raise click.BadParameter(f"{text!r} is not between 10ms and 1h")
-    return found
-
-
-def parse_argument(read: Callable[[str], _T], text: str) -> _T:
-    """Parse `text` with a function that raises `ValueError`."""
-    try:
-        return read(text)
-    except ValueError as error:
-        raise click.BadParameter(str(error)) from None
+        exact = parse_argument(notation.duration, value)
+        if round(exact) < 1 and not (self._may_be_zero and exact == 0):
+            self.fail(f"{value!r} is less than a second", param, ctx)
+        if round(exact) > self._longest_seconds:
+            typed = f"{param.opts[0]} {value}" if param is not None else value
+            longest = notation.duration_text(self._longest_seconds)
+            raise LocalError("bad-argument", f"{typed} is too long", f"give at most {longest}")
+        return round(exact)
 
 
 def name(text: str) -> str:
@@ -129,19 +104,16 @@ class KnownName(click.types.StringParamType):
 
 
 def _mesh_names(context: click.Context) -> list[str]:
-    return _names(context, "list-meshes", {}, "meshes")
+    return [row["name"] for row in _ask_briefly(context, LIST_MESHES({}))["meshes"]]
 
 
 def _member_names(context: click.Context) -> list[str]:
     meshes = [str(context.params["mesh"])] if context.params.get("mesh") else _mesh_names(context)
-    return [name for mesh in meshes for name in _names(context, "members", {"mesh": mesh}, "members")]
+    return [row["name"] for mesh in meshes for row in _ask_briefly(context, MEMBERS({"mesh": mesh}))["members"]]
 
 
-def _names(context: click.Context, command: str, arguments: dict[str, str], rows: str) -> list[str]:
-    settings = context.find_object(CliSettings) or CliSettings()
-    return [
-        str(row.get("name")) for row in rows_of(settings.ask(command, arguments, _COMPLETION_TIMEOUT_SECONDS), rows)
-    ]
+def _ask_briefly(context: click.Context, call: Call[R]) -> R:
+    return (context.find_object(CliSettings) or CliSettings()).ask(call, _COMPLETION_TIMEOUT_SECONDS)
 
 
 MESH = KnownName(_mesh_names)
@@ -180,7 +152,7 @@ def mesh_argument(command: _F) -> _F:
 
 def only_mesh(settings: CliSettings) -> str:
     """The name of this node's only mesh. Raises `UsageError`, `LocalError`."""
-    meshes = rows_of(settings.ask("list-meshes", {}), "meshes")
+    meshes = settings.ask(LIST_MESHES({})).get("meshes", [])
     names = [str(mesh.get("name")) for mesh in meshes]
     if len(names) == 1:
         return names[0]
@@ -201,5 +173,5 @@ def only_mesh(settings: CliSettings) -> str:
 
 def eviction_message(settings: CliSettings) -> str | None:
     """The message of `status` if this node was evicted or replaced by another machine, and has not joined again."""
-    problems = rows_of(settings.ask("status", {}), "problems")
+    problems = settings.ask(STATUS({})).get("problems", [])
     return next((str(each.get("message")) for each in problems if each.get("code") in ("evicted", REPLACED)), None)

@@ -8,11 +8,10 @@ repeats it.
 from __future__ import annotations
 
 import io
-import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, replace
+from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
@@ -21,12 +20,14 @@ import click
 from click.exceptions import NoArgsIsHelpError
 
 from smeg.cli.old_names import modernised
-from smeg.cli.parameters import one_of, seconds
+from smeg.cli.parameters import one_of
 from smeg.cli.sections import Sections
 from smeg.cli.settings import FORMATS, MACHINES, CliSettings, write_json, write_yaml
 from smeg.cli.tables import print_labelled
+from smeg.edges.system.argument_types import seconds
 from smeg.edges.system.standard_streams import drop_unwritten, open_closed, refuses_output
 from smeg.errors import Problem, SmegError
+from smeg.steps.errors import problem_fields, without_token
 
 FAILED = 1
 USAGE = 2
@@ -55,12 +56,9 @@ _SYNONYMS = {
 }
 _COMMAND_BY_SYNONYM = {word: command for command, synonyms in _SYNONYMS.items() for word in synonyms.split()}
 """Words that other programs use for a command, with the equivalent here."""
-_TOKEN = re.compile(r"(smeg\d+\.)[\w-]+")
 
 
 _F = TypeVar("_F", bound=Callable[..., Any])
-Ask = Callable[[str, Mapping[str, Any]], dict[str, Any]]
-"""Sends a command with its arguments to the daemon, and returns the answer. Raises `SmegError`."""
 
 
 def _store_option(context: click.Context, parameter: click.Parameter, value: object) -> None:
@@ -173,7 +171,7 @@ def report(label: str, text: str) -> None:
     print_labelled(label, without_token(text), _COLOURS.get(label, "cyan"), err=True)
 
 
-def show_done(settings: CliSettings, result: Mapping[str, Any], message: str) -> None:
+def show_done(settings: CliSettings, result: Mapping[str, object], message: str) -> None:
     """Print the result for a program, or else `done: message`."""
     settings.show(result, lambda _: report("done", message))
 
@@ -182,16 +180,6 @@ def report_error(problem: Problem) -> None:
     report("error", problem.message)
     if problem.hint:
         report("hint", problem.hint)
-
-
-def problem_fields(problem: Problem) -> dict[str, str]:
-    """A problem as fields for JSON, without any token that was given by mistake."""
-    return {name: without_token(text).encode(errors="replace").decode() for name, text in asdict(problem).items()}
-
-
-def without_token(text: str) -> str:
-    """Shorten everything that looks like a token."""
-    return _TOKEN.sub(r"\1…", text)
 
 
 def _exit(status: int) -> NoReturn:

@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
-from typing import Any
 
 import click
 
 from smeg.cli.connectivity import MAX_PINGED, ping_all
-from smeg.cli.parameters import duration_or_zero, mesh_argument
-from smeg.cli.polling import poll_until
+from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.cli.tables import local_time, rows_of
+from smeg.cli.tables import local_time
+from smeg.commands.members import MEMBERS, ROTATE_KEY, Rotated
+from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.errors import LocalError
+from smeg.limits import MAX_OVERLAP
+from smeg.steps.polling import poll_until
 
 _TIMEOUT = 60.0
 """Seconds for the whole command."""
@@ -23,7 +24,7 @@ _PING_TIMEOUT_SECONDS = 1.0
 
 @click.command("rotate-key")
 @mesh_argument
-@click.option("--overlap", type=duration_or_zero, default="24h", show_default=True,
+@click.option("--overlap", type=Duration(MAX_OVERLAP, may_be_zero=True), default="24h", show_default=True,
               help="How long the old address keeps working. With 0s it ends at once.")  # fmt: skip
 @click.option("--end-old", is_flag=True,
               help="Keep the current key, and end the overlap of an earlier `rotate-key` now.")  # fmt: skip
@@ -36,34 +37,36 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
     """
     deadline = time.monotonic() + settings.timeout_or(_TIMEOUT)
     if end_old:
-        ended = settings.ask("rotate-key", {"mesh": mesh, "end_old": True})
+        ended = settings.ask(ROTATE_KEY({"mesh": mesh, "end_old": True}))
         _await_end(settings, mesh, ended, deadline)
         show_done(settings, ended, f"{ended.get('former')} has ended in {ended.get('mesh')}")
         return 0
-    answer = settings.ask("rotate-key", {"mesh": mesh, "overlap": overlap})
+    answer = settings.ask(ROTATE_KEY({"mesh": mesh, "overlap": overlap}))
     _await_new_address(settings, answer, deadline)
     reached, silent = _ping_members(settings, mesh, str(answer.get("address")), deadline)
     # Ask again, because the first row may still have had the old port.
     row = _await_new_address(settings, answer, deadline)
     details = {name: row.get(name) for name in ("interface", "port", "role")}
-    settings.show({**answer, **details, "reached": reached, "silent": silent}, _show_rotation)
+    settings.show(
+        {**answer, **details, "reached": reached, "silent": silent}, lambda _: _show_rotation(answer, row, silent)
+    )
     return UNHEALTHY if silent and not reached else 0
 
 
-def _await_new_address(settings: CliSettings, answer: Mapping[str, Any], deadline: float) -> Mapping[str, Any]:
+def _await_new_address(settings: CliSettings, answer: Rotated, deadline: float) -> MeshRow:
     """Wait until this node has its new address. Returns the mesh's row of `list-meshes`. Raises `LocalError`."""
     for _ in poll_until(deadline):
-        for row in rows_of(settings.ask("list-meshes", {}), "meshes"):
+        for row in settings.ask(LIST_MESHES({})).get("meshes", []):
             if row.get("address") == answer.get("address"):
                 return row
     message = f"{answer.get('signer')} has not signed the new key yet"
     raise LocalError("not-signed", message, "the key changes as soon as it has; run this again to wait for it")
 
 
-def _await_end(settings: CliSettings, mesh: str, answer: Mapping[str, Any], deadline: float) -> None:
+def _await_end(settings: CliSettings, mesh: str, answer: Rotated, deadline: float) -> None:
     """Wait until this node has a certificate without its old key. Raises `LocalError`."""
     for _ in poll_until(deadline):
-        rows = rows_of(settings.ask("members", {"mesh": mesh}), "members")
+        rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
         if not any(row.get("self") is True and "former_address" in row for row in rows):
             return
     message = f"{answer.get('signer')} has not signed the end of the old key yet"
@@ -72,7 +75,7 @@ def _await_end(settings: CliSettings, mesh: str, answer: Mapping[str, Any], dead
 
 def _ping_members(settings: CliSettings, mesh: str, source: str, deadline: float) -> tuple[list[str], list[str]]:
     """Ping some members that may be alive until they answer. Returns the names that answered, and the others."""
-    rows = rows_of(settings.ask("members", {"mesh": mesh}), "members")
+    rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
     others = [row for row in rows if row.get("self") is not True and row.get("state") in ("alive", "unknown")]
     silent = {str(row.get("name")): str(row.get("address")) for row in others[:MAX_PINGED]}
     reached: list[str] = []
@@ -84,16 +87,16 @@ def _ping_members(settings: CliSettings, mesh: str, source: str, deadline: float
     return reached, list(silent)
 
 
-def _show_rotation(result: Mapping[str, Any]) -> None:
+def _show_rotation(result: Rotated, row: MeshRow, silent: list[str]) -> None:
     report("done", f"this node is at {result.get('address')} in {result.get('mesh')}")
     if overlap := int(result.get("overlap") or 0):
         until = local_time(int(time.time()) + overlap)
         report("note", f"{result.get('former')} works until {until}, too")
-    note = f"the new interface is {result.get('interface')}"
-    if result.get("role") != "client":
-        note += f", with UDP port {result.get('port')}: open that port in your firewall, too"
+    note = f"the new interface is {row.get('interface')}"
+    if row.get("role") != "client":
+        note += f", with UDP port {row.get('port')}: open that port in your firewall, too"
     report("note", note)
     if old := result.get("only_new"):
         report("note", f"older versions of smegmesh do not reach the old address any more: {', '.join(old)}")
-    if silent := result.get("silent"):
+    if silent:
         report("silent", f"{', '.join(silent)} did not answer; run `smeg-cli doctor` to find out why")

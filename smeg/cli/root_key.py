@@ -14,11 +14,12 @@ import click
 import orjson
 
 from smeg.cli.backups import decrypted, passphrase_option, read_encrypted, read_passphrase, state_archive
-from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import FILE, mesh_argument
 from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.commands.admins import ADMIN_LIST, ROOT_EXPORTED, ROOT_FORGET, ROOT_USE
 from smeg.edges.disk.sealed import seal
+from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError
 
 
@@ -39,7 +40,7 @@ def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: s
     Keep FILE away from this machine, then run `smeg-cli root forget`.
     """
     with new_file(file, PRIVATE) as write:
-        admins = settings.ask("admin-list", {"mesh": mesh})
+        admins = settings.ask(ADMIN_LIST({"mesh": mesh}))
         if admins.get("root") is not True:
             hint = "run this where the mesh was created"
             raise LocalError("no-root-key", f"the root key of {mesh} is not on this node", hint)
@@ -47,8 +48,8 @@ def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: s
         with state_archive(settings, None) as (archive, _):
             key = _root_key_in(archive, str(admins.get("mesh")))
         write(seal(orjson.dumps({"smegmesh": "root key", "mesh": admins.get("mesh"), "root": key}), secret))
-    settings.ask("root-exported", {"mesh": mesh})
-    settings.show({"file": str(file)}, lambda _: _show_exported(mesh, file))
+    settings.ask(ROOT_EXPORTED({"mesh": mesh}))
+    settings.show({"file": str(file), "changed": True}, lambda _: _show_exported(mesh, file))
 
 
 def _show_exported(mesh: str, file: Path) -> None:
@@ -72,7 +73,7 @@ def forget(settings: CliSettings, mesh: str) -> None:
 
     It must have been exported. Admins can still invite and evict; only `admin add` needs the root key.
     """
-    show_done(settings, settings.ask("root-forget", {"mesh": mesh}), f"the root key of {mesh} is not on this node")
+    show_done(settings, settings.ask(ROOT_FORGET({"mesh": mesh})), f"the root key of {mesh} is not on this node")
 
 
 @root.command()
@@ -86,8 +87,8 @@ def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
     """
     sealed = read_encrypted(file, "root export")
     mesh, key = _parse_root_file(decrypted(sealed, passphrase_file), file)
-    result = settings.ask("root-use", {"mesh": mesh, "root": key})
-    settings.ask("root-exported", {"mesh": mesh})
+    result = settings.ask(ROOT_USE({"mesh": mesh, "root": key}))
+    settings.ask(ROOT_EXPORTED({"mesh": mesh}))
     settings.show(result, lambda _: _show_used(str(result.get("mesh"))))
 
 

@@ -2,27 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 import click
 
 from smeg.cli.members import path_text
 from smeg.cli.parameters import MESH, NODE, MeshArgument, mesh_argument
 from smeg.cli.program import with_settings
-from smeg.cli.settings import CliSettings, only_set
-from smeg.cli.tables import (
-    Cell,
-    Row,
-    ago,
-    cell_text,
-    clean,
-    labelled_fields,
-    print_labelled,
-    rows_of,
-    show_fields,
-    show_rows,
-)
+from smeg.cli.settings import CliSettings
+from smeg.cli.tables import Cell, ago, cell_text, clean, labelled_fields, print_labelled, show_fields, show_rows
+from smeg.commands.routes import PLAN, ROUTES, WHY, InterfacePlan, PeerRow, RouteList, RouteRow, Trace
+from smeg.commands.rules import ALLOWED, Allowed
 
 
 @click.command()
@@ -31,36 +19,37 @@ from smeg.cli.tables import (
 @with_settings
 def routes(settings: CliSettings, mesh: str | None, offered: bool) -> None:
     """List the routes that members advertise, and which are used."""
-    result = settings.ask("routes", {"mesh": mesh})
+    result = settings.ask(ROUTES({"mesh": mesh}))
     settings.show(result, show_advertised if offered else show_routes)
 
 
-def show_routes(result: Row) -> None:
-    columns: dict[str, Cell] = {
+def show_routes(result: RouteList) -> None:
+    columns: dict[str, Cell[RouteRow]] = {
         "MESH": "mesh",
         "PREFIX": "prefix",
         "VIA": "via",
-        "PATH": lambda row: _chain(row, "path"),
-        "BRIDGES": lambda row: _chain(row, "bridges"),
+        "PATH": lambda row: _chain(row.get("path")),
+        "BRIDGES": lambda row: _chain(row.get("bridges")),
         "STATE": "state",
         "PARTS": "parts",
         "RULE": "rule",
     }
-    show_rows(rows_of(result, "routes"), columns, ("PARTS", "BRIDGES", "PATH", "MESH"))
+    show_rows(result.get("routes", []), columns, ("PARTS", "BRIDGES", "PATH", "MESH"))
 
 
-def show_advertised(result: Row) -> None:
-    if rows := rows_of(result, "offers"):
+def show_advertised(result: RouteList) -> None:
+    if rows := result.get("offers", []):
         show_rows(
-            rows, {"INTO": "mesh", "PREFIX": "prefix", "THROUGH": lambda row: _chain(row, "path"), "BEHIND": "behind"}
+            rows,
+            {"INTO": "mesh", "PREFIX": "prefix", "THROUGH": lambda row: _chain(row.get("path")), "BEHIND": "behind"},
         )
     else:
         click.echo("this node advertises nothing", err=True)
 
 
-def _chain(row: Row, name: str) -> str:
+def _chain(names: list[str] | None) -> str:
     """A list of meshes or bridges in the order in which a packet passes them."""
-    return " > ".join(map(str, row.get(name) or ())) or "-"
+    return " > ".join(names or ()) or "-"
 
 
 @click.command()
@@ -70,31 +59,29 @@ def _chain(row: Row, name: str) -> str:
 @with_settings
 def plan(settings: CliSettings, mesh: str, without: tuple[str, ...]) -> None:
     """Show the interface of MESH and pending changes to it."""
-    settings.show(
-        settings.ask("plan", {"mesh": mesh, **only_set(without=without)}), show_changes if without else show_plan
-    )
+    settings.show(settings.ask(PLAN({"mesh": mesh, "without": list(without)})), show_changes if without else show_plan)
 
 
-def show_plan(result: Row) -> None:
+def show_plan(result: InterfacePlan) -> None:
     fields = ("interface", "public_key", "listen_port", "mtu")
     described = [(name.replace("_", " "), str(result.get(name, ""))) for name in fields]
     show_fields([*described, *labelled_fields(result, "addresses", "routes")])
     click.echo()
-    columns: dict[str, Cell] = {
+    columns: dict[str, Cell[PeerRow]] = {
         "NAME": "name",
         "PUBLIC KEY": "public_key",
         "ENDPOINT": "endpoint",
         "ALLOWED IPS": "allowed_ips",
         "KEEPALIVE": lambda row: str(row.get("keepalive") or "off"),
     }
-    show_rows(rows_of(result, "peers"), columns)
-    if rows_of(result, "changes"):
+    show_rows(result.get("peers", []), columns)
+    if result.get("changes", []):
         click.echo("\nnot yet applied:")
         show_changes(result)
 
 
-def show_changes(result: Row) -> None:
-    if rows := rows_of(result, "changes"):
+def show_changes(result: InterfacePlan) -> None:
+    if rows := result.get("changes", []):
         show_rows(rows, {"OPERATION": "operation", "ON": "subject", "GAINS": "gains", "LOSES": "loses"})
     else:
         click.echo("nothing would change", err=True)
@@ -112,16 +99,16 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
     (by default this node) reach DESTINATION.
     """
     if source is None and port is None:
-        settings.show(settings.ask("why", {"destination": destination}), show_path)
+        settings.show(settings.ask(WHY({"destination": destination})), show_path)
         return
-    settings.show(settings.ask("why", {"source": source, "destination": destination, "port": port}), show_allowed)
+    settings.show(settings.ask(ALLOWED({"source": source, "destination": destination, "port": port})), show_allowed)
 
 
-def show_path(result: Row) -> None:
+def show_path(result: Trace) -> None:
     """Print the hops in an answer of `why`."""
     name = f" ({cell_text(result, 'name')})" if result.get("name") else ""
     click.echo(f"to {clean(cell_text(result, 'destination') + name)}")
-    steps = rows_of(result, "steps")
+    steps = result.get("steps", [])
     if not steps and result.get("reached") is True:
         click.echo("this is the node itself")
     for number, step in enumerate(steps, 1):
@@ -135,7 +122,7 @@ def show_path(result: Row) -> None:
         _show_path_details(result)
 
 
-def _show_path_details(result: Row) -> None:
+def _show_path_details(result: Trace) -> None:
     """Print the path to a member, and the endpoints that were tried."""
     age = result.get("path_age", result.get("silent"))
     size = result.get("packet_size")
@@ -147,7 +134,7 @@ def _show_path_details(result: Row) -> None:
         "preshared key": _preshared_key_text(result),
     }
     show_fields([(name, value) for name, value in fields.items() if value])
-    if rows := rows_of(result, "endpoints"):
+    if rows := result.get("endpoints", []):
         click.echo()
         show_rows(
             rows,
@@ -155,7 +142,7 @@ def _show_path_details(result: Row) -> None:
         )
 
 
-def _preshared_key_text(row: Row) -> str:
+def _preshared_key_text(row: Trace) -> str:
     """The state of the preshared key of the tunnel with a member."""
     state, age = row.get("preshared_key"), row.get("preshared_key_age")
     if state in (None, "none"):
@@ -165,7 +152,7 @@ def _preshared_key_text(row: Row) -> str:
     return agreed if state == "used" else f"{agreed}, used from the next handshake on"
 
 
-def show_allowed(result: Mapping[str, Any]) -> None:
+def show_allowed(result: Allowed) -> None:
     """Print whether the rules allow a connection, and why."""
     pair = f"{result['from']} to {result['to']}"
     reached = f"{result['from']} reaches {result['services']} there"

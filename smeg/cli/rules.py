@@ -7,21 +7,36 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
 from tempfile import mkstemp
-from typing import Any
 
 import click
 
-from smeg.cli.files import read_text
-from smeg.cli.parameters import duration, mesh_argument
-from smeg.cli.program import UNHEALTHY, problem_fields, report, shared_options, show_done, with_settings
+from smeg.cli.parameters import Duration, mesh_argument
+from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.rules_here import problem_here
-from smeg.cli.settings import CliSettings, only_set
-from smeg.cli.tables import Cell, clean, coloured, print_labelled, rows_of, show_rows
+from smeg.cli.settings import CliSettings
+from smeg.cli.tables import Cell, clean, coloured, print_labelled, show_rows
+from smeg.commands.rules import (
+    LONGEST_TRIAL_SECONDS,
+    RULES,
+    RULES_APPLY,
+    RULES_CHECK,
+    RULES_CONFIRM,
+    RULES_REMOVE,
+    RULES_UNDO,
+    AppliedRules,
+    ApplyingRules,
+    CheckedRules,
+    EnforcingMember,
+    LostRules,
+    RulesInForce,
+)
 from smeg.decoding import UNDECODED
+from smeg.edges.system.user_files import read_text
 from smeg.errors import LocalError
+from smeg.steps.errors import problem_fields
 
 _EXAMPLE = """\
 # Who may reach whom. `smeg-cli manual rules` explains everything.
@@ -38,7 +53,7 @@ _MAX_CHANGES = 20
 _trial_option = click.option(
     "--confirm",
     "trial",
-    type=duration,
+    type=Duration(LONGEST_TRIAL_SECONDS),
     metavar="TIME",
     help="Restore the previous rules after TIME, such as 60s, unless you run `smeg-cli rules confirm`.",
 )
@@ -56,7 +71,7 @@ def rules() -> None:
 @with_settings
 def check(settings: CliSettings, mesh: str, file: str) -> int:
     """Find mistakes in the rules in FILE, with their lines. Nothing is changed."""
-    result = settings.ask("rules-check", {"mesh": mesh, "text": _read_rules(file)})
+    result = settings.ask(RULES_CHECK({"mesh": mesh, "text": _read_rules(file)}))
     settings.show(result, lambda _: _show_mistakes(file, result))
     if result["mistakes"]:
         return UNHEALTHY
@@ -74,7 +89,7 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
 @with_settings
 def diff(settings: CliSettings, mesh: str, file: str) -> int:
     """Show what the rules in FILE would change, and for whom. Nothing is changed."""
-    result = settings.ask("rules-check", {"mesh": mesh, "text": _read_rules(file)})
+    result = settings.ask(RULES_CHECK({"mesh": mesh, "text": _read_rules(file)}))
     settings.show(result, lambda _: _show_difference(file, result))
     return UNHEALTHY if result["mistakes"] else 0
 
@@ -100,7 +115,7 @@ def _apply(
     settings: CliSettings, mesh: str, name: str, text: str, trial: int | None, replace: bool, yes: bool
 ) -> int | None:
     """Returns the exit status, or None if the text has mistakes."""
-    result = settings.ask("rules-check", {"mesh": mesh, "text": text})
+    result = settings.ask(RULES_CHECK({"mesh": mesh, "text": text}))
     if result["mistakes"]:
         settings.show(result, lambda _: _show_mistakes(name, result))
         return None
@@ -117,30 +132,30 @@ def _apply(
             raise LocalError("unconfirmed", risks[0], "add --yes if that is intended")
         for risk in risks:
             click.confirm(f"{risk}. Is that intended?", abort=True, err=True)
-    arguments = {"mesh": mesh, "text": text, "replace": replace, **only_set(trial=trial)}
-    return _show_when_loaded(settings, mesh, settings.ask("rules-apply", arguments), _show_applied)
+    arguments: ApplyingRules = {"mesh": mesh, "text": text, "replace": replace, "trial": trial}
+    return _show_when_loaded(settings, mesh, settings.ask(RULES_APPLY(arguments)), _show_applied)
 
 
 def _show_when_loaded(
-    settings: CliSettings, mesh: str, result: Mapping[str, Any], show: Callable[[Mapping[str, Any]], None]
+    settings: CliSettings, mesh: str, result: AppliedRules, show: Callable[[AppliedRules, bool], None]
 ) -> int:
-    """Print the result of a change, and whether this host could load it. Returns the exit status."""
+    """Print the result of a change, and whether this host could load it. `show` gets both. Returns the exit status."""
     problem = problem_here(settings.ask, mesh, result["version"])
     if problem is None:
-        settings.show(result, show)
+        settings.show(result, lambda _: show(result, True))
         return 0
-    settings.show({**result, "problem": problem_fields(problem)}, show)
+    settings.show({**result, "problem": problem_fields(problem)}, lambda _: show(result, False))
     report("problem", problem.message)
     report("hint", problem.hint)
     return UNHEALTHY
 
 
-def _show_applied(result: Mapping[str, Any]) -> None:
+def _show_applied(result: AppliedRules, is_loaded: bool) -> None:
     version = result.get("version")
     if result.get("already"):
         report("done", f"the mesh has these rules already: version {version}")
         return
-    state = "is signed, and goes to the other members" if "problem" in result else "is in force now"
+    state = "is in force now" if is_loaded else "is signed, and goes to the other members"
     report("done", f"version {version} of the rules {state}")
     for name in result.get("lost_by", ()):
         report("warning", f"these rules also replace those of {name}, which had lost a conflict")
@@ -155,7 +170,7 @@ def _show_applied(result: Mapping[str, Any]) -> None:
 @with_settings
 def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
     """Change the rules in your editor, and apply them. Run this on an admin."""
-    before = settings.ask("rules", {"mesh": mesh}).get("text") or _EXAMPLE
+    before = settings.ask(RULES({"mesh": mesh})).get("text") or _EXAMPLE
     descriptor, name = mkstemp(prefix="rules-", suffix=".yaml")
     with open(descriptor, "w", encoding="utf-8") as file:
         file.write(before)
@@ -184,7 +199,7 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
 @with_settings
 def confirm(settings: CliSettings, mesh: str) -> None:
     """Keep the rules that `apply --confirm` has put on trial."""
-    show_done(settings, settings.ask("rules-confirm", {"mesh": mesh}), "the rules stay")
+    show_done(settings, settings.ask(RULES_CONFIRM({"mesh": mesh})), "the rules stay")
 
 
 @rules.command()
@@ -192,8 +207,8 @@ def confirm(settings: CliSettings, mesh: str) -> None:
 @with_settings
 def undo(settings: CliSettings, mesh: str) -> int:
     """End a trial at once, and restore the previous rules."""
-    result = settings.ask("rules-undo", {"mesh": mesh})
-    return _show_when_loaded(settings, mesh, result, lambda _: report("done", "the former rules are back"))
+    result = settings.ask(RULES_UNDO({"mesh": mesh}))
+    return _show_when_loaded(settings, mesh, result, lambda *_: report("done", "the former rules are back"))
 
 
 @rules.command()
@@ -201,7 +216,7 @@ def undo(settings: CliSettings, mesh: str) -> int:
 @with_settings
 def remove(settings: CliSettings, mesh: str) -> None:
     """Remove all rules, so that everybody reaches everything again."""
-    answer = settings.ask("rules-remove", {"mesh": mesh})
+    answer = settings.ask(RULES_REMOVE({"mesh": mesh}))
     show_done(settings, answer, NO_RULES)
 
 
@@ -211,18 +226,18 @@ def remove(settings: CliSettings, mesh: str) -> None:
 @with_settings
 def show(settings: CliSettings, mesh: str, lost: bool) -> None:
     """Print the rules, in the form that `apply` reads."""
-    result = settings.ask("rules", {"mesh": mesh})
+    result = settings.ask(RULES({"mesh": mesh}))
     if lost:
-        settings.show({"lost": result.get("lost", [])}, _show_lost)
+        settings.show({"lost": result.get("lost", [])}, lambda _: _show_lost(result.get("lost", [])))
         return
     text = result["text"]
     settings.show({"version": result["version"], "text": text}, lambda _: _show_text(text))
 
 
-def _show_lost(result: Mapping[str, Any]) -> None:
-    if not result["lost"]:
+def _show_lost(lost: list[LostRules]) -> None:
+    if not lost:
         report("note", "no rules have lost against the present ones")
-    for each in result["lost"]:
+    for each in lost:
         if each["text"] is None:
             report("note", f"{each['by']} removed all rules with version {each['version']}")
         else:
@@ -243,18 +258,18 @@ def _show_text(text: str | None) -> None:
 @with_settings
 def status(settings: CliSettings, mesh: str) -> int:
     """Show which members enforce the newest rules."""
-    result = settings.ask("rules", {"mesh": mesh})
+    result = settings.ask(RULES({"mesh": mesh}))
     settings.show(result, _show_status)
     behind = any(row["state"] in ("not yet", "cannot") for row in result["members"])
     return UNHEALTHY if result["text"] is not None and behind else 0
 
 
-def _show_status(result: Mapping[str, Any]) -> None:
+def _show_status(result: RulesInForce) -> None:
     if result["text"] is None:
         print_labelled("note", NO_RULES, "yellow")
         _show_conflict(result)
         return
-    rows = rows_of(result, "members")
+    rows = result.get("members", [])
     enforcing = sum(row["state"] == "enforced" for row in rows)
     print_labelled(
         "done",
@@ -272,20 +287,25 @@ def _show_status(result: Mapping[str, Any]) -> None:
         )
     for sentence in result["unproven"]:
         print_labelled("note", sentence, "yellow")
-    columns: dict[str, Cell] = {"NAME": "name", "STATE": "state", "VERSION": "version", "PROBLEM": "problem"}
+    columns: dict[str, Cell[EnforcingMember]] = {
+        "NAME": "name",
+        "STATE": "state",
+        "VERSION": "version",
+        "PROBLEM": "problem",
+    }
     if behind := [row for row in rows if row["state"] != "enforced"]:
         show_rows(behind, columns, ("PROBLEM",))
 
 
-def _show_conflict(result: Mapping[str, Any]) -> None:
+def _show_conflict(result: RulesInForce) -> None:
     for name in result["lost_by"]:
         see = "`smeg-cli rules show --lost` prints them"
         print_labelled("note", f"{name} signed other rules meanwhile; those rules are not in force; {see}", "yellow")
 
 
-def _show_mistakes(file: str, result: Mapping[str, Any]) -> None:
-    for key, label, colour in (("mistakes", "problem", "red"), ("warnings", "warning", "yellow")):
-        for row in result[key]:
+def _show_mistakes(file: str, result: CheckedRules) -> None:
+    for rows, label, colour in ((result["mistakes"], "problem", "red"), (result["warnings"], "warning", "yellow")):
+        for row in rows:
             print_labelled(label, f"{Path(file).name}:{row['line']}: {row['message']}", colour)
 
 
@@ -298,13 +318,13 @@ def _read_rules(file: str) -> str:
         raise LocalError(error.problem.code, error.problem.message, hint) from None
 
 
-def _show_difference(file: str, result: Mapping[str, Any]) -> None:
+def _show_difference(file: str, result: CheckedRules) -> None:
     _show_mistakes(file, result)
     if not result["mistakes"]:
         _show_changes(result)
 
 
-def _show_changes(result: Mapping[str, Any]) -> None:
+def _show_changes(result: CheckedRules) -> None:
     changes = result["changes"]
     for row in changes[:_MAX_CHANGES]:
         verb, colour = ("gain", "green") if row["gained"] else ("lose", "red")

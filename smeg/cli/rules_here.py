@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
-from typing import Any
 
-from smeg.cli.polling import poll_for
-from smeg.cli.program import Ask
-from smeg.cli.tables import rows_of
+from smeg.commands.declaration import Ask
+from smeg.commands.node import STATUS, Status
+from smeg.commands.rules import RULES
 from smeg.errors import Problem
+from smeg.steps.polling import poll_for
 
 PATIENCE = 20.0
 """In seconds. In a mesh of thousands, a member reports its table only after some seconds."""
@@ -25,10 +24,10 @@ def problem_here(ask: Ask, mesh: str, version: int) -> Problem | None:
     """None as soon as this host enforces a version of the rules, or a later one. Raises `LocalError`."""
     began = time.monotonic()
     for _ in poll_for(PATIENCE):
-        rules, status = ask("rules", {"mesh": mesh}), ask("status", {"mesh": mesh})
+        rules, status = ask(RULES({"mesh": mesh})), ask(STATUS({"mesh": mesh}))
         if (rules.get("highest") or rules["version"]) < version:
             continue
-        state = next((row["state"] for row in rows_of(rules, "members") if row["node"] == status["node"]), None)
+        state = next((row["state"] for row in rules.get("members", []) if row["node"] == status["node"]), None)
         problem = _problem_in(status)
         if problem is None and (state == "enforced" or rules["text"] is None):
             return None
@@ -37,6 +36,6 @@ def problem_here(ask: Ask, mesh: str, version: int) -> Problem | None:
     return _NOT_YET
 
 
-def _problem_in(status: Mapping[str, Any]) -> Problem | None:
-    rows = (row for row in rows_of(status, "problems") if row["code"] in _CODES)
+def _problem_in(status: Status) -> Problem | None:
+    rows = (row for row in status.get("problems", []) if row["code"] in _CODES)
     return next((Problem(row["code"], row["message"], row["hint"]) for row in rows), None)

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import click
 
-from smeg.cli.configuring import configured, default_config
 from smeg.cli.daemon_process import node_service, require_root
 from smeg.cli.exit_without_daemon import lift_exit_guard
 from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.edges.system.service import api_service
 from smeg.errors import LocalError
+from smeg.steps.configuring import configured, default_config
 
 
 @click.command()
@@ -30,4 +30,8 @@ def remove(settings: CliSettings) -> None:
         # A mistake in the configuration must not keep anybody from removing the service.
         folder = default_config().state_dir
     lift_exit_guard(folder)
-    show_done(settings, {"removed": removed}, "stopped smeg-node" if removed else "the service was not installed")
+    show_done(
+        settings,
+        {"removed": removed, "changed": removed},
+        "stopped smeg-node" if removed else "the service was not installed",
+    )

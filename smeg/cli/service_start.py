@@ -12,7 +12,7 @@ import click
 from smeg.cli.daemon_process import NOT_AT_BOOT, daemon_answers, ensure_running, require_root, restart_daemon
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.edges.serving.control_group import VIEWERS
+from smeg.edges.serving.control_group import VIEWERS, is_listed
 from smeg.edges.system.service import add_to_group, api_service, make_api_user
 from smeg.errors import LocalError
 
@@ -29,6 +29,7 @@ def install(settings: CliSettings, api: bool) -> None:
     """
     result = ensure_running(settings)
     if api:
+        result["changed"] |= not ((running := api_service()) and running.runs)
         result["api"] = _serve_api(settings)
     settings.show(result, _show_installed)
 
@@ -41,7 +42,7 @@ def restart(settings: CliSettings) -> None:
     restart_daemon(settings)
     if (api := api_service()) and api.runs:
         api.restart()
-    show_done(settings, {"restarted": True}, "smeg-node was restarted")
+    show_done(settings, {"restarted": True, "changed": True}, "smeg-node was restarted")
 
 
 @click.command()
@@ -54,11 +55,12 @@ def allow(settings: CliSettings, user: str) -> None:
     something. They cannot change anything.
     """
     require_root("add a user to a group")
+    changed = not is_listed(user, VIEWERS)
     if add_to_group(user, VIEWERS) and daemon_answers(settings):
         # The daemon looks up the group only when it starts.
         restart_daemon(settings)
     done = f"{user} can run `smeg-cli status` and `smeg-cli members` after the next login"
-    show_done(settings, {"user": user}, done)
+    show_done(settings, {"user": user, "changed": changed}, done)
 
 
 def _serve_api(settings: CliSettings) -> dict[str, str]:

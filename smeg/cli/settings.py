@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import click
 import orjson
 
-from smeg.edges.serving.control import call
-from smeg.folders import control_socket, default_folders
-from smeg.requests import least_timeout
+from smeg.commands.declaration import Call, R
 
 TABLE = "table"
 MACHINES = ("json", "yaml")
@@ -46,15 +42,21 @@ class CliSettings:
             return "json"
         return self.format if self.format in MACHINES else None
 
-    def ask(
-        self, command: str, arguments: Mapping[str, Any], timeout: float = _DEFAULT_TIMEOUT_SECONDS
-    ) -> dict[str, Any]:
-        """Send a command to the daemon, and return its result. Waits for --timeout, or else `timeout` seconds. Raises
-        `SmegError`."""
-        path = self.socket or default_socket()
-        return call(path, command, arguments, self.timeout_or(max(timeout, least_timeout(command, arguments))))
+    @property
+    def control_socket(self) -> Path:
+        from smeg.edges.serving.control import default_socket
 
-    def show(self, result: Mapping[str, Any], view: Callable[[Mapping[str, Any]], None]) -> None:
+        return self.socket or default_socket()
+
+    def ask(self, call: Call[R], /, timeout: float = _DEFAULT_TIMEOUT_SECONDS) -> R:
+        """Send a command to the daemon, and return its answer. Waits for --timeout, or else `timeout` seconds or the
+        command's own time. Raises `SmegError`."""
+        # Help needs no ZeroMQ, which is slow to import.
+        from smeg.edges.serving.control import send
+
+        return send(self.control_socket, call, self.timeout_or(max(timeout, call.timeout_seconds)))
+
+    def show(self, result: R, view: Callable[[R], None]) -> None:
         """Print a result: unchanged with --json or --format, and otherwise with `view`."""
         if self.machine_format is None:
             view(result)
@@ -71,18 +73,6 @@ class CliSettings:
             write_yaml(content)
         else:
             write_json(content)
-
-
-def only_set(**arguments: object) -> dict[str, Any]:
-    """The optional arguments of a request that are not empty. The daemon has defaults for the others."""
-    return {name: value for name, value in arguments.items() if value}
-
-
-def default_socket() -> Path:
-    """The socket of this user's daemon, or of root's daemon if only that exists."""
-    own = control_socket(default_folders(os.geteuid() == 0, os.environ)[1])
-    of_root = control_socket(default_folders(True, {})[1])
-    return of_root if not own.exists() and of_root.parent.exists() else own
 
 
 def write_json(content: object) -> None:

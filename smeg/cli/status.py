@@ -5,9 +5,6 @@ The daemon finds the problems and notes of `status` in `smeg/answers/problems.py
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 import click
 
 from smeg.cli.members import relay_names
@@ -16,17 +13,16 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.cli.tables import (
     Cell,
-    Row,
     cell_text,
     duration_text,
     labelled_fields,
-    object_of,
     print_labelled,
-    rows_of,
     short_id,
     show_fields,
     show_rows,
 )
+from smeg.commands.meshes import MeshRow
+from smeg.commands.node import METRICS, RELOAD, STATUS, DnsStatus, GossipStatus, Reloaded, Status
 from smeg.errors import LocalError
 
 
@@ -39,7 +35,7 @@ def status(settings: CliSettings, mesh: str | None) -> int:
     The exit status is 3 if they are not.
     """
     try:
-        result = settings.ask("status", {"mesh": mesh})
+        result = settings.ask(STATUS({"mesh": mesh}))
     except LocalError as error:
         if error.problem.code in DAEMON_ABSENT:
             # This module loads pyroute2, which takes longer than everything else in this command.
@@ -51,24 +47,25 @@ def status(settings: CliSettings, mesh: str | None) -> int:
     return 0 if result.get("healthy") is True else UNHEALTHY
 
 
-def show_status(result: Row) -> None:
+def show_status(result: Status) -> None:
     healthy = "healthy" if result.get("healthy") is True else "not healthy"
     fields = [("state", healthy), *labelled_fields(result, "name", "node", "version")]
     fields.append(("uptime", duration_text(result.get("uptime"))))
-    if gossip := object_of(result, "gossip"):
+    if gossip := result.get("gossip"):
         fields.append(("gossip", _gossip_text(gossip)))
-    if dns := object_of(result, "names"):
+    if dns := result.get("names"):
         fields.append(("names", _dns_text(dns)))
-    fields += [("role", _role_text(row)) for row in rows_of(result, "meshes") if row.get("role_reason")]
+    fields += [("role", _role_text(row)) for row in result.get("meshes", []) if row.get("role_reason")]
     show_fields(fields)
-    for key, label, colour in (("problems", "problem", "red"), ("notes", "note", "yellow")):
-        for problem in rows_of(result, key):
+    problems, notes = result.get("problems", []), result.get("notes", [])
+    for found, label, colour in ((problems, "problem", "red"), (notes, "note", "yellow")):
+        for problem in found:
             print_labelled(label, cell_text(problem, "message"), colour)
             if problem.get("hint"):
                 print_labelled("hint".rjust(len(label)), cell_text(problem, "hint"), "cyan")
-    if rows := rows_of(result, "meshes"):
+    if rows := result.get("meshes", []):
         click.echo()
-        columns: dict[str, Cell] = {
+        columns: dict[str, Cell[MeshRow]] = {
             "NAME": "name",
             "ID": lambda row: short_id(row, "id"),
             "INTERFACE": "interface",
@@ -80,18 +77,18 @@ def show_status(result: Row) -> None:
         if any(row.get("via") for row in rows):
             columns["VIA"] = relay_names
         show_rows(rows, columns, ("ID", "INTERFACE"))
-    failing = [row for row in rows_of(result, "actors") if row.get("state") != "running" or row.get("last_error")]
+    failing = [row for row in result.get("actors", []) if row.get("state") != "running" or row.get("last_error")]
     if failing:
         click.echo()
         show_rows(failing, {"NAME": "name", "STATE": "state", "RESTARTS": "restarts", "LAST ERROR": "last_error"})
 
 
-def _role_text(mesh: Row) -> str:
+def _role_text(mesh: MeshRow) -> str:
     """The role of this node in a mesh, and the reason for it."""
     return f"{cell_text(mesh, 'role')} in {cell_text(mesh, 'name')}: {cell_text(mesh, 'role_reason')}"
 
 
-def _gossip_text(gossip: Row) -> str:
+def _gossip_text(gossip: GossipStatus) -> str:
     """The port and the number of connections. Dropped messages are only in the metrics, because most of them do not
     indicate a problem."""
     count = cell_text(gossip, "connections")
@@ -99,7 +96,7 @@ def _gossip_text(gossip: Row) -> str:
     return f"port {cell_text(gossip, 'port')}, {count} {noun}"
 
 
-def _dns_text(names: Row) -> str:
+def _dns_text(names: DnsStatus) -> str:
     at = cell_text(names, "served") if names.get("served") else "no address"
     parts = f"at {at}, {cell_text(names, 'queries')} queries"
     return f"{parts}, {names['dropped']} dropped" if names.get("dropped") else parts
@@ -112,7 +109,7 @@ def metrics(settings: CliSettings) -> None:
 
     `smeg-cli manual metrics` explains each one.
     """
-    settings.show(settings.ask("metrics", {}), lambda result: click.echo(str(result.get("text", "")), nl=False))
+    settings.show(settings.ask(METRICS({})), lambda result: click.echo(str(result.get("text", "")), nl=False))
 
 
 @click.command()
@@ -123,11 +120,11 @@ def reload(settings: CliSettings) -> None:
     The command lists what changed, and which settings need a restart of smeg-node. If the file has a mistake, nothing
     changes.
     """
-    settings.show(settings.ask("reload", {}), _show_reloaded)
+    settings.show(settings.ask(RELOAD({})), _show_reloaded)
 
 
-def _show_reloaded(result: Mapping[str, Any]) -> None:
-    changed, restart = (" ".join(map(str, result.get(name) or ())) for name in ("changed", "restart"))
+def _show_reloaded(result: Reloaded) -> None:
+    changed, restart = " ".join(result.get("changed", ())), " ".join(result.get("restart", ()))
     report("done", f"changed: {changed}" if changed else "nothing has changed")
     if restart:
         report("hint", f"run `smeg-cli service restart` to apply {restart}")

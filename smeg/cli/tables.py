@@ -14,17 +14,16 @@ import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from math import isfinite
-from shutil import get_terminal_size
-from typing import Any, TextIO
+from typing import TextIO
 
 import click
 
 from smeg.cli.sudo import with_sudo_in_text
+from smeg.commands.declaration import R
+from smeg.commands.values import ID_SHOWN
 from smeg.decoding import without_shaping
 from smeg.dns_labels import readable
 
-ID_SHOWN = 12
-"""The characters of an id that are shown. The daemon accepts any unique prefix of an id."""
 _GAP = 2
 """Blanks between two columns."""
 UNBROKEN_COLUMN = "ADDRESS"
@@ -78,8 +77,8 @@ def uses_colour(stream: TextIO | None = None) -> bool:
     return (stream or sys.stdout).isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
 
 
-Row = Mapping[str, Any]
-Cell = str | Callable[[Row], str]
+Row = Mapping[str, object]
+Cell = str | Callable[[R], str]
 """The name of the field that a cell shows, or a function that makes its text."""
 
 
@@ -89,18 +88,6 @@ def cell_text(row: Row, name: str) -> str:
     if isinstance(value, list):
         return " ".join(map(str, value)) or "-"
     return "-" if value is None or value == "" else str(value)
-
-
-def rows_of(result: Row, name: str) -> list[dict[str, Any]]:
-    """The objects in a list of an answer. Empty if it is missing."""
-    value = result.get(name)
-    return [row for row in value if isinstance(row, dict)] if isinstance(value, list) else []
-
-
-def object_of(result: Row, name: str) -> Row:
-    """An object in an answer. Empty if it is missing."""
-    value = result.get(name)
-    return value if isinstance(value, dict) else {}
 
 
 def short_id(row: Row, name: str) -> str:
@@ -118,7 +105,7 @@ def local_time(at: object) -> str:
     return datetime.fromtimestamp(at).isoformat(" ", "minutes")
 
 
-def show_rows(rows: Iterable[Row], columns: Mapping[str, Cell], optional: Sequence[str] = ()) -> None:
+def show_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]], optional: Sequence[str] = ()) -> None:
     """Print a table with a line for each row. `columns` has the cell for each heading. `optional` is as in
     `show_table`."""
     cells = list(columns.values())
@@ -134,6 +121,9 @@ def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: 
     """
     cells = [[clean(cell) for cell in row] for row in rows]
     if sys.stdout.isatty() and len(cells) <= _MAX_WRAPPED_ROWS:
+        # Only a terminal needs shutil, which loads three libraries for compression.
+        from shutil import get_terminal_size
+
         width = get_terminal_size().columns
         _draw(*_fitting_columns(columns, cells, optional, width), width)
         return

@@ -2,13 +2,12 @@
 
 The steps are: write the options into the configuration (`config_update.py`); start the daemon (`daemon_process.py`);
 join with the invitation (`joining.py`), or else find or create a mesh; ping some members; wait for their names
-(`names_ready.py`); and print a code for the next machine (`inviting.py`), with the commands that open the firewall
-(`doctor.py`).
+(`names_ready.py`); and print a code for the next machine (`smeg/steps/inviting.py`), with the commands that open the
+firewall (`smeg/steps/doctor.py`).
 """
 
 from __future__ import annotations
 
-import grp
 import math
 import os
 import time
@@ -22,25 +21,31 @@ import click
 from smeg.cli.config_update import update_config
 from smeg.cli.connectivity import MAX_PINGED, ping_all
 from smeg.cli.daemon_process import NOT_AT_BOOT, check_may_start, daemon_answers, ensure_running, restart_daemon
-from smeg.cli.doctor import active_firewall, closed_ports
-from smeg.cli.inviting import may_belong_to_code, new_code, private_address_note
-from smeg.cli.joining import JOIN_TIMEOUT, invited_by, join_arguments, read_invitation, report_clock
+from smeg.cli.joining import invited_by, read_invitation, report_clock
 from smeg.cli.names_ready import await_names
-from smeg.cli.new_mesh import create_mesh
 from smeg.cli.parameters import eviction_message, one_of
 from smeg.cli.parameters import name as name_type
-from smeg.cli.polling import poll_for
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
-from smeg.cli.tables import ID_SHOWN, clean, rows_of
+from smeg.cli.tables import clean
+from smeg.commands.invitations import LIST_TOKENS
+from smeg.commands.members import MEMBERS
+from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, LIST_MESHES, MeshRow
+from smeg.commands.node import RELOAD, STATUS
+from smeg.commands.values import ID_SHOWN, InMesh
 from smeg.dns_labels import label_or_text
 from smeg.documents.tokens import read_token
-from smeg.edges.serving.control_group import VIEWERS
+from smeg.edges.serving.control_group import VIEWERS, is_listed
 from smeg.edges.system.underlay import local_addresses
 from smeg.errors import LocalError, SmegError
 from smeg.local.codes import Code
 from smeg.public_addresses import is_public
+from smeg.steps.doctor import active_firewall, closed_ports
+from smeg.steps.inviting import may_belong_to_code, new_code, private_address_note
+from smeg.steps.joining import join_arguments
+from smeg.steps.new_mesh import create_mesh
+from smeg.steps.polling import poll_for
 
 _DEFAULT_MESH = "home"
 """The default name of a new mesh."""
@@ -94,6 +99,7 @@ def up(settings: CliSettings, invitation: str | None, mesh: str | None, name: st
     result = {
         **membership,
         **service,
+        "changed": service["changed"] or not membership.get("already"),
         "reached": reached,
         "silent": silent,
         **_next_steps(settings, mesh_id),
@@ -113,14 +119,16 @@ def _start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str,
         check_may_start()
         update_config(values)
         return ensure_running(settings)
-    if values and update_config(values):
-        reloaded = settings.ask("reload", {})
+    is_updated = bool(values) and update_config(values)
+    if is_updated:
+        reloaded = settings.ask(RELOAD({}))
         if reloaded.get("restart"):
             restart_daemon(settings)
         elif not reloaded.get("changed"):
             hint = "change the setting in that file, then run `smeg-cli reload`"
             raise LocalError("other-configuration", "smeg-node is running with another configuration file", hint)
-    return ensure_running(settings)
+    service = ensure_running(settings)
+    return {**service, "changed": service["changed"] or is_updated}
 
 
 def _leave_empty(settings: CliSettings, token: str) -> list[dict[str, Any]]:
@@ -131,14 +139,14 @@ def _leave_empty(settings: CliSettings, token: str) -> list[dict[str, Any]]:
     """
     wanted = read_token(token)
     left = []
-    for mesh in rows_of(settings.ask("list-meshes", {}), "meshes"):
-        reference = {"mesh": mesh["id"]}
+    for mesh in settings.ask(LIST_MESHES({})).get("meshes", []):
+        reference: InMesh = {"mesh": mesh["id"]}
         if mesh["id"] == wanted.mesh or mesh.get("name") != wanted.name or mesh.get("members") != 1:
             continue
-        tokens = rows_of(settings.ask("list-tokens", reference), "tokens")
+        tokens = settings.ask(LIST_TOKENS(reference)).get("tokens", [])
         invited = any(each["state"] == "valid" and not may_belong_to_code(each) for each in tokens)
-        if not invited and not settings.ask("members", reference).get("statics"):
-            left.append({"id": mesh["id"], "name": mesh["name"], **settings.ask("leave-mesh", reference)})
+        if not invited and not settings.ask(MEMBERS({"mesh": mesh["id"]})).get("statics"):
+            left.append({"id": mesh["id"], "name": mesh["name"], **settings.ask(LEAVE_MESH(reference))})
     return left
 
 
@@ -154,7 +162,7 @@ def _join(settings: CliSettings, invitation: str | Code) -> dict[str, Any]:
     left = _leave_empty(settings, request["token"])
     for _ in poll_for(_TIMEOUT):
         try:
-            answer = settings.ask("join-mesh", request, JOIN_TIMEOUT)
+            answer = settings.ask(JOIN_MESH(request))
         except LocalError as error:
             # If this node is already in the mesh, its daemon may still be starting.
             if error.problem.code != "mesh-not-ready":
@@ -170,7 +178,7 @@ def _mesh_joined_with(settings: CliSettings, code: Code) -> str | None:
     """The name of this node's mesh that has a member at the address in a code, if there is one."""
     with suppress(SmegError):
         for mesh in _active_meshes(settings, None):
-            if invited_by(code, rows_of(settings.ask("members", {"mesh": mesh["id"]}), "members")):
+            if invited_by(code, settings.ask(MEMBERS({"mesh": mesh["id"]})).get("members", [])):
                 return str(mesh["name"])
     return None
 
@@ -182,7 +190,7 @@ def _find_or_create_mesh(settings: CliSettings, name: str | None) -> dict[str, A
         if name is None:
             # Someone who runs the command again after an eviction expects the old mesh, not a new one.
             _check_not_evicted(settings)
-        created = create_mesh(partial(settings.ask, timeout=JOIN_TIMEOUT), name or _DEFAULT_MESH)
+        created = create_mesh(partial(settings.ask, timeout=JOIN_MESH.timeout_seconds), name or _DEFAULT_MESH)
         return {"did": "made", **created}
     mesh = meshes[0]
     reference = {"name": mesh.get("name"), "id": mesh.get("id")}
@@ -196,10 +204,10 @@ def _check_not_evicted(settings: CliSettings) -> None:
         raise LocalError("evicted", reason, hint)
 
 
-def _active_meshes(settings: CliSettings, name: str | None) -> list[dict[str, Any]]:
+def _active_meshes(settings: CliSettings, name: str | None) -> list[MeshRow]:
     """The meshes of this name, or all. Waits until the first of them is active, because the daemon may be starting."""
     for _ in poll_for(_TIMEOUT):
-        rows = [row for row in rows_of(settings.ask("list-meshes", {}), "meshes") if name in (None, row.get("name"))]
+        rows = [row for row in settings.ask(LIST_MESHES({})).get("meshes", []) if name in (None, row.get("name"))]
         if not rows or rows[0].get("state") == "active":
             break
     return rows
@@ -208,14 +216,14 @@ def _active_meshes(settings: CliSettings, name: str | None) -> list[dict[str, An
 def _other_empty_meshes(settings: CliSettings, joined: str) -> list[str]:
     """The ids of other meshes in which this node is the only member. `up` creates such a mesh if it is run without a
     code by mistake."""
-    rows = rows_of(settings.ask("list-meshes", {}), "meshes")
+    rows = settings.ask(LIST_MESHES({})).get("meshes", [])
     return [str(row["id"]) for row in rows if row.get("members") == 1 and row["id"] != joined]
 
 
 def _name_conflict(settings: CliSettings) -> str:
     """The note from `status` if another member has the same name as this machine. New machines often share a default
     name."""
-    notes = rows_of(settings.ask("status", {}), "notes")
+    notes = settings.ask(STATUS({})).get("notes", [])
     return next((f"{note['message']}: {note['hint']}" for note in notes if note.get("code") == "name-shared"), "")
 
 
@@ -245,7 +253,7 @@ def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
     """The command for the next machine if this node may invite, a note about it, and commands that open the
     firewall."""
     try:
-        code = new_code(settings.ask, mesh, {}, settings.socket)
+        code = new_code(settings.ask, {"mesh": mesh}, settings.socket)
     except LocalError as error:
         closed = closed_ports(settings.ask) if _has_public_address() else []
         return {"next": "", "note": "" if error.problem.code == "not-an-admin" else str(error), "closed": closed}
@@ -261,7 +269,7 @@ def _has_public_address() -> bool:
 
 def _other_members(settings: CliSettings, mesh: str) -> dict[str, str]:
     """The addresses of other members by name. Only live members are included, if there are any."""
-    rows = [row for row in rows_of(settings.ask("members", {"mesh": mesh}), "members") if row.get("self") is not True]
+    rows = [row for row in settings.ask(MEMBERS({"mesh": mesh})).get("members", []) if row.get("self") is not True]
     alive = [row for row in rows if row.get("state") == "alive"]
     return {str(row.get("name")): str(row.get("address")) for row in (alive or rows)[:MAX_PINGED]}
 
@@ -269,10 +277,7 @@ def _other_members(settings: CliSettings, mesh: str) -> dict[str, str]:
 def _user_needing_sudo() -> str:
     """The user who ran this with sudo, unless that user has read-only access already. Otherwise empty."""
     user = os.environ.get("SUDO_USER", "") if os.geteuid() == 0 else ""
-    with suppress(KeyError):
-        if user in grp.getgrnam(VIEWERS).gr_mem:
-            return ""
-    return "" if user == "root" else user
+    return "" if user == "root" or is_listed(user, VIEWERS) else user
 
 
 def _show_result(result: Mapping[str, Any]) -> None:

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Mapping
-from typing import Any
 
 import click
 import orjson
 
-from smeg.cli.parameters import MESH, Whole, seconds
+from smeg.cli.parameters import MESH
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings, write_yaml
-from smeg.cli.tables import clean, coloured, rows_of
+from smeg.cli.tables import clean, coloured
+from smeg.commands.node import EVENTS, EventRow, Watching
+from smeg.edges.system.argument_types import Whole, seconds
 from smeg.errors import LocalError
 
 _DAEMON_GONE = ("daemon-not-running", "daemon-stopped", "daemon-stopping")
@@ -42,12 +42,12 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
     An event is a member that joined, left, was evicted, failed or came back, a new leader, a changed route, or a
     problem. With --json, each event is one line of JSON.
     """
-    arguments: dict[str, Any] = {"mesh": mesh, "last": last}
+    arguments: Watching = {"mesh": mesh, "last": last}
     shown = 0
     was_gone = False
     while True:
         try:
-            answer = settings.ask("events", arguments)
+            answer = settings.ask(EVENTS(arguments))
         except LocalError as error:
             # Wait only for a daemon that has answered before.
             if error.problem.code not in _DAEMON_GONE or "since" not in arguments:
@@ -60,7 +60,7 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
         was_gone = False
         if answer.get("missed"):
             report("missed", f"{answer['missed']} older events are no longer available")
-        for event in rows_of(answer, "events"):
+        for event in answer.get("events", []):
             _show(settings, event)
             shown += 1
             if shown == count:
@@ -69,7 +69,7 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
         time.sleep(every)
 
 
-def _show(settings: CliSettings, event: Mapping[str, Any]) -> None:
+def _show(settings: CliSettings, event: EventRow) -> None:
     match settings.machine_format:
         case "json":
             click.echo(orjson.dumps(event))
@@ -79,6 +79,6 @@ def _show(settings: CliSettings, event: Mapping[str, Any]) -> None:
             timestamp = event.get("time")
             at = time.strftime("%H:%M:%S", time.localtime(timestamp)) if isinstance(timestamp, int) else "-"
             kind = str(event.get("kind", "-"))
-            text = "  ".join(str(event[name]) for name in ("mesh", "name", "text") if event.get(name))
+            text = "  ".join(str(event.get(name)) for name in ("mesh", "name", "text") if event.get(name))
             click.echo(f"{at}  {coloured(clean(kind.ljust(11)), _COLOURS.get(kind, 'cyan'))}  {clean(text)}")
     sys.stdout.flush()

@@ -74,7 +74,9 @@ class Command(Generic[A, R]):
         self.http = http
 
     def __call__(self, arguments: A) -> Call[R]:
-        return Call(self.name, arguments, self.timeout_seconds)
+        # Earlier releases do not take null for every argument that is left out.
+        given = {name: value for name, value in arguments.items() if value is not None}
+        return Call(self.name, given, self.timeout_seconds)
 
 
 class Call(Generic[R]):

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from scenarios.simulated.simulation import Host, World
 from smeg.answers.convergence import convergence
-from smeg.cli.connectivity import parse_ping_summary
+from smeg.steps.pings import parse_ping_summary
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.typed import typed
 

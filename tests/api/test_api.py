@@ -150,21 +150,21 @@ def test_a_phone_is_added_with_a_qr_code_and_removed(api: Service, daemons: list
     assert (status, made["qr"][:4]) == (201, "<svg")
     assert f"Address = {made['address']}" in made["configuration"]
     assert "PrivateKey = " in made["configuration"]
-    wait_for("it is listed", lambda: "statics" in api.get(f"{MESH}/members"), 10)
+    wait_for("it is listed", lambda: api.get(f"{MESH}/members")["statics"], 10)
     assert [row["name"] for row in api.get(f"{MESH}/members")["statics"]] == ["phone"]
     assert api.ask("POST", f"{MESH}/devices", {"name": "phone"})[1]["error"]["code"] == "name-taken"
-    assert api.ask("DELETE", f"{MESH}/devices/phone") == (200, {"name": "phone"})
+    assert api.ask("DELETE", f"{MESH}/devices/phone") == (200, {"name": "phone", "changed": True})
     assert api.refuses("DELETE", f"{MESH}/devices/phone") == (404, "unknown-static")
     assert "PrivateKey" not in (daemons[0].folder / "api.log").read_text() + daemons[0].log()
 
 
 def test_a_phone_behind_another_node_is_evicted(api: Service, daemons: list[Daemon], tmp_path: Path) -> None:
     daemons[1].does("export", "paris", "--static", "lost", "--output", str(tmp_path / "lost.conf"))
-    wait_for("it is listed", lambda: "statics" in api.get(f"{MESH}/members"), 10)
+    wait_for("it is listed", lambda: api.get(f"{MESH}/members")["statics"], 10)
     assert api.ask("DELETE", f"{MESH}/devices/lost")[0] == 404
     status, answer = api.ask("POST", f"{MESH}/evictions", {"node": "lost"})
     assert (status, answer["evicted"]) == (201, "lost")
-    wait_for("all know", lambda: "statics" not in daemons[2].ask("members", mesh="paris"), 10)
+    wait_for("all know", lambda: not daemons[2].ask("members", mesh="paris")["statics"], 10)
 
 
 def test_the_configuration_is_read_again(api: Service, daemons: list[Daemon]) -> None:
@@ -322,7 +322,10 @@ def test_a_token_is_listed_until_it_is_cancelled(api: Service) -> None:
     api.ask("POST", f"{MESH}/invites", {"uses": 3})
     (token,) = [row for row in api.get(f"{MESH}/tokens")["tokens"] if row["id"] not in before]
     assert (token["uses"], token["used_by"]) == (3, [])
-    assert api.ask("DELETE", f"{MESH}/tokens/{token['id']}") == (200, {"id": token["id"], "used_by": []})
+    assert api.ask("DELETE", f"{MESH}/tokens/{token['id']}") == (
+        200,
+        {"id": token["id"], "used_by": [], "changed": True},
+    )
     assert token["id"] not in {row["id"] for row in api.get(f"{MESH}/tokens")["tokens"]}
     states = {row["id"]: row["state"] for row in api.get(f"{MESH}/tokens?all=true")["tokens"]}
     assert states[token["id"]] == "cancelled"
@@ -330,7 +333,7 @@ def test_a_token_is_listed_until_it_is_cancelled(api: Service) -> None:
 
 def test_tags_are_granted_and_revoked(api: Service) -> None:
     assert api.does("POST", f"{MESH}/grants", {"node": "d1", "tags": ["Server", "lab"]})["tags"] == ["lab", "server"]
-    tags = lambda: {row["name"]: row.get("tags", []) for row in api.get(f"{MESH}/members")["members"]}  # noqa: E731
+    tags = lambda: {row["name"]: row["tags"] for row in api.get(f"{MESH}/members")["members"]}  # noqa: E731
     wait_for("the tags are listed", lambda: tags() == {"d0": [], "d1": ["lab", "server"], "d2": []}, 20)
     assert api.does("POST", f"{MESH}/revocations", {"node": "d1", "tags": ["lab"]})["tags"] == ["server"]
     assert api.refuses("POST", f"{MESH}/grants", {"node": "d1", "tags": ["no tag!"]}) == (422, "bad-request")

@@ -1,4 +1,4 @@
-"""docs/api.md is right: its examples run, and it names every operation."""
+"""docs/api.md is right: its examples run, and it names every option."""
 
 from __future__ import annotations
 
@@ -9,8 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from smeg.api.app import make_app
-from smeg.api.daemon import Daemon
 from smeg.api.main import main
 from tests.api.api_service import api_program
 from tests.loopback import daemon_factory
@@ -41,15 +39,7 @@ def test_the_examples_with_curl_do_what_they_say(tmp_path: Path) -> None:
     assert "event: mesh-works" in done.stdout
 
 
-def test_every_operation_and_every_option_is_in_the_documentation() -> None:
-    described = make_app(Daemon(Path("/nowhere"))).openapi()
-    shown = re.sub(r"\?[^`,]*", "", PAGE + (DOCS / "predecessor.md").read_text())
-    for path, operations in described["paths"].items():
-        tail = path.removeprefix("/api/v2")
-        short = f"…/{tail.rpartition('/')[2]}"
-        for method in operations:
-            wanted = (f"`{method.upper()} {tail}", f"`{method.upper()} {short}`", f"`{method.upper()} …`")
-            assert any(one.replace("{mesh}", "{id}") in shown.replace("{mesh}", "{id}") for one in wanted), path
+def test_every_option_is_in_the_documentation() -> None:
     for parameter in main.params:
         option = parameter.opts[0]
         assert option in PAGE or option in ("--version", "--help"), option

@@ -74,10 +74,10 @@ def test_a_daemon_that_does_not_run_is_reported_until_it_starts(tmp_path: Path) 
 @pytest.mark.parametrize(
     ("operation", "body", "command", "arguments"),
     [
-        ("PUT rules", {"text": "a", "version": "2"}, "rules-apply", {"text": "a", "version": 2, "replace": False}),
+        ("PUT rules", {"text": "a", "version": "2"}, "rules-apply", {"text": "a", "version": 2}),
         ("PUT rules", {"text": "a", "replace": True}, "rules-apply", {"text": "a", "replace": True}),
         ("PUT rules", {"text": "a", "confirm_within": "2m"}, "rules-apply", {"text": "a", "trial": 120}),
-        ("POST invites", {"tags": ["Server"]}, "invite", {"tags": ["server"], "uses": 1, "expires": 86400}),
+        ("POST invites", {"tags": ["Server"]}, "invite", {"tags": ["server"]}),
     ],
 )
 def test_the_fields_of_a_body_become_arguments_for_the_daemon(
@@ -94,7 +94,8 @@ def test_a_phone_searches_in_the_configured_dns_zone(
 ) -> None:
     config = tmp_path / "node.yaml"
     config.write_text("dnsZone: office\n")
-    monkeypatch.setattr("smeg.cli.configuring.default_config_file", lambda: config)
-    daemon.answers["plan"] = daemon.answers["add-static"] = {"mesh": {"name": "paris"}}
+    monkeypatch.setattr("smeg.steps.configuring.default_config_file", lambda: config)
+    daemon.answers["plan"] = {"mesh": {"name": "paris"}}
+    daemon.answers["add-static"] = {"name": "phone", "address": "fd00::2", "expires": 1}
     _, phone = api.ask("POST", f"{MESH}/devices", {"name": "phone", "dns": ["fd00::1"]})
     assert "DNS = fd00::1, paris.office\n" in phone["configuration"]

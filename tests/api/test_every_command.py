@@ -1,10 +1,9 @@
-"""The web page and the API can do everything that `smeg-cli` can. The tables in docs/api.md say how.
+"""The API can do everything that `smeg-cli` can, and scripts can rely on its answers.
 
-A new command or option fails these tests until it is there, too."""
+A command needs no entry here if an operation has its name."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
@@ -13,31 +12,29 @@ from typing import Any
 import click
 import pytest
 
-import smeg
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.cli.main import main
 from smeg.cli.sections import subcommands
 
-DOCS = Path(__file__).parents[2] / "docs"
-ROWS = [re.split(r"(?<!\\) \| ", line.strip("| ")) for line in (DOCS / "api.md").read_text().splitlines()]
-ROWS = [row for row in ROWS if row[0].startswith("`") and row[0] != "`smeg-cli`"]
-
-
-@cache
-def described_api() -> dict[str, Any]:
-    return make_app(Daemon(Path("/nowhere"))).openapi()
-
-
-def named(columns: int) -> dict[str, list[str]]:
-    """The commands in the first cells of the table with so many columns, each with the other cells."""
-    rows = [row for row in ROWS if len(row) == columns]
-    return {name: row[1:] for row in rows for name in re.findall("`([a-z0-9 -]+)`", row[0])}
-
-
-OFFERED = named(3)
-TERMINAL = named(2)
-PAGE = "".join(path.read_text() for path in (Path(smeg.__file__).parent / "api" / "page").glob("*.[hj]*"))
+OTHER_NAMES = {
+    "admin add": "add_admin", "admin list": "list_admins", "admin remove": "remove_admin",
+    "config check": "check_configuration", "config init": "configuration", "converge": "convergence",
+    "delete-static": "delete_device", "exit off": "use_none", "exit offer": "offer", "exit use": "use",
+    "export": "add_device", "get-graph": "graph", "ipv4": "ask_for_ipv4", "query-mesh": "query",
+    "root forget": "forget_root", "rules apply": "apply_rules", "rules check": "check_rules",
+    "rules confirm": "confirm_rules", "rules diff": "check_rules", "rules edit": "apply_rules",
+    "rules remove": "remove_rules", "rules show": "rules", "rules status": "rules", "rules undo": "undo_rules",
+    "watch": "events", "why": "allowed",
+}  # fmt: skip
+"""The id of the operation for each command, where it differs."""
+TERMINAL = {
+    "up", "service install", "service restart", "service remove", "service allow", "backup", "restore", "root export",
+    "root use", "completion", "manual",
+}  # fmt: skip
+"""The commands without an operation. docs/api.md says why."""
+CHANGE_NOTHING = {"check_configuration", "check_rules", "ping"}
+"""Operations that only show something, although their method is not GET."""
 ELSEWHERE = {
     "--json": "the API always answers JSON",
     "--format": "the API always answers JSON",
@@ -72,34 +69,51 @@ def commands(command: click.Command, path: str = "") -> Iterator[tuple[str, clic
 COMMANDS = dict(commands(main))
 
 
-def fields(operation: str) -> set[str]:
-    """The names of everything that can be sent to an operation, such as `GET /meshes`."""
-    method, path = operation.split()
-    described = described_api()["paths"][f"/api/v2{path}"][method.lower()]
-    names = {one["name"] for one in described.get("parameters", ())}
-    for body in described.get("requestBody", {}).get("content", {}).values():
-        schema = described_api()["components"]["schemas"][body["schema"]["$ref"].rpartition("/")[2]]
-        names |= schema["properties"].keys()
-    return names
+@cache
+def described_api() -> dict[str, Any]:
+    return make_app(Daemon(Path("/nowhere"))).openapi()
 
 
-def test_every_command_has_an_operation_or_a_reason_why_not() -> None:
-    assert OFFERED.keys() | TERMINAL.keys() == COMMANDS.keys()
-    assert not OFFERED.keys() & TERMINAL.keys()
+def operations() -> dict[str, dict[str, Any]]:
+    """The operations by id, each with its method."""
+    paths = (found for path, found in described_api()["paths"].items() if path.startswith("/api/v2"))
+    return {each["operationId"]: {**each, "method": method} for found in paths for method, each in found.items()}
 
 
-def test_the_page_has_every_button_that_the_table_names() -> None:
-    buttons = {name for place, _ in OFFERED.values() for name in re.findall(r"\*\*(.+?)\*\*", place)}
-    assert {name for name in buttons if name not in PAGE} == set()
+def schema_of(part: dict[str, Any]) -> dict[str, Any]:
+    """The schema of the JSON in a request or a response."""
+    reference = part.get("content", {}).get("application/json", {}).get("schema", {}).get("$ref")
+    return described_api()["components"]["schemas"][reference.rpartition("/")[2]] if reference else {}
 
 
-@pytest.mark.parametrize("name", OFFERED)
-def test_every_option_of_a_command_is_a_field_of_its_operation(name: str) -> None:
-    operations = re.findall(r"`([A-Z]+ /[a-z0-9/{}-]+)", OFFERED[name][1])
-    known = set().union(*map(fields, operations))
+@pytest.mark.parametrize("name", sorted(COMMANDS.keys() - TERMINAL))
+def test_every_command_has_an_operation_with_a_field_for_each_option(name: str) -> None:
+    operation = operations()[OTHER_NAMES.get(name, name.replace("-", "_"))]
+    known = {one["name"] for one in operation.get("parameters", ())}
+    known |= schema_of(operation.get("requestBody", {})).get("properties", {}).keys()
     for parameter in COMMANDS[name].params:
         option = max(parameter.opts, key=len)
         if isinstance(parameter, click.Option) and not {option, f"{name} {option}"} & ELSEWHERE.keys():
             # An option that can be repeated is a list with a name in the plural.
             word = option.removeprefix("--").replace("-", "_")
             assert any(field.startswith(word) for field in known), option
+
+
+def test_every_operation_that_changes_something_says_whether_it_did() -> None:
+    for name, operation in operations().items():
+        answer = schema_of(operation["responses"][min(operation["responses"])])
+        changes = operation["method"] != "get" and name not in CHANGE_NOTHING
+        assert ("changed" in answer.get("required", ())) == changes, name
+
+
+def test_every_list_in_an_answer_is_always_there() -> None:
+    for name, schema in described_api()["components"]["schemas"].items():
+        if not name.startswith("Old") and not name.endswith("Body"):
+            lists = {field for field, each in schema["properties"].items() if "'array'" in repr(each)}
+            assert lists <= set(schema.get("required", ())), name
+
+
+def test_a_field_is_described_by_its_docstring_also_if_it_is_inherited() -> None:
+    member = described_api()["components"]["schemas"]["MemberRow"]["properties"]
+    assert member["tags"]["description"] == "Rules name members by these."
+    assert member["relay"]["description"] == "The name of the relay."

@@ -1,59 +1,90 @@
-"""Requests as people and programs write them. Each one means the same as its clean form, or is refused with the
-reason."""
+"""Requests as people and programs write them. Each one means the same as its clean form, or is refused with a message
+about the value that was sent."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from fnmatch import fnmatchcase
 from typing import Any
 
 import pytest
-from pydantic import BaseModel, ValidationError
 
-from smeg.api.bodies import Granting, Inviting
-from smeg.api.devices import NewDevice
-from smeg.api.members import Evicting
-from smeg.api.meshes import Joining, NewMesh
-from smeg.api.profile import Alias, ServiceHere
+from tests.api.api_service import Service, api_service
+from tests.canned_daemon import CannedDaemon, canned_daemon
 
-SAME: list[tuple[type[BaseModel], dict[str, Any], dict[str, Any]]] = [
-    (ServiceHere, {"port": "443"}, {"port": 443}),
-    (ServiceHere, {"port": "0443\n"}, {"port": 443}),
-    (ServiceHere, {"port": 443.0}, {"port": 443}),
-    (Inviting, {"uses": "2", "exit": "true"}, {"uses": 2, "exit": True}),
-    (Inviting, {"expires": "24h"}, {"expires": 86400}),
-    (Inviting, {"expires": "1h30m"}, {"expires": 5400}),
-    (Inviting, {"role": "Client "}, {"role": "client"}),
-    (Inviting, {"expires": "600"}, {"expires": 600}),
-    (Inviting, {"prefixes": ["2001:DB8::/32 "]}, {"prefixes": ["2001:db8::/32"]}),
-    (NewDevice, {"name": "Phone\n", "expires": "30 days"}, {"name": "phone", "expires": 2592000}),
-    (NewMesh, {"name": "Paris"}, {"name": "paris"}),
-    (NewMesh, {"name": "Zürich"}, {"name": "xn--zrich-kva"}),
-    (Alias, {"alias": "\n"}, {"alias": ""}),
-    (Evicting, {"node": "tokyo\n"}, {"node": "tokyo"}),
-    (Joining, {"token": '"smeg1.AAAA"\n'}, {"token": "smeg1.AAAA"}),
+SERVICE = "PUT /meshes/paris/services/https"
+INVITE = "POST /meshes/paris/invites"
+NEW_MESH = "POST /meshes"
+SAME: list[tuple[str, dict[str, Any], dict[str, Any]]] = [
+    (SERVICE, {"port": "443"}, {"port": 443}),
+    (SERVICE, {"port": "0443\n"}, {"port": 443}),
+    (SERVICE, {"port": 443.0}, {"port": 443}),
+    (INVITE, {"uses": "2", "exit": "true"}, {"uses": 2, "exit": True}),
+    (INVITE, {"expires": "24h"}, {"expires": 86400}),
+    (INVITE, {"expires": "1h30m"}, {"expires": 5400}),
+    (INVITE, {"expires": "30 days"}, {"expires": 2592000}),
+    (INVITE, {"role": "Client "}, {"role": "client"}),
+    (INVITE, {"expires": "600"}, {"expires": 600}),
+    (INVITE, {"prefixes": ["2001:DB8::/32 "]}, {"prefixes": ["2001:db8::/32"]}),
+    (NEW_MESH, {"name": "Paris\n"}, {"name": "paris"}),
+    (NEW_MESH, {"name": "Zürich"}, {"name": "xn--zrich-kva"}),
+    ("PUT /meshes/paris/alias", {"alias": "\n"}, {"alias": ""}),
+    ("POST /meshes/paris/evictions", {"node": "tokyo\n"}, {"node": "tokyo"}),
+    ("POST /meshes/join", {"token": '"smeg1.AAAA"\n'}, {"token": "smeg1.AAAA"}),
 ]
-REFUSED: list[tuple[type[BaseModel], dict[str, Any], str]] = [
-    (ServiceHere, {"port": "https"}, "'https' is not a whole number"),
-    (ServiceHere, {"port": "70000"}, "less than or equal to 65535"),
-    (ServiceHere, {"port": True}, "valid integer"),
-    (Inviting, {"expires": "1:30"}, "write 1m30s or 1h30m"),
-    (Inviting, {"exit": 1}, "valid boolean"),
-    (Inviting, {"prefixes": ["2001:db8::"]}, "has no length"),
-    (Granting, {"node": "web", "tags": ["tag:server"]}, "did you mean server?"),
-    (NewMesh, {"name": "my büro"}, "did you mean my-büro?"),
-    (NewMesh, {"name": "paris", "more": 1}, "not permitted"),
+REFUSED: list[tuple[str, dict[str, Any] | None, str]] = [
+    (SERVICE, {"port": "https"}, "port: 'https' is not a whole number"),
+    (SERVICE, {"port": "70000"}, "port: '70000' is more than 65535"),
+    (SERVICE, {"port": True}, "port: True should be a valid integer"),
+    (SERVICE, {}, "port is missing"),
+    (INVITE, {"expires": "1:30"}, "expires: '1:30' *write 1m30s or 1h30m"),
+    (INVITE, {"exit": 1}, "exit: 1 should be a valid boolean"),
+    (INVITE, {"prefixes": ["2001:db8::"]}, "prefixes: is '2001:db8::', which has no length"),
+    ("PUT /meshes/paris/rules", {"text": "", "confirm_within": "25h"}, "confirm_within: '25h' is more than 1d"),
+    ("DELETE /exits/used?for=2d", None, "for: '2d' is more than 1d"),
+    ("GET /status?mash=paris", None, "'mash' is not known"),
+    (
+        "POST /meshes/paris/grants",
+        {"node": "web", "tags": ["tag:server"]},
+        "tags: is 'tag:server' *did you mean server",
+    ),
+    (NEW_MESH, {"name": "my büro"}, "name: is 'my büro' *did you mean my-büro"),
+    (NEW_MESH, {"name": "paris", "more": 1}, "'more' is not known"),
 ]
 
 
-@pytest.mark.parametrize(("model", "written", "meant"), SAME)
+@pytest.fixture(scope="module")
+def daemon(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CannedDaemon]:
+    with canned_daemon(tmp_path_factory.mktemp("notations") / "run" / "control.sock") as daemon:
+        yield daemon
+
+
+@pytest.fixture(scope="module")
+def api(daemon: CannedDaemon) -> Iterator[Service]:
+    with api_service(daemon.path) as service:
+        yield service
+
+
+def send(api: Service, operation: str, body: dict[str, Any] | None) -> tuple[int, Any]:
+    method, path = operation.split()
+    return api.ask(method, f"/api/v2{path}", body)
+
+
+@pytest.mark.parametrize(("operation", "written", "meant"), SAME)
 def test_a_request_means_what_its_clean_form_means(
-    model: type[BaseModel], written: dict[str, Any], meant: dict[str, Any]
+    api: Service, daemon: CannedDaemon, operation: str, written: dict[str, Any], meant: dict[str, Any]
 ) -> None:
-    assert model.model_validate(written) == model.model_validate(meant)
+    daemon.asked.clear()
+    for body in (written, meant):
+        send(api, operation, body)
+    first, second = daemon.asked
+    assert first == second
 
 
-@pytest.mark.parametrize(("model", "written", "message"), REFUSED)
+@pytest.mark.parametrize(("operation", "written", "message"), REFUSED)
 def test_a_request_that_is_not_clear_is_refused_with_the_cause(
-    model: type[BaseModel], written: dict[str, Any], message: str
+    api: Service, operation: str, written: dict[str, Any] | None, message: str
 ) -> None:
-    with pytest.raises(ValidationError, match=message.replace("?", r"\?")):
-        model.model_validate(written)
+    status, answer = send(api, operation, written)
+    assert status == 422
+    assert fnmatchcase(answer["error"]["message"], f"{message}*"), answer

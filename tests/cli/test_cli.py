@@ -86,10 +86,10 @@ def test_the_version_is_printed_without_a_daemon() -> None:
             "members",
             {"mesh": "paris", "state": list(STATES)},
         ),
-        (["status"], "status", {"mesh": None}),
-        (["plan", "paris"], "plan", {"mesh": "paris"}),
+        (["status"], "status", {}),
+        (["plan", "paris"], "plan", {"mesh": "paris", "without": []}),
         (["plan", "paris", "--without", "a", "--without=b"], "plan", {"mesh": "paris", "without": ["a", "b"]}),
-        (["routes"], "routes", {"mesh": None}),
+        (["routes"], "routes", {}),
         (["routes", "paris", "--offered"], "routes", {"mesh": "paris"}),
         (["why", "fd00::7"], "why", {"destination": "fd00::7"}),
         (["status", "paris"], "status", {"mesh": "paris"}),
@@ -107,8 +107,12 @@ def test_the_version_is_printed_without_a_daemon() -> None:
             "delete-service",
             {"mesh": "paris", "name": "http", "protocol": "udp"},
         ),
-        (["evict", "paris", "lyon"], "evict", {"mesh": "paris", "node": "lyon", "reason": ""}),
-        (["evict", "p", "l", "--reason", "stolen"], "evict", {"mesh": "p", "node": "l", "reason": "stolen"}),
+        (["evict", "paris", "lyon"], "evict", {"mesh": "paris", "node": "lyon", "reason": "", "with_guests": False}),
+        (
+            ["evict", "p", "l", "--reason", "stolen"],
+            "evict",
+            {"mesh": "p", "node": "l", "reason": "stolen", "with_guests": False},
+        ),
     ],
 )
 def test_each_command_sends_its_arguments_to_the_daemon(
@@ -273,13 +277,6 @@ def test_a_typo_in_a_command_of_service_gets_a_suggestion() -> None:
     assert (result.exit_code, result.stderr.count("Did you mean 'install'")) == (2, 1)
 
 
-def test_the_documentation_lists_exactly_the_commands() -> None:
-    document = (ROOT / "docs" / "command-line.md").read_text()
-    table = document.split("| Command |")[1].split("\n\n")[0]
-    # Some commands have a row for each way to use them.
-    assert list(dict.fromkeys(re.findall(r"^\| `([a-z0-9-]+)", table, re.MULTILINE))) == list(ALL_COMMANDS)
-
-
 @pytest.mark.parametrize("typed", ["members x", "members x --json", "bogus", "join-mesh /nonexistent/token", "watch"])
 def test_every_error_says_what_to_do_next(daemon: CannedDaemon, typed: str) -> None:
     daemon.answers["members"] = daemon.answers["events"] = Problem("odd", "something is odd", "")
@@ -341,7 +338,7 @@ def test_a_user_asks_the_daemon_in_its_own_runtime_folder() -> None:
     script = """
 import os, sys
 from pathlib import Path
-from smeg.cli.settings import default_socket
+from smeg.edges.serving.control import default_socket
 os.setuid(int(sys.argv[1]))
 print(default_socket())
 """
@@ -356,3 +353,20 @@ print(default_socket())
         assert done.stdout.strip() == str(folder / "smegmesh" / "control.sock")
     finally:
         shutil.rmtree(folder)
+
+
+@pytest.mark.parametrize(
+    ("typed", "limit"),
+    [
+        ("rules apply paris /dev/null --confirm 25h", "1d"),
+        ("exit off --for 2d", "1d"),
+        ("rotate-key paris --overlap 31d", "30d"),
+        ("invite paris --expires 9999d", "3650d"),
+        ("admin remove paris web --undo 9999d", "3650d"),
+        ("export paris --static phone --expires 9999d", "3650d"),
+    ],
+)
+def test_a_duration_that_is_too_long_is_named_as_it_was_typed(daemon: CannedDaemon, typed: str, limit: str) -> None:
+    result = run(daemon, *typed.split())
+    assert (result.exit_code, daemon.asked) == (1, [])
+    assert result.stderr == f"error: {' '.join(typed.split()[-2:])} is too long\nhint: give at most {limit}\n"

@@ -28,13 +28,14 @@ def test_an_exit_is_found_by_any_spelling_of_its_name(daemon: CannedDaemon, type
 @pytest.mark.parametrize(("typed", "name"), [("Home", "home"), ("zürich", "xn--zrich-kva")])
 def test_up_finds_its_mesh_again(daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch, typed: str, name: str) -> None:
     # These two would depend on the services and the addresses of the host that runs the test.
-    monkeypatch.setattr(up, "ensure_running", lambda settings: {"started": False, "at_boot": True})
+    monkeypatch.setattr(up, "ensure_running", lambda settings: {"started": False, "at_boot": True, "changed": False})
     monkeypatch.setattr(up, "local_addresses", lambda: [])
     mesh = {"name": name, "id": "p" * 32, "state": "active"}
     daemon.answers = {"status": STATUS, "list-meshes": {"meshes": [mesh]}, "members": {"members": []}}
     done = run(daemon, "up", "--mesh", typed, "--json")
     assert done.exit_code == 0, done.stderr
     assert orjson.loads(done.stdout)["already"]
+    assert not orjson.loads(done.stdout)["changed"]
 
 
 def test_up_does_not_rewrite_a_name_that_only_differs_in_spelling(

@@ -13,8 +13,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg.cli.old_names import ARGUMENTS, GONE, modernised
-from smeg.cli.queries import search
 from smeg.errors import LocalError, Problem
+from smeg.steps.queries import search
 from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import ALL_COMMANDS, run
 

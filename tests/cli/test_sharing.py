@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from smeg.cli import sharing
 from smeg.cli.network_parameters import mesh_range
 from smeg.errors import Problem
+from smeg.steps import sharing
 from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import run
 
@@ -39,7 +39,9 @@ def test_a_network_is_shared_under_the_name_of_the_node(daemon: CannedDaemon, wr
     answer(daemon, True, row("a", "paris"))
     result = run(daemon, "share", written)
     assert result.exit_code == 0
-    assert asked(daemon, "share") == [{"network": OFFICE, "site": "paris", "translated": True, "range": ""}]
+    assert asked(daemon, "share") == [
+        {"network": OFFICE, "site": "paris", "translated": True, "range": "", "both_ways": False}
+    ]
     assert "10.9.130.0/24" in result.stderr
     assert f"smeg-cli unshare {OFFICE}" in result.stderr
 
@@ -195,6 +197,12 @@ def test_a_phone_gets_routes_to_what_is_shared_outside_the_network_of_the_mesh(d
     ]
     daemon.answers["shares"] = {"shares": [dict(zip(("network", "range", "mesh"), row, strict=True)) for row in shared]}
     daemon.answers["plan"] = {"mesh": {"name": "home"}, "ipv4": "10.7.0.0/16"}
-    daemon.answers["add-static"] = {"prefix": "fd07::/64", "endpoints": ["198.51.100.1:51820"]}
+    daemon.answers["add-static"] = {
+        "name": "phone",
+        "address": "fd07::1",
+        "expires": 1,
+        "prefix": "fd07::/64",
+        "endpoints": ["198.51.100.1:51820"],
+    }
     file = run(daemon, "export", "home", "--static", "phone").stdout
     assert "AllowedIPs = fd07::/64, 10.7.0.0/16, 172.21.0.0/16, 172.29.0.0/16\n" in file

@@ -6,8 +6,8 @@ import os
 
 import pytest
 
-from smeg.cli.doctor import active_firewall
 from smeg.cli.sudo import with_sudo_in_text
+from smeg.steps.doctor import active_firewall
 
 ROOT, USER = 0, 1000
 FIREWALL = "open it with `ufw allow 51800/tcp && ufw allow 51820/udp`"

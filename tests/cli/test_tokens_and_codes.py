@@ -23,7 +23,7 @@ def test_an_invitation_is_by_default_for_one_peer_and_one_day(daemon: CannedDaem
     daemon.answers["invite"] = {"token": TOKEN}
     assert run(daemon, "invite", "paris").exit_code == 0
     arguments = {"mesh": "paris", "uses": 1, "expires": 86400, "role": "peer", "prefixes": [], "exit": False}
-    assert daemon.last() == arguments
+    assert daemon.last() == {**arguments, "tags": []}
 
 
 def test_an_invitation_has_every_limit_that_was_typed(daemon: CannedDaemon) -> None:
@@ -32,14 +32,14 @@ def test_an_invitation_has_every_limit_that_was_typed(daemon: CannedDaemon) -> N
     assert run(daemon, "invite", "paris", *limits, "--prefix", "fd01::/16", "--prefix", "2001:DB8::/32").exit_code == 0
     prefixes = ["fd01::/16", "2001:db8::/32"]
     arguments = {"mesh": "paris", "uses": 3, "expires": 600, "role": "client", "prefixes": prefixes, "exit": True}
-    assert daemon.last() == arguments
+    assert daemon.last() == {**arguments, "tags": []}
 
 
 def test_the_token_is_alone_on_standard_output(daemon: CannedDaemon) -> None:
     daemon.answers["invite"] = {"token": TOKEN}
     result = run(daemon, "invite", "paris")
     assert (result.stdout, result.stderr) == (f"{TOKEN}\n", "")
-    assert orjson.loads(run(daemon, "invite", "paris", "--json").stdout) == {"token": TOKEN}
+    assert orjson.loads(run(daemon, "invite", "paris", "--json").stdout) == {"token": TOKEN, "changed": True}
     assert run(daemon, "invite", "paris", "--output", "-").stdout == f"{TOKEN}\n"
 
 
@@ -52,7 +52,7 @@ def test_the_token_goes_to_a_private_file_and_nowhere_else(daemon: CannedDaemon,
     assert result.stdout == ""
     assert TOKEN not in result.stderr
     result = run(daemon, "invite", "paris", "--output", str(tmp_path / "other"), "--json")
-    assert orjson.loads(result.stdout) == {"file": str(tmp_path / "other")}
+    assert orjson.loads(result.stdout) == {"file": str(tmp_path / "other"), "changed": True}
 
 
 def test_a_file_that_exists_gets_no_token_and_no_invitation_is_wasted(daemon: CannedDaemon, tmp_path: Path) -> None:
@@ -126,7 +126,7 @@ def test_a_token_file_that_is_not_there_is_named(daemon: CannedDaemon, tmp_path:
 
 def test_a_code_is_not_used_up_where_no_daemon_can_take_its_token(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     used: list[object] = []
-    monkeypatch.setattr("smeg.cli.joining.fetch_token", used.append)
+    monkeypatch.setattr("smeg.steps.joining.fetch_token", used.append)
     for command in ("join-mesh", "up"):
         result = CliRunner().invoke(main, ["--socket", str(path), command, "7-amber-fox@192.0.2.1"])
         assert (result.exit_code, used) == (1, [])

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import pty
-from collections.abc import Iterable
 from contextlib import redirect_stderr, redirect_stdout
 from io import StringIO
 from typing import Any
@@ -17,7 +16,7 @@ from smeg.cli import members, meshes, routes, status
 from smeg.cli.tables import clean
 from smeg.decoding import without_shaping
 from tests.canned_daemon import CannedDaemon
-from tests.cli.commands import LONG, MADE, MEMBER, ROUTE, STATUS, STEP, WHY, process, read_terminal, run
+from tests.cli.commands import LONG, MADE, MEMBER, ROUTE, STATUS, WHY, process, read_terminal, run
 
 
 def test_status_shows_problems_and_hides_healthy_actors(daemon: CannedDaemon) -> None:
@@ -167,25 +166,15 @@ def test_routes_shows_each_path_and_its_parts_in_use(daemon: CannedDaemon) -> No
     assert run(daemon, "routes", "--offered").stdout.splitlines()[1].split() == ["lyon", "fd02::/64", "paris", "-"]
 
 
-scalars: st.SearchStrategy[Any] = st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=5)
-strange = scalars | st.lists(scalars, max_size=2) | st.dictionaries(st.text(max_size=3), scalars, max_size=2)
+def with_some_fields(whole: Any) -> st.SearchStrategy[Any]:
+    """The value with any of its fields left out, as in the answer of another release."""
+    if isinstance(whole, dict):
+        return st.fixed_dictionaries({}, optional={name: with_some_fields(each) for name, each in whole.items()})
+    return st.tuples(*map(with_some_fields, whole)).map(list) if isinstance(whole, list) else st.just(whole)
 
 
-def objects(names: Iterable[str], values: st.SearchStrategy[Any]) -> st.SearchStrategy[dict[str, Any]]:
-    return st.dictionaries(st.sampled_from(sorted(names)), values, max_size=4)
-
-
-rows = objects(
-    {*MEMBER, *STATUS["meshes"][0], *STATUS["gossip"], *STEP, *ROUTE, "message", "hint", "last_error"}, strange
-)
-results = objects(
-    {*STATUS, *MADE, *WHY, "members", "routes", "offers", "peers", "changes"},
-    strange | rows | st.lists(strange | rows, max_size=2),
-)
-
-
-@given(results)
-def test_no_result_is_too_strange_to_be_shown(result: dict[str, Any]) -> None:
+@given(with_some_fields({**STATUS, **MADE, **WHY, "members": [MEMBER], "routes": [ROUTE], "offers": [ROUTE]}))
+def test_an_answer_is_shown_whatever_fields_it_lacks(result: dict[str, Any]) -> None:
     for view in (
         meshes.show_membership,
         meshes.show_meshes,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.cli.withheld_exits import refuse_withheld
+from smeg.steps.exits import refuse_withheld
 from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import run
 

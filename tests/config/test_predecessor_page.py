@@ -6,9 +6,9 @@ import re
 from pathlib import Path
 
 from smeg.cli.old_names import ARGUMENTS, COMMANDS, GONE
-from smeg.cli.queries import OLD_FIELDS
 from smeg.config.keys import NO_LONGER_USED
 from smeg.config.predecessor import RENAMED
+from smeg.steps.queries import OLD_FIELDS
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "predecessor.md").read_text()

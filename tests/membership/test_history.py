@@ -92,7 +92,7 @@ def test_the_history_is_verified_without_a_daemon(
 ) -> None:
     answer, _ = history
     read = verify_history(write(tmp_path / "all", answer, answer["documents"]), answer["mesh"][:8])
-    assert read == {**{name: value for name, value in answer.items() if name != "documents"}, "invalid": 0}
+    assert read == ({**answer, "documents": []}, 0)
     with pytest.raises(LocalError, match="is about the mesh"):
         verify_history(tmp_path / "all", "another")
     (tmp_path / "none").write_text('{"smegmesh": "root key"}')
@@ -110,12 +110,12 @@ def test_nothing_that_an_admin_has_listed_can_be_left_out_or_changed_unnoticed(
     leave = next(text for text in removes if b'"action":"leave"' in from_base64(text))
     for left_out in (evict, leave):
         less = write(tmp_path / "less", answer, [text for text in documents if text != left_out])
-        assert verify_history(less, None)["missing"] == 1
+        assert verify_history(less, None)[0]["missing"] == 1
     forged = base64(from_base64(evict).replace(b"stolen", b"broken"))
-    found = verify_history(
+    found, invalid = verify_history(
         write(tmp_path / "forged", answer, [forged if each == evict else each for each in documents]), None
     )
-    assert (found["missing"], found["invalid"]) == (1, 1)
+    assert (found["missing"], invalid) == (1, 1)
 
 
 def test_tags_have_one_spelling_and_their_changes_are_listed(tmp_path: Path) -> None:
@@ -130,7 +130,7 @@ def test_tags_have_one_spelling_and_their_changes_are_listed(tmp_path: Path) -> 
     assert [each for name, each in details if name == "host2"] == ["tags: server, xn--bro-hoa", "tags: server"]
     assert ("", "tags: guest") in details
     assert any(row["detail"].endswith(", 192.168.1.0/24") for row in answer["entries"])
-    assert verify_history(write(tmp_path / "all", answer, answer["documents"]), None)["entries"] == answer["entries"]
+    assert verify_history(write(tmp_path / "all", answer, answer["documents"]), None)[0]["entries"] == answer["entries"]
 
 
 @pytest.mark.parametrize("reason", ["two\nlines", "\U000e0080", "long" * 2000], ids=["newline", "unassigned", "long"])

@@ -19,10 +19,11 @@ import time
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import zmq
 
+from smeg.commands.declaration import Call, R
 from smeg.edges.serving.control_group import (
     VIEWERS,
     close_to_groups,
@@ -36,6 +37,7 @@ from smeg.edges.serving.control_group import (
     open_to_group,
 )
 from smeg.errors import LocalError, Problem, RemoteError
+from smeg.folders import control_socket, default_folders
 from smeg.requests import (
     MAX_REPLY,
     MAX_REQUEST,
@@ -250,6 +252,20 @@ def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float)
     if isinstance(answer, Problem):
         raise LocalError(answer.code, answer.message, answer.hint)
     return answer
+
+
+def send(path: Path, request: Call[R], timeout: float) -> R:
+    """The same as `call`, with the types of a declared command."""
+    return cast("R", call(path, request.name, request.arguments, timeout))
+
+
+def default_socket() -> Path:
+    """The socket of this user's daemon, or of root's daemon if only that exists."""
+    if (named := os.environ.get("SMEG_RUNTIME_DIR", "")).startswith("/"):
+        return control_socket(Path(named))
+    own = control_socket(default_folders(os.geteuid() == 0, os.environ)[1])
+    of_root = control_socket(default_folders(True, {})[1])
+    return of_root if not own.exists() and of_root.parent.exists() else own
 
 
 def _milliseconds(left: float) -> int:

@@ -215,3 +215,11 @@ def _read_access_list(path: Path) -> list[_Entry]:
 def _write_access_list(path: Path, entries: list[_Entry]) -> None:
     ordered = sorted(entries, key=lambda entry: (entry.tag, entry.id))
     os.setxattr(path, _ACCESS_LIST, _HEADER + b"".join(_ENTRY.pack(*entry) for entry in ordered))
+
+
+def is_listed(user: str, group: str) -> bool:
+    """Whether a group exists, and names this user as a member."""
+    try:
+        return user in grp.getgrnam(group).gr_mem
+    except KeyError:
+        return False

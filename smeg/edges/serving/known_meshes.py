@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from smeg.edges.serving.control import call
+from smeg.commands.meshes import LIST_MESHES
+from smeg.edges.serving.control import send
 from smeg.errors import SmegError
 
 TIMEOUT = 1.0
@@ -14,7 +15,7 @@ TIMEOUT = 1.0
 def known_meshes(socket: Path) -> dict[str, str] | None:
     """The names of the meshes by id. None if no daemon answers on its control socket."""
     try:
-        rows = call(socket, "list-meshes", {}, TIMEOUT).get("meshes") or ()
+        rows = send(socket, LIST_MESHES({}), TIMEOUT)["meshes"]
     except SmegError:
         return None
-    return {str(row.get("id")): str(row.get("name")) for row in rows}
+    return {row["id"]: row["name"] for row in rows}

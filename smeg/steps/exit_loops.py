@@ -6,16 +6,16 @@ The routing table never makes such a loop, but one of the exits would be left wi
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Iterable
 
+from smeg.commands.exits import ExitList, ExitRow, WithheldExit
 from smeg.errors import LocalError
 
 
-def refuse_loop(known: Mapping[str, Any], own: str, used: Iterable[str], hint: str) -> None:
+def refuse_loop(known: ExitList, own: str, used: Iterable[str], hint: str) -> None:
     """Raises `LocalError` if one of the exits with the ids in `used` passes its traffic on to the node `own`, perhaps
     through others. `known` is the daemon's answer to `exits`."""
-    rows = [*known["exits"], *known.get("withheld", ())]
+    rows: list[ExitRow | WithheldExit] = [*known["exits"], *known.get("withheld", ())]
     names = {row["node"]: row["name"] for row in rows}
     paths = deque([node] for node in dict.fromkeys(used) if node != own)
     seen = {path[0] for path in paths}

@@ -1,0 +1,86 @@
+"""Makes operations of the API from types: for each command that has `http`, and for functions with `@operation`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from inspect import Parameter, Signature, getdoc
+from typing import Annotated, Any, get_type_hints
+
+from fastapi import APIRouter, Path, Query, Response
+
+from smeg.api.daemon import Daemon, DaemonParam
+from smeg.api.notations import request_type
+from smeg.api.responses import json
+from smeg.api.schemas import answer_model, body_model, described
+from smeg.commands.catalogue import COMMANDS
+from smeg.commands.checking import fields_of
+from smeg.commands.declaration import A, Command, Http, R
+
+Function = Callable[[Daemon, A], R]
+
+
+def declared_operations() -> APIRouter:
+    """The operations that send one command, and return its answer."""
+    router = APIRouter()
+    for command in COMMANDS:
+        if command.http is not None:
+            name = command.name.replace("-", "_")
+            _add(router, command.http, name, command.summary, command.arguments, command.answer, _sending(command))
+    return router
+
+
+def _sending(command: Command[A, R]) -> Function[A, R]:
+    return lambda daemon, arguments: daemon.ask(command(arguments))
+
+
+def operation(router: APIRouter, http: Http) -> Callable[[Function[A, R]], Function[A, R]]:
+    """Makes an operation of a function, from its name, its docstring, and the types of `arguments` and its result."""
+
+    def add(function: Function[A, R]) -> Function[A, R]:
+        hints = get_type_hints(function)
+        _add(router, http, function.__name__, getdoc(function) or "", hints["arguments"], hints["return"], function)
+        return function
+
+    return add
+
+
+def _add(
+    router: APIRouter, http: Http, name: str, summary: str, arguments: type, answer: type, function: Function[Any, Any]
+) -> None:
+    def endpoint(daemon: Daemon, body: Any = None, **parameters: object) -> Response:
+        given = {name.removesuffix("_"): value for name, value in parameters.items() if value is not None}
+        if body is not None:
+            given |= body.model_dump(exclude_none=True)
+        return json(function(daemon, given), http.status)
+
+    # FastAPI takes the inputs of an operation from its signature.
+    endpoint.__signature__ = Signature(list(_parameters(http, arguments)))  # type: ignore[attr-defined]
+    router.add_api_route(
+        http.path,
+        endpoint,
+        methods=[http.method],
+        name=http.name or name,
+        description=summary,
+        status_code=http.status,
+        response_model=answer_model(answer),
+    )
+
+
+def _parameters(http: Http, arguments: type) -> Iterator[Parameter]:
+    def parameter(name: str, annotation: Any, is_required: bool = True) -> Parameter:
+        default = Parameter.empty if is_required else None
+        return Parameter(name, Parameter.KEYWORD_ONLY, annotation=annotation, default=default)
+
+    yield parameter("daemon", DaemonParam)
+    in_body = []
+    for name, field in fields_of(arguments).items():
+        if f"{{{name}}}" in http.path:
+            yield parameter(name, Annotated[request_type(field.type), Path(**described(arguments, name))])
+        elif http.method in ("GET", "DELETE") or name in http.query:
+            # The name may be a keyword of Python, such as `for`.
+            query = Query(alias=name, **described(arguments, name))
+            yield parameter(f"{name}_", Annotated[request_type(field.type), query], field.is_required)
+        else:
+            in_body.append(name)
+    if in_body:
+        yield parameter("body", body_model(arguments, in_body))

@@ -1,0 +1,89 @@
+"""Turns the `TypedDict`s of arguments and answers into the models from which FastAPI checks requests and describes the
+API. The docstring of a field becomes its description."""
+
+from __future__ import annotations
+
+import ast
+import sys
+from collections.abc import Collection
+from functools import cache, reduce
+from inspect import getsource
+from itertools import pairwise
+from operator import or_
+from types import GenericAlias, UnionType
+from typing import Annotated, Any, Literal, Union, get_args, get_origin, is_typeddict
+
+from pydantic import BaseModel, ConfigDict, Field, create_model
+
+from smeg.api.notations import request_type
+from smeg.commands.checking import fields_of, value_of
+
+
+class Body(BaseModel):
+    """A request with an unknown field is rejected."""
+
+    model_config = ConfigDict(extra="forbid", strict=True)
+
+
+def body_model(typed: type, names: Collection[str]) -> type[BaseModel]:
+    """The model of a body with these fields of `typed`."""
+    fields = {name: (request_type(field.type), _field(typed, name)) for name, field in fields_of(typed).items()}
+    chosen: dict[str, Any] = {name: fields[name] for name in names}
+    return create_model(f"{typed.__name__}Body", __base__=Body, **chosen)
+
+
+@cache
+def answer_model(typed: type) -> type[BaseModel]:
+    """The model of an answer. It only describes it: a response is the daemon's own answer."""
+    fields: dict[str, Any] = {
+        name: (_answer_type(each.type), _field(typed, name)) for name, each in fields_of(typed).items()
+    }
+    return create_model(typed.__name__, **fields)
+
+
+def _answer_type(hint: Any) -> Any:
+    origin, inner = get_origin(hint), get_args(hint)
+    if is_typeddict(hint):
+        return answer_model(hint)
+    if origin in (Union, UnionType):
+        return reduce(or_, map(_answer_type, inner))
+    if origin in (None, Literal, Annotated):
+        return hint
+    return GenericAlias(origin, tuple(map(_answer_type, inner)))
+
+
+def _field(typed: type, name: str) -> Any:
+    optional: dict[str, Any] = {} if fields_of(typed)[name].is_required else {"default_factory": lambda: None}
+    return Field(**described(typed, name), **optional)
+
+
+def described(typed: type, name: str) -> dict[str, Any]:
+    """The description and the example of a field, as keywords for pydantic and FastAPI."""
+    value, text = value_of(fields_of(typed)[name].type), _docstrings(typed).get(name, "")
+    if value.notation == "duration":
+        text += " In seconds, or a duration like `24h`."
+    return {"description": text.strip() or None, "examples": None if value.example is None else [value.example]}
+
+
+@cache
+def _docstrings(typed: type) -> dict[str, str]:
+    """The docstrings of the fields, by name. A `TypedDict` does not know its bases, so the source has to tell."""
+    definition = _classes(typed.__module__).get(typed.__name__)
+    if definition is None:
+        return {}
+    found: dict[str, str] = {}
+    for base in definition.bases:
+        if is_typeddict(inherited := getattr(sys.modules[typed.__module__], ast.unparse(base))):
+            found |= _docstrings(inherited)
+    for pair in pairwise(definition.body):
+        match pair:
+            case ast.AnnAssign(target=ast.Name(name)), ast.Expr(ast.Constant(str(text))):
+                found[name] = " ".join(text.split())
+    return found
+
+
+@cache
+def _classes(module: str) -> dict[str, ast.ClassDef]:
+    return {
+        each.name: each for each in ast.parse(getsource(sys.modules[module])).body if isinstance(each, ast.ClassDef)
+    }

@@ -1,0 +1,89 @@
+"""Finds, reads and checks a configuration file."""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import NotRequired, TypedDict
+
+from smeg.config.configuration import Config, defaults, parse
+from smeg.config.keys import KEYS
+from smeg.config.predecessor import is_predecessor_file, translate
+from smeg.config.remarks import remarks
+from smeg.config.variables import with_variables
+from smeg.config.writing import value_text
+from smeg.dns_labels import readable
+from smeg.edges.disk.volumes import state_folder
+from smeg.edges.system.user_files import read_text
+from smeg.errors import LocalError
+from smeg.folders import config_files
+
+
+class TranslatedRow(TypedDict):
+    line: int
+    key: str
+    value: str
+    now: str
+    why: str
+
+
+class CheckedConfiguration(TypedDict):
+    predecessor: bool
+    set: NotRequired[dict[str, str]]
+    """The settings that differ from the defaults."""
+    notes: list[str]
+    keys: list[TranslatedRow]
+    """For a file of the predecessor: what became of each key."""
+    configuration: NotRequired[str]
+    """For a file of the predecessor: the new file."""
+
+
+def checked(text: str, name: str, meshes: Mapping[str, str] | None = None) -> CheckedConfiguration:
+    """The settings in a configuration, or the translation of each key if it is for the predecessor. Raises
+    `LocalError`.
+
+    `meshes` are the names of this node's meshes by id, if they are known.
+    """
+    try:
+        changed = _changed_settings(parse(text, name, default_config()))
+        return {"predecessor": False, "set": changed, "notes": remarks(text, name, meshes), "keys": []}
+    except LocalError:
+        if not is_predecessor_file(text):
+            raise
+    translation = translate(text)
+    keys = [TranslatedRow(line=k.line, key=k.key, value=k.value, now=k.now, why=k.why) for k in translation.keys]
+    return {"predecessor": True, "notes": [], "keys": keys, "configuration": translation.text}
+
+
+def default_config_file() -> Path:
+    """The configuration file of this user's smeg-node, or root's if only that exists."""
+    own = config_files(os.geteuid() == 0, os.environ)
+    return next(filter(os.path.exists, (*own, *config_files(True, {}))), own[0])
+
+
+def configured(file: Path | None) -> Config:
+    """The configuration in the environment and a file. By default this is the usual file, if it exists. Raises
+    `LocalError`."""
+    path = file or default_config_file()
+    text = "" if file is None and not os.path.exists(path) else read_text(str(path))
+    config = with_variables(parse(text, str(path), default_config()), os.environ)
+    return replace(config, state_dir=state_folder(config.state_dir))
+
+
+def default_config() -> Config:
+    """The default configuration on this host."""
+    return defaults(socket.gethostname(), os.geteuid() == 0, os.environ)
+
+
+def _changed_settings(parsed: Config) -> dict[str, str]:
+    """The settings that differ from the defaults."""
+    base = default_config()
+    keys = [key for key in KEYS if getattr(parsed, key.field) != getattr(base, key.field)]
+    changed = {key.name: readable(value_text(getattr(parsed, key.field))) for key in keys}
+    if parsed.meshes:
+        names = ", ".join(value_text(readable(mesh)) for mesh in parsed.meshes)
+        changed["meshes"] = f"[{names}]"
+    return changed

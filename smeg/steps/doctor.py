@@ -1,0 +1,156 @@
+"""Checks this host, its configuration and its daemon for problems that affect meshes.
+
+This file gathers the facts: from the host, from the daemon if one runs, and from members that test this host's ports.
+`smeg/answers/checkup.py` turns the facts into findings with advice.
+"""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
+from typing import TypedDict
+
+from smeg.answers.checkup import Finding, State, findings
+from smeg.answers.findings import DaemonFacts, Facts, MeshTest
+from smeg.answers.port_check import HOW_TO_PERSIST, commands_to_open, own_ports, ports_found_closed
+from smeg.commands.declaration import Ask
+from smeg.commands.members import MEMBERS
+from smeg.commands.meshes import TEST_PORTS
+from smeg.commands.node import STATUS
+from smeg.config.configuration import Config
+from smeg.config.keys import DEFAULT_GOSSIP_PORT
+from smeg.edges.system.commands import find_program
+from smeg.edges.system.firewall_advice import active_firewalls
+from smeg.edges.system.host_facts import facts as host_facts
+from smeg.edges.wireguard.programs import chosen
+from smeg.edges.wireguard.speed import slow_version
+from smeg.errors import LocalError, Problem, SmegError
+from smeg.steps.configuring import configured, default_config
+
+_MAX_MEMBER_PORTS = 16
+"""The most WireGuard ports of other members for which the firewall is checked."""
+_MAX_PARALLEL_TESTS = 8
+
+
+class CheckRow(TypedDict):
+    check: str
+    state: str
+    message: str
+    hint: str
+
+
+class Checkup(TypedDict):
+    healthy: bool
+    checks: list[CheckRow]
+
+
+def closed_ports(ask: Ask, code_port: int = 0) -> list[str]:
+    """Commands that open the active firewall for other members. Empty if its rules show that the ports are open.
+
+    `code_port` is the TCP port of a short code, if there is one. No member is asked to test the ports, because there
+    may be no other member yet.
+    """
+    config, _ = _configuration(None)
+    return commands_to_open(_with_firewalls(_gather_facts(ask, config, code_port), config), config)
+
+
+def active_firewall(commands: list[str]) -> tuple[str, str]:
+    """The name of the firewall that these commands change, and how to make the changes permanent if they are not."""
+    firewall_of = {"firewall-cmd": "firewalld", "nft": "nftables", "ip6tables": "iptables"}
+    programs = (command.partition(" ")[0].removesuffix("-legacy") for command in commands)
+    names = list(dict.fromkeys(firewall_of.get(program, program) for program in programs))
+    return " and ".join(names), "; ".join(HOW_TO_PERSIST[name] for name in names if name in HOW_TO_PERSIST)
+
+
+def checkup(ask: Ask, config_file: Path | None) -> Checkup:
+    """The results of all checks, and whether none of them found an error."""
+    config, errors = _configuration(config_file)
+    found = [Finding("config", State.WRONG, message, hint) for message, hint in errors]
+    facts = _gather_facts(ask, config)
+    facts = replace(facts, tests=_run_port_tests(ask, facts.daemon))
+    found += findings(_with_firewalls(facts, config), config)
+    healthy = not any(finding.state is State.WRONG for finding in found)
+    checks = [CheckRow(check=f.topic, state=f.state.value, message=f.message, hint=f.hint) for f in found]
+    return {"healthy": healthy, "checks": checks}
+
+
+def _gather_facts(ask: Ask, config: Config, code_port: int = 0) -> Facts:
+    daemon, error, endpoint_hosts = _daemon_facts(ask)
+    interfaces = [name for name, _ in daemon.tunnels] if daemon is not None else []
+    return replace(
+        host_facts(config, daemon, error, endpoint_hosts),
+        program=find_program(chosen(config.wireguard_program)),
+        slow_program=slow_version(config.wireguard_program, interfaces),
+        code_port=code_port,
+    )
+
+
+def _with_firewalls(facts: Facts, config: Config) -> Facts:
+    """Add what the active firewalls do with the ports of this host and of other members."""
+    daemon = facts.daemon
+    tunnels = [name for name, _ in daemon.tunnels] if daemon is not None else []
+    udp_ports = daemon.member_ports[:_MAX_MEMBER_PORTS] if daemon is not None else ()
+    others = [("tcp", DEFAULT_GOSSIP_PORT), *(("udp", port) for port in udp_ports or (config.wireguard_port,))]
+    firewalls, read_errors = active_firewalls(
+        own_ports(facts, config), ports_found_closed(facts, config), others, tunnels, facts.links
+    )
+    return replace(facts, firewalls=firewalls, firewall_errors=read_errors)
+
+
+def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshTest, ...]:
+    """Have members of each mesh send packets to this host. Takes five seconds if one of them does not answer."""
+
+    def test(tunnel: tuple[str, int]) -> MeshTest:
+        try:
+            answer = ask(TEST_PORTS({"mesh": meshes[tunnel[0]]}))
+        except SmegError:
+            # The daemon is still starting, or is of an older release.
+            return MeshTest(*tunnel)
+        return MeshTest(
+            *tunnel, tuple(answer.get("tests", [])), tuple(answer.get("silent", ())), tuple(answer.get("too_old", ()))
+        )
+
+    if daemon is None or not daemon.backends & {"kernel", "userspace"}:
+        # Without real interfaces, this host cannot receive the packets.
+        return ()
+    meshes = daemon.meshes
+    with ThreadPoolExecutor(_MAX_PARALLEL_TESTS) as pool:
+        return tuple(pool.map(test, daemon.tunnels))
+
+
+def _configuration(config_file: Path | None) -> tuple[Config, list[tuple[str, str]]]:
+    """The configuration. If it has an error, the defaults and the error."""
+    try:
+        return configured(config_file), []
+    except LocalError as error:
+        return default_config(), [(error.problem.message, error.problem.hint)]
+
+
+def _daemon_facts(ask: Ask) -> tuple[DaemonFacts | None, Problem | None, list[str]]:
+    """The daemon's description of itself, or the reason why there is none; and the hosts in the members' endpoints."""
+    try:
+        status = ask(STATUS({"mesh": None}))
+        meshes = status.get("meshes", [])
+        members = [row for mesh in meshes for row in ask(MEMBERS({"mesh": mesh.get("id", "")})).get("members", [])]
+    except SmegError as error:
+        return None, error.problem, []
+    dns = status.get("names")
+    dns_addresses, zones = (tuple(dns["served"]), dns.get("zones", [])) if dns else ((), [])
+    others = (row for row in members if not row.get("self"))
+    ports = {endpoint.rpartition(":")[2] for row in others for endpoint in row.get("endpoints", ())}
+    daemon = DaemonFacts(
+        version=str(status.get("version", "")),
+        gossip_port=status["gossip"]["port"] if "gossip" in status else 0,
+        problems=tuple((each["message"], each["hint"]) for each in status.get("problems", ())),
+        notes=tuple((each["message"], each["hint"]) for each in status.get("notes", ())),
+        backends=frozenset(str(mesh["backend"]) for mesh in meshes if mesh.get("backend")),
+        serves=dns_addresses,
+        tunnels=tuple((str(mesh.get("interface")), mesh.get("port") or 0) for mesh in meshes),
+        is_client=bool(meshes) and all(mesh.get("role") == "client" for mesh in meshes),
+        member_ports=tuple(sorted(int(port) for port in ports if port.isdecimal())),
+        zone=zones[0] if dns_addresses and zones else "",
+        meshes={str(mesh.get("interface")): str(mesh.get("id", "")) for mesh in meshes},
+    )
+    hosts = (endpoint.rpartition(":")[0] for row in members for endpoint in row.get("endpoints", ()))
+    return daemon, None, [host for host in hosts if host and not host.startswith("[")]

@@ -1,0 +1,157 @@
+"""Uses, pauses or offers an exit, with the checks and the grant that this needs."""
+
+from __future__ import annotations
+
+from smeg.commands.declaration import Ask
+from smeg.commands.exits import (
+    EXIT_CHECK,
+    EXIT_OFFER,
+    EXIT_PAUSE,
+    EXIT_USE,
+    EXITS,
+    Advertiser,
+    ExitList,
+    ExitRow,
+    ExitTest,
+)
+from smeg.commands.node import STATUS
+from smeg.commands.values import ID_SHOWN, Changed, ProblemRow, problem_row
+from smeg.dns_labels import label_or_text
+from smeg.errors import LocalError, Problem
+from smeg.steps.exit_loops import refuse_loop
+from smeg.steps.granting import try_grant
+from smeg.steps.polling import poll_for
+
+CHECK_FOR = 20.0
+"""Seconds that `exit use` waits for the exit to answer."""
+_NOT_IN_TIME = Problem("exit-no-answer", "the test of the exit did not end in time", "allow more time with --timeout")
+
+
+class UsedExits(Changed):
+    exits: list[str]
+    """Names."""
+    or_direct: bool
+    local_names: bool
+    works: bool | None
+    """Whether the exit has answered; null if that cannot be tested."""
+    problem: ProblemRow | None
+    """Why it does not work. The setting stays all the same."""
+    notes: list[ProblemRow]
+
+
+def use_exit(
+    ask: Ask, node: str | None, or_direct: bool, local_names: bool = False, seconds: float = CHECK_FOR
+) -> UsedExits:
+    """Use the exit `node`, or all exits, and wait so many `seconds` for that to work. Returns their names, and the
+    result of the test. Raises `LocalError`."""
+    known = ask(EXITS({}))
+    refuse_withheld(known, node)
+    chosen = _matching_exits(known["exits"], node)
+    ipv6_only = " and ".join(str(row["name"]) for row in chosen if not row.get("ipv4"))
+    if ipv6_only and not or_direct:
+        hint = "run `smeg-cli exit offer` there; or use --or-direct, and IPv4 leaves directly"
+        raise LocalError("exit-ipv6-only", f"{ipv6_only} would carry only IPv6", hint)
+    if local_names:
+        _refuse_older_daemon(known, "--local-names")
+    if known.get("offers"):
+        hint = "name an exit that does not lead back here, or run `smeg-cli exit offer --stop` first"
+        refuse_loop(known, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
+    only = chosen[0]["node"] if node else ""
+    saved = ask(EXIT_USE({"use": True, "node": only, "or_direct": or_direct, "local_names": local_names}))
+    test = _wait_until_it_works(ask, seconds)
+    return {
+        "exits": sorted({row["name"] for row in chosen}),
+        "or_direct": or_direct,
+        "local_names": local_names,
+        "works": test["works"],
+        "problem": test.get("problem"),
+        "notes": test.get("notes", []),
+        "changed": saved.get("changed", True),
+    }
+
+
+def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
+    """The last result of the daemon's test (`actors/exit_check.py`). Raises `LocalError`."""
+    result: ExitTest = {"works": None, "problem": None, "notes": []}
+    for _ in poll_for(seconds):
+        try:
+            result = ask(EXIT_CHECK({}))
+        except LocalError as error:
+            if error.problem.code == "unknown-command":
+                # The daemon is of release 3.
+                break
+            if error.problem.code != "timeout":
+                raise
+            result = {"works": False, "problem": problem_row(_NOT_IN_TIME), "notes": []}
+        if result["works"] is not False or result.get("lasting"):
+            break
+    return result
+
+
+def _refuse_older_daemon(known: ExitList, option: str) -> None:
+    """A daemon of release 3 would ignore the option. `known` is its answer to `exits`. Raises `LocalError`."""
+    if "paused_until" not in known:
+        message = f"the smeg-node that runs is too old for {option}"
+        raise LocalError("daemon-outdated", message, "run `smeg-cli service restart`")
+
+
+def _matching_exits(rows: list[ExitRow], node: str | None) -> list[ExitRow]:
+    """The rows of the exit that `node` names, or all rows if it is None. Raises `LocalError` if there is none."""
+    if not rows:
+        hint = "run `smeg-cli exit offer` on the machine that is to be the exit"
+        raise LocalError("no-exit", "no member offers to be an exit", hint)
+    if node is None:
+        return rows
+    label = label_or_text(node)
+    found = [row for row in rows if label == row["name"]] or [row for row in rows if row["node"].startswith(label)]
+    if len({row["node"] for row in found}) == 1:
+        return found
+    names = ", ".join(sorted({f"{row['name']} ({str(row['node'])[:ID_SHOWN]})" for row in rows}))
+    message = f"several exits are called {node}" if found else f"{node} is not an exit"
+    raise LocalError("no-exit", message, f"the exits are {names}")
+
+
+def pause_exit(ask: Ask, seconds: int) -> ExitList:
+    """Let traffic leave directly for so many seconds from now. Returns the answer to `exits`. Raises `LocalError`."""
+    known = ask(EXITS({}))
+    _refuse_older_daemon(known, "--for")
+    if not known["uses"] and not known["paused_until"]:
+        message = "this host uses no exit, so its traffic leaves directly already"
+        raise LocalError("no-exit-used", message, "to use one, run `smeg-cli exit use`")
+    ask(EXIT_PAUSE({"use": False, "for": seconds}))
+    return ask(EXITS({}))
+
+
+def offer_exit(ask: Ask) -> bool:
+    """Let this node be an exit in all meshes that allow it. Returns whether anything has changed. Raises `LocalError`
+    if none does, or if that would be a loop."""
+    known = ask(EXITS({}))
+    meshes = known["meshes"]
+    if not meshes:
+        raise LocalError("no-mesh", "this node is not in a mesh", "join one with `smeg-cli up CODE`")
+    node = str(ask(STATUS({}))["node"])
+    refuse_loop(known, node, known.get("uses_exits", ()), "run `smeg-cli exit off` here or on one of these first")
+    refused = [
+        mesh for mesh in meshes if not mesh["may_offer"] and not try_grant(ask, str(mesh["id"]), node, exit_=True)
+    ]
+    if len(refused) == len(meshes):
+        command = f"smeg-cli grant {refused[0]['name']} {node[:ID_SHOWN]} --exit"
+        hint = f"run `{command}` on an admin's machine, then run this again"
+        raise LocalError("exit-not-allowed", "this node may not be an exit yet", hint)
+    has_granted = any(not mesh["may_offer"] and mesh not in refused for mesh in meshes)
+    return ask(EXIT_OFFER({"offer": True})).get("changed", True) or has_granted
+
+
+def refuse_withheld(known: ExitList, node: str | None) -> None:
+    """Raises `LocalError` if `node` names only exits that have withdrawn, or if it is None and all have. `known` is the
+    daemon's answer to `exits`."""
+    label = label_or_text(node or "")
+
+    def is_named(row: Advertiser) -> bool:
+        return label == row["name"] or row["node"].startswith(label)
+
+    others = [row for row in known.get("withheld", ()) if is_named(row) and row["state"] != "self"]
+    if others and not any(map(is_named, known["exits"])):
+        name, reason = others[0]["name"], others[0]["reason"]
+        hint = f"run `smeg-cli status` on {name}, and this command again when that is fixed"
+        raise LocalError("no-exit", f"{name} does not offer its exit at the moment: {reason}", hint)

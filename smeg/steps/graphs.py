@@ -1,0 +1,96 @@
+"""Collects the graph of this node's meshes, and draws it."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from collections.abc import Sequence
+from typing import TypedDict
+
+from smeg.answers.graph import Graph, graph_of
+from smeg.answers.graph_text import dot, mermaid
+from smeg.commands.declaration import Ask
+from smeg.commands.members import MEMBERS
+from smeg.commands.meshes import LIST_MESHES
+from smeg.commands.routes import ROUTES
+from smeg.errors import LocalError
+
+TEXTS = ("dot", "mermaid")
+PICTURES = ("svg", "png")
+_GRAPHVIZ_TIMEOUT_SECONDS = 300.0
+_RADIAL_LAYOUT = ("-Ksfdp", "-Goverlap=prism", "-Gsplines=line")
+"""The options of Graphviz for large graphs. 3,000 nodes take five seconds."""
+MAX_LAYERED_NODES = 60
+"""The most nodes that are drawn in layers. More would form a long strip, so they get `_RADIAL_LAYOUT`."""
+
+GraphEdge = TypedDict("GraphEdge", {"from": str, "to": str, "kind": str, "label": str})
+
+
+class GraphNode(TypedDict):
+    key: str
+    kind: str
+    label: str
+    state: str
+    marks: list[str]
+
+
+class GraphFields(TypedDict):
+    nodes: list[GraphNode]
+    edges: list[GraphEdge]
+
+
+def fetch_graph(ask: Ask, meshes: Sequence[str]) -> Graph:
+    """The graph of some meshes, or of all. Raises `SmegError`."""
+    members = {}
+    references = []
+    known = ask(LIST_MESHES({})).get("meshes", [])
+    for name in meshes or [str(mesh.get("id", "")) for mesh in known]:
+        answer = ask(MEMBERS({"mesh": name}))
+        mesh = answer["mesh"]
+        references.append(mesh)
+        members[str(mesh.get("id", ""))] = answer.get("members", [])
+    names = {mesh.get("name") for mesh in references}
+    routes = ask(ROUTES({"mesh": None})).get("routes", [])
+    return graph_of(references, members, [row for row in routes if row.get("mesh") in names])
+
+
+def graph_fields(graph: Graph) -> GraphFields:
+    """The graph as values for JSON."""
+    nodes: list[GraphNode] = [
+        {"key": node.key, "kind": node.kind.value, "label": node.label, "state": node.state, "marks": list(node.marks)}
+        for node in graph.nodes.values()
+    ]
+    edges: list[GraphEdge] = [
+        {"from": edge.start, "to": edge.end, "kind": edge.kind.value, "label": edge.label}
+        for edge in graph.edges.values()
+    ]
+    return {"nodes": nodes, "edges": edges}
+
+
+def render(graph: Graph, kind: str) -> bytes:
+    """The graph in one of `TEXTS` or `PICTURES`. Raises `LocalError`."""
+    text = mermaid(graph) if kind == "mermaid" else dot(graph)
+    return text.encode() if kind in TEXTS else draw(text, kind, len(graph.nodes))
+
+
+def draw(text: str, kind: str, nodes: int) -> bytes:
+    """Draw DOT text with Graphviz. Raises `LocalError`: `no-graphviz`, `graphviz-failed`."""
+    program = shutil.which("dot")
+    if program is None:
+        hint = "install Graphviz (on Debian: `apt install graphviz`), or use --format dot or mermaid"
+        raise LocalError("no-graphviz", f"{kind.upper()} needs Graphviz, which is not installed", hint)
+    layout = _RADIAL_LAYOUT if nodes > MAX_LAYERED_NODES else ("-Kdot",)
+    command = [program, f"-T{kind}", *layout]
+    try:
+        done = subprocess.run(
+            command, input=text.encode(), capture_output=True, timeout=_GRAPHVIZ_TIMEOUT_SECONDS, check=False
+        )
+    except subprocess.TimeoutExpired:
+        hint = "draw fewer meshes, or write --format dot and draw that with another layout"
+        raise LocalError(
+            "graphviz-failed", f"Graphviz was not finished after {_GRAPHVIZ_TIMEOUT_SECONDS:g} s", hint
+        ) from None
+    if done.returncode != 0 or not done.stdout:
+        reason = done.stderr.decode(errors="replace").strip()[:500] or f"exit status {done.returncode}"
+        raise LocalError("graphviz-failed", f"Graphviz failed: {reason}", "write --format dot and draw that yourself")
+    return done.stdout

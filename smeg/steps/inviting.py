@@ -1,0 +1,81 @@
+"""Makes and lists tokens, and offers the short codes that stand for them (`smeg/edges/serving/code_offering.py`)."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from smeg.commands.declaration import Ask
+from smeg.commands.invitations import INVITE, LIST_TOKENS, Admitting, Inviting, TokenRow, Tokens
+from smeg.commands.members import MEMBERS
+from smeg.commands.node import STATUS
+from smeg.documents.endpoints import is_private, parse_endpoint
+from smeg.edges.serving.code_offering import offer_token, open_at_router
+from smeg.edges.serving.control import default_socket
+from smeg.edges.serving.control_group import group_of
+from smeg.errors import LocalError, RemoteError
+from smeg.local.codes import Code, easiest_endpoint, lan_endpoint
+
+CODE_SECONDS = 600
+"""Seconds for which a code is valid."""
+_CODE_TOKEN_SECONDS = 3600
+"""Seconds for which the token behind a code is valid. This is longer, because the clocks of two machines may differ by
+minutes."""
+
+
+def new_token(ask: Ask, arguments: Inviting) -> str:
+    match ask(INVITE(arguments)):
+        case {"token": str(token)} if token.isascii() and token.isprintable():
+            return token
+    raise RemoteError("bad-reply", "smeg-node sent no token", "use the same release of smeg-cli and smeg-node")
+
+
+def new_code(ask: Ask, rights: Admitting, control: Path | None = None) -> Code:
+    """Create a code with which one node can join a mesh. Raises `LocalError`.
+
+    `rights` are those of a request to invite. `control` is the control socket of smeg-node: the members of its group
+    can offer codes on the same port at the same time.
+    """
+    token = new_token(ask, {**rights, "uses": 1, "expires": _CODE_TOKEN_SECONDS})
+    rows = ask(MEMBERS({"mesh": rights["mesh"]})).get("members", [])
+    published = (str(each) for row in rows if row.get("self") is True for each in row.get("endpoints") or [])
+    endpoints = list(map(parse_endpoint, published))
+    endpoint = easiest_endpoint(endpoints)
+    if endpoint is None:
+        hint = "set publicEndpoint in the configuration, or create a token with `smeg-cli invite --output FILE`"
+        raise LocalError("no-endpoint", "this node does not know an address where others can reach it", hint)
+    inner = lan_endpoint(endpoints, endpoint)
+    own = inner or endpoint
+    number, words = offer_token(token, CODE_SECONDS, own.port, group_of(control or default_socket()))
+    if is_private(own.host) and _uses_port_mapping(ask) and (outer := open_at_router(own.port)) is not None:
+        return Code(number, words, outer, own)
+    return Code(number, words, endpoint, inner)
+
+
+def _uses_port_mapping(ask: Ask) -> bool:
+    """Whether the configuration lets smeg-node ask the router for ports. The actor `port-mapping` exists only then."""
+    return any(each.get("name") == "port-mapping" for each in ask(STATUS({})).get("actors", []))
+
+
+def may_belong_to_code(token: TokenRow) -> bool:
+    """Whether a row of `list-tokens` may be the token behind a short code."""
+    return bool(token["uses"] == 1 and token["expires"] - token["made"] <= _CODE_TOKEN_SECONDS)
+
+
+def private_address_note(ask: Ask, code: Code) -> str:
+    """If the address in a code is private: how a machine in another network can use the code. Otherwise empty."""
+    host, port = code.endpoint.host, code.endpoint.port
+    if not is_private(host):
+        return ""
+    gossip = ask(STATUS({}))["gossip"]["port"]
+    return (
+        f"{host} is a private address. For a machine in another network, type after the @ the address by which `ssh` "
+        f"reaches this machine from there. Any router in between has to forward TCP ports {gossip} and "
+        f"{port}, and UDP port {port}"
+    )
+
+
+def tokens_of(ask: Ask, mesh: str, everything: bool) -> Tokens:
+    """The daemon's answer to `list-tokens`: all tokens, or only the valid ones."""
+    result = ask(LIST_TOKENS({"mesh": mesh}))
+    rows = [row for row in result.get("tokens", []) if everything or row.get("state") == "valid"]
+    return {**result, "tokens": rows}

@@ -1,0 +1,45 @@
+"""Gives the members of a mesh IPv4 addresses, or takes them back.
+
+An admin's node signs the IPv4 network of the mesh. Any other node can only ask the members to use IPv4, and that
+request applies to all of its meshes.
+"""
+
+from __future__ import annotations
+
+from smeg.commands.declaration import Ask
+from smeg.commands.shares import IPV4, SET_IPV4, SHARES, SignedRange
+from smeg.errors import LocalError
+
+NO_IPV4 = "none"
+"""Stands for the IPv4 network of a mesh that has none."""
+
+
+def enable_ipv4(ask: Ask, mesh: str, net: str) -> SignedRange:
+    """Give all members IPv4 addresses. `net` and the result are as in `sign_ipv4_range`. Raises `LocalError`."""
+    if (signed := sign_ipv4_range(ask, mesh, net))["range"]:
+        return signed
+    if not any(each["may_ask_for_ipv4"] for each in ask(SHARES({}))["meshes"]):
+        hint = "run `smeg-cli ipv4 on` on an admin's machine"
+        raise LocalError("ipv4-not-allowed", "this node may not give all members IPv4 addresses", hint)
+    return {"range": "", "changed": ask(IPV4({"on": True})).get("changed", True)}
+
+
+def disable_ipv4(ask: Ask, mesh: str) -> SignedRange:
+    """Undo `enable_ipv4`. The result is as in `sign_ipv4_range`. Raises `LocalError`."""
+    signed = sign_ipv4_range(ask, mesh, NO_IPV4)
+    return {**signed, "changed": ask(IPV4({"on": False})).get("changed", True) or signed["changed"]}
+
+
+def sign_ipv4_range(ask: Ask, mesh: str, net: str) -> SignedRange:
+    """Sign the IPv4 network of a mesh: `net`, `NO_IPV4`, or the mesh's present network if `net` is empty.
+
+    The `range` of the result is empty if this node is not an admin. Raises `LocalError`, also if
+    `net` is a network and this node is not an admin.
+    """
+    try:
+        signed = ask(SET_IPV4({"mesh": mesh, "range": net}))
+    except LocalError as error:
+        if error.problem.code != "not-an-admin" or net not in ("", NO_IPV4):
+            raise
+        return {"range": "", "changed": False}
+    return {"range": signed["range"], "changed": signed.get("changed", True)}

@@ -1,0 +1,22 @@
+"""Prepares the request to join a mesh, from a token or a short code."""
+
+from __future__ import annotations
+
+from smeg.commands.declaration import Ask
+from smeg.commands.meshes import JoiningMesh
+from smeg.commands.node import STATUS
+from smeg.edges.serving.code_client import fetch_token
+from smeg.local.codes import Code
+
+MAX_TOKEN = 32 * 1024
+"""The most characters of a token. A request to the daemon has room for them."""
+
+
+def join_arguments(ask: Ask, invitation: str | Code) -> JoiningMesh:
+    """The arguments of `join-mesh`. A short code is exchanged for its token. Raises `SmegError`."""
+    if isinstance(invitation, str):
+        return {"token": invitation}
+    # A code works only once, so check first that the daemon runs.
+    ask(STATUS({}))
+    token, endpoint = fetch_token(invitation)
+    return {"token": token, "given_at": str(endpoint)}

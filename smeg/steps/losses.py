@@ -1,0 +1,21 @@
+"""Asks what a mesh would lose together with a member."""
+
+from __future__ import annotations
+
+from smeg.commands.declaration import Ask
+from smeg.commands.meshes import PARTING
+from smeg.commands.values import ProblemRow
+from smeg.errors import LocalError
+
+
+def losses_of(ask: Ask, mesh: str, node: str | None) -> list[ProblemRow]:
+    """The losses of a mesh without `node`: its last admin, or its root key. None stands for this node.
+
+    The list is empty if the daemon is too old to know.
+    """
+    try:
+        return ask(PARTING({"mesh": mesh, "node": node})).get("losses", [])
+    except LocalError as error:
+        if error.problem.code != "unknown-command":
+            raise
+        return []

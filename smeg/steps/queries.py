@@ -1,0 +1,45 @@
+"""Evaluates a JMESPath expression over the members of a mesh. Source: the JMESPath specification, jmespath.org."""
+
+from __future__ import annotations
+
+import re
+import warnings
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import jmespath
+from jmespath.exceptions import JMESPathError
+
+from smeg.commands.members import MemberRow
+from smeg.errors import LocalError
+
+MAX_EXPRESSION_CHARACTERS = 4096
+_HINT = "see jmespath.org; `smeg-cli members MESH --json` shows the fields, e.g. [?state=='alive'].[name,address]"
+OLD_FIELDS: Mapping[str, Callable[[MemberRow], Any]] = {
+    "publicKey": lambda row: row.get("wireguard"),
+    "wgHost": lambda row: f"{row.get('address')}/128",
+    "wgEndpoint": lambda row: next(iter(row.get("endpoints") or []), None),
+    "type": lambda row: row.get("role"),
+}
+"""Fields of a member under the names that the predecessor used. They are added if an expression contains such a
+name."""
+
+
+def search(expression: str, members: list[MemberRow]) -> Any:
+    """Evaluate a JMESPath expression over the members. Returns JSON values. Raises `LocalError` (`bad-query`)."""
+    if len(expression) > MAX_EXPRESSION_CHARACTERS:
+        raise LocalError("bad-query", f"the expression has more than {MAX_EXPRESSION_CHARACTERS} characters", _HINT)
+    old = [name for name in OLD_FIELDS if re.search(rf"\b{name}\b(?!\s*\()", expression)]
+    rows = [{**{name: OLD_FIELDS[name](row) for name in old}, **row} for row in members if isinstance(row, dict)]
+    try:
+        with warnings.catch_warnings():
+            # jmespath warns of deprecated ways to write literals.
+            warnings.simplefilter("ignore", PendingDeprecationWarning)
+            result = jmespath.search(expression, rows)
+    except (JMESPathError, ValueError, TypeError, LookupError, AttributeError) as error:
+        raise LocalError("bad-query", f"cannot evaluate this JMESPath expression: {error}", _HINT) from None
+    except RecursionError:
+        raise LocalError("bad-query", "the expression is nested too deeply", _HINT) from None
+    if isinstance(result, jmespath.visitor._Expression):
+        raise LocalError("bad-query", "an expression reference (&…) has no value by itself", _HINT)
+    return result

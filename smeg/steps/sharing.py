@@ -1,0 +1,129 @@
+"""Shares a network behind this host, with the grant that this needs."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from ipaddress import ip_network
+from typing import TypedDict
+
+from smeg.commands.declaration import Ask
+from smeg.commands.node import STATUS
+from smeg.commands.shares import SHARE, SHARES, MeshOfShare, ShareRow, WithheldShare
+from smeg.commands.values import ID_SHOWN, Changed, ProblemRow, problem_row
+from smeg.dns_labels import label_or_text
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.system.underlay import source_address
+from smeg.errors import LocalError, Problem
+from smeg.steps.granting import try_grant
+from smeg.steps.polling import poll_for
+
+PUBLISH_TIMEOUT = 10.0
+"""Seconds to wait until a new share is published."""
+WITHHELD_TIMEOUT = 2.0
+"""Seconds to wait while a share is withheld. The reason may be from before the command."""
+_ANY_PORT = 9
+
+
+class RouterRoute(TypedDict):
+    mesh: str
+    to: str
+    """The network of the mesh."""
+    via: str
+    """The address of this host in the shared network. Empty if it is not known."""
+
+
+class SharedNetwork(Changed):
+    shares: list[ShareRow]
+    problems: list[ProblemRow]
+    """Empty if the members reach the network. The setting stays anyway."""
+    router_routes: list[RouterRoute]
+    """For `both_ways`, unless this host is the network's router."""
+
+
+def share_network(
+    ask: Ask, net: str, site: str | None, translate: bool, also_as: str, both_ways: bool = False
+) -> SharedNetwork:
+    """Share a network in all meshes that allow it. The arguments are the options of `share`. Raises `LocalError`.
+
+    `shares` in the result has a row for each mesh in which the share is published. `problems` is empty if these are
+    all. `router_routes` has the routes that the network's router needs for `both_ways`.
+    """
+    networks = [net, also_as] if also_as else [net]
+    existing = ask(SHARES({"networks": networks}))
+    status = ask(STATUS({}))
+    own = str(status["node"])
+    meshes = existing["meshes"]
+    if not meshes:
+        raise LocalError("no-mesh", "this node is not in a mesh", "join one with `smeg-cli up CODE`")
+    if both_ways and "ipv4_network" not in meshes[0]:
+        hint = "run `smeg-cli service restart`, so that the new version runs"
+        raise LocalError("daemon-too-old", "the running smeg-node does not know --both-ways", hint)
+    meshes = [row for row in meshes if row.get("exported", True)]
+    if not meshes:
+        hint = "change that key in the configuration, and run `smeg-cli reload`"
+        raise LocalError("share-not-exported", f"exportRoutes keeps {net} out of every mesh", hint)
+    site_label = label_or_text(site or str(status["name"]))
+    for row in existing["shares"]:
+        is_same_network = (row["network"], row["site"]) == (net, site_label)
+        if is_same_network and row["node"] != own and site is None:
+            message = f"another node called {site_label} already shares {net}"
+            hint = f"if it is the same network, add `--site {site_label}`; otherwise, choose another site"
+            raise LocalError("site-unclear", message, hint)
+        if not is_same_network and also_as and also_as in (row["network"], row["range"]):
+            message = f"{also_as} already leads to {row['network']} at {row['site'] or row['name']}"
+            raise LocalError("range-taken", message, "choose other addresses with --as")
+    refused = [row for row in meshes if not row["may_share"] and not try_grant(ask, str(row["id"]), own, networks)]
+    if len(refused) == len(meshes):
+        options = " ".join(f"--prefix {each}" for each in networks)
+        command = f"smeg-cli grant {refused[0]['name']} {own[:ID_SHOWN]} {options}"
+        hint = f"run `{command}` on an admin's machine, then run this again"
+        raise LocalError("share-not-allowed", f"this node may not share {net} yet", hint)
+    saved = ask(
+        SHARE({"network": net, "site": site_label, "translated": translate, "range": also_as, "both_ways": both_ways})
+    )
+    expected = [row for row in meshes if row not in refused]
+    changed = saved.get("changed", True) or not all(row["may_share"] for row in expected)
+    # The row of an earlier command for this network may still be there. Those of IPv6 have fewer details.
+    details = {"site": site_label, "translated": translate} if ip_network(net).version == 4 else {}
+    details |= {"both_ways": both_ways} | ({"range": also_as} if also_as else {})
+    rows, withheld = _await_rows(ask, {"node": own, "network": net, **details}, len(expected))
+    problems = _why_unpublished(ask, net, withheld) if len(rows) < len(expected) else []
+    published = [mesh for mesh in expected if both_ways and any(row["mesh"] == mesh["name"] for row in rows)]
+    return {"shares": rows, "problems": problems, "router_routes": _router_routes(net, published), "changed": changed}
+
+
+def _await_rows(ask: Ask, wanted: Mapping[str, object], count: int) -> tuple[list[ShareRow], list[WithheldShare]]:
+    """Wait until `shares` has this many rows with the `wanted` fields. Returns them, and the rows of `withheld`."""
+
+    def matches(row: Mapping[str, object]) -> bool:
+        return all(row.get(key, value) == value for key, value in wanted.items())
+
+    patient_until = time.monotonic() + WITHHELD_TIMEOUT
+    for _ in poll_for(PUBLISH_TIMEOUT):
+        answer = ask(SHARES({}))
+        rows = [row for row in answer["shares"] if matches(row)]
+        withheld = [row for row in answer.get("withheld", ()) if matches(row)]
+        if len(rows) >= count or (len(rows) + len(withheld) >= count and time.monotonic() > patient_until):
+            break
+    return rows, withheld
+
+
+def _why_unpublished(ask: Ask, net: str, withheld: Sequence[WithheldShare]) -> list[ProblemRow]:
+    """At least one problem."""
+    if found := [each for each in ask(STATUS({})).get("problems", []) if net in str(each["message"])]:
+        return found
+    reasons = [f"{net} is not offered in {row['mesh']}: {row['reason']}" for row in withheld]
+    hint = "see `smeg-cli status`; the node offers the network by itself as soon as it can"
+    return [problem_row(Problem("not-published", each, hint)) for each in reasons or [f"{net} is not published yet"]]
+
+
+def _router_routes(net: str, meshes: Sequence[MeshOfShare]) -> list[RouterRoute]:
+    """The route into each mesh. `via` is this host's address towards the network, or empty if it has none."""
+    shared = ip_network(net)
+    # The first address of a network may be one for broadcasts, to which no socket connects.
+    via = source_address(Endpoint(str(shared[min(1, shared.num_addresses - 1)]), _ANY_PORT))
+    return [
+        {"mesh": mesh["name"], "to": mesh["ipv4_network" if shared.version == 4 else "prefix"], "via": str(via or "")}
+        for mesh in meshes
+    ]
