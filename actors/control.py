@@ -23,7 +23,7 @@ from smeg.answers.dashboard import Dashboard
 from smeg.answers.journal import Event
 from smeg.answers.mesh_view import SHORT_ID_LENGTH
 from smeg.answers.metrics import Queue
-from smeg.answers.queries import QUERIES, Query, is_early, lacks_members
+from smeg.answers.queries import OBJECTIONS, QUERIES, Query, is_early, lacks_members
 from smeg.commands.catalogue import find
 from smeg.commands.checking import checked
 from smeg.commands.exits import EXIT_CHECK
@@ -131,6 +131,8 @@ class ControlActor(Actor):
             elif command in QUERIES:
                 self._reply(pending.client, QUERIES[command](query, checked(command, arguments)))
             else:
+                if command in OBJECTIONS:
+                    OBJECTIONS[command](query, checked(command, arguments))
                 schedule.wake_at(now + REQUEST_TIMEOUT)
                 request = self._forward(pending, now)
                 if command is not EXIT_CHECK:

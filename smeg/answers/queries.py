@@ -32,6 +32,7 @@ class Query:
 
 Function = Callable[[Query, A], R]
 QUERIES: dict[Command[Any, Any], Function[Any, Any]] = {}
+OBJECTIONS: dict[Command[Any, Any], Callable[[Query, Any], None]] = {}
 
 
 def answers(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R]]:
@@ -39,6 +40,16 @@ def answers(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R]
 
     def register(function: Function[A, R]) -> Function[A, R]:
         QUERIES[command] = function
+        return function
+
+    return register
+
+
+def objects_to(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]], Callable[[Query, A], None]]:
+    """Marks a function that may refuse a command before it is passed on. Only the dashboard knows all meshes."""
+
+    def register(function: Callable[[Query, A], None]) -> Callable[[Query, A], None]:
+        OBJECTIONS[command] = function
         return function
 
     return register
