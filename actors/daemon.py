@@ -24,9 +24,11 @@ from actors.logs import configure_logs, log
 from actors.node import Node
 from actors.optional import optional_actors
 from actors.runtime import Runtime
-from actors.stop_order import STAGES
+from actors.stop_order import LEAVE_TIMEOUT_SECONDS, STAGES
 from actors.threads import ThreadedRuntime
 from smeg.config.configuration import Config
+from smeg.config.variables import misspelt_variables
+from smeg.edges.disk.configured_token import Marks
 from smeg.edges.disk.lock import wait_until_unlocked
 from smeg.edges.disk.store import Store
 from smeg.edges.system.own_process import raise_open_files
@@ -54,7 +56,7 @@ LOCK_TIMEOUT = 2.0
 _DELAY_SCRIPT = """trap 'kill $!' TERM; sleep "$0" & wait $!; exec "$@\""""
 """A shell script that waits before it removes the interfaces. SIGTERM ends the wait, so that a machine that shuts down
 has them removed at once."""
-END_TIMEOUT = sum(timeout for _, timeout in STAGES) + 2.0
+END_TIMEOUT = LEAVE_TIMEOUT_SECONDS + sum(timeout for _, timeout in STAGES) + 2.0
 """Seconds that an orderly end may take in all."""
 
 
@@ -81,6 +83,7 @@ def production(config: Config, runtime: Runtime, read_config: Callable[[], Confi
         remove_later=remove_later if real else lambda: None,
         read_config=read_config,
         for_config=for_config,
+        marks=Marks(config.state_dir),
     )
 
 
@@ -164,6 +167,8 @@ def serve(config: Config, read: Callable[[], Config], clean_up_only: bool) -> Pr
 def run(config: Config, read: Callable[[], Config], clean_up: bool) -> Problem | None:
     """Wait until an earlier daemon has ended, then `serve`. `clean_up`: only remove the interfaces that it has left."""
     configure_logs(config.log_level, config.log_format)
+    for remark in misspelt_variables(os.environ):
+        log("warning", remark, {})
     if clean_up and not any(config.state_dir.glob("meshes/*/mesh.json")):
         # There is no mesh. If the state folder was removed, `serve` would create a new one.
         return None

@@ -16,6 +16,7 @@ from actors.store import Disk
 from smeg.config.configuration import Config
 from smeg.device.interface import OpenBackend
 from smeg.documents.verifier import Verifier
+from smeg.edges.disk.configured_token import Marks
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
 from smeg.paths.ml_kem import INSTALLED, MlKem
@@ -69,3 +70,5 @@ class ActorEnvironment:
     for_config: Callable[[Config], ActorEnvironment] | None = None
     """Makes the environment for a changed configuration, and applies its settings for the log. Raises `LocalError`.
     None in the simulator, whose configuration never changes."""
+    marks: Marks | None = None
+    """The meshes that a configured token must not join again. None in the simulator."""

@@ -67,6 +67,7 @@ class MeshEntry:
     """While RESTARTING, the earliest time to read the mesh again. While STOPPING, when to give up on its actors."""
     has_worked: bool = False
     """Whether its actors have ever sent `MeshStarted`."""
+    is_ephemeral: bool = False
     had_extra_device: bool = False
     """Whether a Device actor was started only to remove the interface."""
     port: int = 0
@@ -79,6 +80,15 @@ class MeshEntry:
     @property
     def is_ending(self) -> bool:
         return self.phase in (MeshPhase.STOPPING, MeshPhase.DELETING)
+
+    @property
+    def is_member(self) -> bool:
+        return self.origin is Origin.RESUMED and not self.is_ending
+
+    @property
+    def is_joining_unasked(self) -> bool:
+        """Whether this is an attempt of `configured_join.py`."""
+        return self.origin is Origin.JOINED and not self.tickets
 
     @property
     def is_restarting(self) -> bool:
@@ -149,7 +159,7 @@ class Meshes(dict[str, MeshEntry]):
         stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
         self._add(MeshEntry(stored, Origin.FOUNDED, None, [ticket]))
 
-    def join(self, token: Token, ticket: int) -> None:
+    def join(self, token: Token, *tickets: int) -> MeshEntry:
         """Start the mesh of a token. Raises `LocalError`."""
         self._check_limit()
         if token.mesh in self:
@@ -157,7 +167,8 @@ class Meshes(dict[str, MeshEntry]):
             raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli list-meshes`")
         wireguard = new_secret(self._runtime.entropy)
         stored = StoredMesh(token.mesh, token.name, token.admin.root, "", 0, wireguard, ())
-        self._add(MeshEntry(stored, Origin.JOINED, token, [ticket]))
+        self._add(entry := MeshEntry(stored, Origin.JOINED, token, [*tickets]))
+        return entry
 
     def _check_limit(self) -> None:
         if len(self) >= MAX_MESHES:
@@ -206,6 +217,7 @@ class Meshes(dict[str, MeshEntry]):
         if entry.origin is not Origin.RESUMED:
             self._problems.clear_ended_meshes()
         entry.has_worked = True
+        entry.is_ephemeral = started.ephemeral
         entry.origin = Origin.RESUMED
         entry.token = None
         mesh = MeshName(name=started.name, id=started.mesh)
@@ -273,6 +285,15 @@ class Meshes(dict[str, MeshEntry]):
             entry.problem = replace(problem, message=f"{earlier.message}; {problem.message}")
         self._remove_interface(entry, entry.deadline)
         self._supervisor.stop(entry.slots, entry.deadline)
+
+    def leave_ephemeral(self) -> None:
+        """Leave the meshes in which this node is ephemeral."""
+        for entry in self.ephemeral():
+            self._supervisor.tell((ActorKind.MESH, entry.stored.id), m.StoppedForGood())
+
+    def ephemeral(self) -> list[MeshEntry]:
+        """The meshes in which this node is ephemeral, and that still run."""
+        return [entry for entry in self.values() if entry.is_ephemeral and entry.phase is MeshPhase.RUNNING]
 
     def show_ended(self, ended: Ended, now: float) -> None:
         """Let `status` show why a mesh has ended on this node."""

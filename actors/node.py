@@ -1,14 +1,15 @@
 """The root actor of a daemon: it starts the other actors, replaces those that fail, and stops all of them in order.
 
 **Start.** The Store reads the state folder. Then the other actors of the daemon start. When Gossip and Control have
-their sockets, the meshes start. If an actor fails before that, the daemon ends.
+their sockets, the meshes start. If an actor fails before that, the daemon ends. `configured_join.py` then joins the
+mesh of a configured token.
 
 **Failure.** An actor of the daemon is started again alone, after a wait that grows with each failure. The actors of a
 mesh are restarted together (`meshes.py`). A command that the failed actor has not answered gets an error.
 
 **Commands** that change something arrive from Control. `node_commands.py` carries them out, or passes them on.
 
-**End.** `stop_order.py` stops the actors in stages.
+**End.** `stop_order.py` stops the actors in stages. If no other daemon follows, an ephemeral member leaves first.
 
 Steps that have to wait for another actor are taken in `act`, which runs after the messages. `_publish_state` then tells
 the others what has changed. `supervision.py` knows which actors run, and `factory.py` constructs them.
@@ -22,13 +23,14 @@ from math import inf
 
 from actors.address import ActorKind
 from actors.base import Actor
+from actors.configured_join import ConfiguredJoin
 from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory
 from actors.meshes import MeshEntry, Meshes, MeshPhase
 from actors.node_commands import Task, carry_out
 from actors.reloading import ReloadHandler
 from actors.runtime import Runtime
-from actors.stop_order import StagedStop
+from actors.stop_order import LEAVE_TIMEOUT_SECONDS, StagedStop
 from actors.supervision import DAY, NodeProblems, Supervisor
 from actors.wiring import Directory
 from smeg import messages as m
@@ -62,14 +64,17 @@ class Node(Actor):
         self._problems = NodeProblems()
         self._meshes = Meshes(runtime, self._factory, self._supervisor, self._problems)
         self._reloading = ReloadHandler(runtime, self._factory, self._supervisor, self._problems, self._meshes)
+        self._configured_join = ConfiguredJoin(runtime, self._factory, self._meshes)
         self._has_control_socket = False
         self._is_ready = False
         """Whether the meshes on disk were started."""
         self._deferred: list[m.Request] = []
-        """Requests that came before the daemon was ready, and requests to join a mesh that is still ending. Control
-        limits their number."""
+        """Requests that came before the daemon was ready, and requests to join a mesh that is still ending, or that a
+        configured token is joining. Control limits their number."""
         self._stop: StagedStop | None = None
         """Set while the daemon is ending."""
+        self._leaves_until: float | None = None
+        """Set while it leaves the meshes in which it is ephemeral, before it ends."""
 
     def open(self) -> None:
         """Start the daemon. Like every actor, this one begins when it gets its first directory."""
@@ -82,6 +87,9 @@ class Node(Actor):
     def act(self, schedule: Schedule) -> Iterable[Message]:
         now = schedule.now
         out = self._meshes.act(schedule)
+        if self._leaves_until is not None and (not self._meshes.ephemeral() or schedule.is_due(self._leaves_until)):
+            self._leaves_until = None
+            self._shut_down(None)
         if self._stop is None:
             self._start_meshes()
         # A request may change the configuration, so this comes before the steps that follow from such a change.
@@ -91,7 +99,9 @@ class Node(Actor):
         if self._stop is None:
             self._start_daemon_actors(schedule)
             out += self._reloading.confirm_switches()
-            out += self._reloading.end_pause(schedule) if self._is_ready else []
+            if self._is_ready:
+                out += self._reloading.end_pause(schedule)
+                self._configured_join.act(schedule)
         elif self._stop.advance(now):
             self.address.tell(m.Stop())
         out += self._supervisor.act(schedule)
@@ -99,7 +109,7 @@ class Node(Actor):
         return [*self._publish_state(now), *out]
 
     def problems(self) -> Iterable[Problem]:
-        return [*self._problems.all(), *self._supervisor.problems()]
+        return [*self._problems.all(), *self._supervisor.problems(), *self._configured_join.problems()]
 
     def _handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -115,8 +125,10 @@ class Node(Actor):
             case m.DeviceReady(mesh) if mesh in self._meshes:
                 self._meshes[mesh].port = message.listen_port
             case m.MeshStarted():
+                self._configured_join.entered(message.mesh)
                 return self._meshes.started(message)
             case m.MeshStopped(mesh, problem):
+                self._configured_join.ended(mesh, problem)
                 self._meshes.stop(mesh, problem, now)
             case m.MeshForgotten(mesh, keys_folder):
                 return self._mesh_deleted(mesh, keys_folder)
@@ -138,6 +150,9 @@ class Node(Actor):
                 self._meshes.loaded(stored)
             case m.Reload() if self._factory.keys is not None:
                 return self._reloading.reload(None, now)
+            case m.Shutdown(m.Leftovers.NOTHING) if self._meshes.ephemeral():
+                self._meshes.leave_ephemeral()
+                self._leaves_until = now + LEAVE_TIMEOUT_SECONDS
             case m.Shutdown(stays):
                 self._shut_down(None, stays)
         return []
@@ -188,7 +203,9 @@ class Node(Actor):
         for problem in loaded.problems:
             # The documents of a damaged database come back by themselves, so this problem is shown only for a day.
             self._problems.add(problem, now + DAY if problem.code == "database-damaged" else inf)
+        self._configured_join.begin()
         for ended in loaded.ended:
+            self._configured_join.ended(ended.mesh, ended.problem)
             self._meshes.show_ended(ended, now)
         if self._clean_up_only:
             self._clean_up_host(loaded.meshes)
@@ -235,7 +252,7 @@ class Node(Actor):
             if self._factory.keys is None or not self._is_ready:
                 self._deferred.append(request)
                 return []
-            parts = self._factory, self._supervisor, self._meshes, self._reloading
+            parts = self._factory, self._supervisor, self._meshes, self._reloading, self._configured_join
             return carry_out(Task(request, now, *parts, self._deferred.append))
         except LocalError as error:
             return [m.Reply(request.ticket, problem=error.problem)]

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from actors.address import ActorKind
+from actors.configured_join import ConfiguredJoin
 from actors.factory import ActorFactory
 from actors.meshes import Meshes
 from actors.reloading import ReloadHandler
@@ -38,6 +39,7 @@ class Task:
     supervisor: Supervisor
     meshes: Meshes
     reloading: ReloadHandler
+    configured_join: ConfiguredJoin
     defer: Callable[[m.Request], None]
     """Has a request carried out again later."""
 
@@ -93,7 +95,7 @@ def _create_mesh(task: Task, arguments: Founding) -> list[Message]:
 def _join_mesh(task: Task, arguments: JoiningMesh) -> list[Message]:
     token = read_token(arguments["token"], arguments.get("given_at", ""))
     entry = task.meshes.get(token.mesh)
-    if entry is not None and entry.is_ending:
+    if entry is not None and (entry.is_ending or entry.is_joining_unasked):
         task.defer(task.request)
     elif entry is not None and entry.has_worked:
         return task.to_mesh(mesh=token.mesh)
@@ -107,6 +109,7 @@ def _leave_mesh(task: Task, arguments: InMesh) -> list[Message]:
     """The answer is sent after the actors have ended, when the mesh is deleted."""
     entry = task.meshes.find_running(arguments["mesh"])
     entry.add_ticket(task.request.ticket)
+    task.configured_join.leaving(entry.stored.id)
     task.supervisor.tell((ActorKind.MESH, entry.stored.id), task.request)
     return []
 

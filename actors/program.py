@@ -55,7 +55,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool)
     problem = run(config, file.read_again, clean_up)
     if problem is not None and problem.code == REPLACED:
         # Another machine has the same keys as this one. The next start makes new keys here.
-        os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
+        os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], file.environ)
     if problem is not None:
         _fail(problem)
 

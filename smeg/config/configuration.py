@@ -15,6 +15,7 @@ from typing import Any
 from smeg.config.keys import KEYS, FileConfig, Key
 from smeg.config.reading import read
 from smeg.config.values import PublicEndpoint
+from smeg.documents.keys import Secret
 from smeg.errors import LocalError
 from smeg.folders import control_socket, default_folders
 from smeg.model.exits import ExitSwitch
@@ -37,6 +38,8 @@ class Config(FileConfig):
     `advertise_defaults`."""
     shared: SharedHere = field(default_factory=SharedHere)
     """The networks of `smeg-cli share`. They are not in the configuration file, and come in addition to `advertise`."""
+    token: Secret | None = field(default=None, repr=False)
+    """The text in `SMEG_TOKEN`. It takes precedence over `token_file`."""
 
     @property
     def control_socket(self) -> Path:

@@ -2,8 +2,8 @@
 
 To add a key:
 
-1. Add a field to `FileConfig`. The reader, `smeg-cli config init` and `smeg-cli reload` follow from the field. Set
-   `restart=True` if a reload cannot apply it.
+1. Add a field to `FileConfig`. The reader, the environment variable, `smeg-cli config init` and `smeg-cli reload` follow
+   from the field. Set `restart=True` if a reload cannot apply it.
 2. Pass `config.<field>` to the code that needs it: in `actors/factory.py` for an actor of a mesh, or in
    `actors/daemon.py` for an actor of the daemon. A reload replaces an actor of `_optional_actors` there when one of its
    arguments has changed.
@@ -40,6 +40,7 @@ from smeg.config.values import (
     read_prefix_rule,
     runtime_folder,
     seconds,
+    token_path,
     truth,
     whole,
     zone,
@@ -94,6 +95,11 @@ class Key:
         return first + "".join(map(str.capitalize, others))
 
     @property
+    def variable(self) -> str:
+        """The name in the environment: `SMEG_GOSSIP_PORT`."""
+        return f"SMEG_{self.field.upper()}"
+
+    @property
     def may_be_none(self) -> bool:
         """Whether `none` stands for an empty list. For rules it would be unclear whether no route passes, or all do."""
         return self.max_values > 0 and self.type is not _RULES
@@ -143,6 +149,10 @@ class FileConfig:
         _BOOLEAN,
         "Whether this node's link is paid for by the byte. It is a client then, sends a few bytes a second while it is "
         "idle, and notices failures later.")] = False
+    token_file: Annotated[str, Key(
+        ValueType("an absolute path", token_path),
+        "A file with a token. The node joins that mesh by itself, and tries until it is a member.",
+        default="none")] = ""
 
     # Gossip.
 
@@ -208,6 +218,8 @@ class FileConfig:
     restart_grace: Annotated[float, Key(
         _duration(0, 3600), "How long a member keeps its tunnels while its host is up but its daemon is not.",
         restart=True)] = 30.0
+    hide_after: Annotated[float, Key(
+        _duration(1, 86400), "How long an ephemeral member is pruned before this node hides it.", restart=True)] = 600.0
     repair_interval: Annotated[float, Key(
         _duration(0.1, 3600), "How often this node compares its state with another node.", restart=True)] = 10.0
 
@@ -334,6 +346,7 @@ OF_OTHER_PROGRAMS: Mapping[str, str] = {
     "advertiseexitnode": "advertiseDefaults",
     "advertiseroutes": "advertise",
     "allowedips": "advertise",
+    "authkey": "tokenFile",
     "dns": "dnsAddress",
     "endpoint": "publicEndpoint",
     "exitnode": "acceptDefaults to use an exit, or advertiseDefaults to be one",

@@ -155,6 +155,12 @@ def optional_file(value: str | None) -> str:
     return "" if value in ("", "none") else str(folder(value))
 
 
+def token_path(value: str | None) -> str:
+    if re.search(r"smeg[0-9]+\.[A-Za-z0-9_-]{20}", value or ""):
+        raise ValueError("is a token itself (put it into a file, or into the variable SMEG_TOKEN)")
+    return optional_file(value)
+
+
 def runtime_folder(value: str | None) -> Path:
     path = folder(value)
     length = len(str(control_socket(path)).encode())

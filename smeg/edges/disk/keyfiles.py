@@ -4,8 +4,8 @@ To write a file, a temporary one is written, synced and renamed, and then the fo
 old file or the new one. If any of these steps fails, the file counts as not saved, and an error is raised.
 
 A key file is one line of standard base64, as `wg genkey` prints it. It is read only if nobody else can read it. This
-module never follows a symbolic link to a key, never corrects the mode of a file itself, and never puts a byte of a key
-into an error.
+module never follows a symbolic link to a key, corrects modes only on a volume of Kubernetes (`volumes.py`), and never
+puts a byte of a key into an error.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text
+from smeg.edges.disk.volumes import close_to_pod
 from smeg.errors import LocalError
 
 KEY_LINE_BYTES = 45
@@ -68,6 +69,7 @@ def private_folder(path: Path) -> None:
         try:
             path.mkdir(mode=PRIVATE_FOLDER, parents=True)
         except FileExistsError:
+            close_to_pod(path)
             status = path.stat()
         else:
             sync_folder(path.parent)
@@ -76,6 +78,8 @@ def private_folder(path: Path) -> None:
         raise store_failed(f"create the folder {path}", error) from error
     if not stat.S_ISDIR(status.st_mode):
         raise LocalError("store-failed", f"{path} is not a folder", "choose another folder, or move that file away")
+    if path.is_symlink() and path.lstat().st_uid not in (0, os.geteuid()):
+        raise LocalError("folder-exposed", f"{path} is a link that another user has made", "remove it")
     if status.st_uid not in (0, os.geteuid()):
         hint = f"chown {os.geteuid()} {shlex.quote(str(path))}"
         raise LocalError("folder-exposed", f"the folder {path} belongs to user {status.st_uid}", hint)

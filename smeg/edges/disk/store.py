@@ -7,7 +7,7 @@ written last and removed first. Damaged files are renamed and reported.
 This module never reads a document, never deletes a key that might be the only authority over a mesh, and never reports
 anything as saved before it is on disk.
 
-    lock  identity.key  curve.key  state.db  ended.json
+    lock  identity.key  curve.key  last-host  state.db  ended.json
     meshes/<mesh id>/{mesh.json, wireguard.key, admin.key, root.key}
 
 An upgrade that changes the database leaves the old one as `state.db.version-N` (`schema.py`).
@@ -38,6 +38,7 @@ from smeg.edges.disk.keyfiles import (
     write_file,
     write_secret,
 )
+from smeg.edges.disk.last_host import is_last_host, note_host
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MeshFolder
@@ -72,7 +73,8 @@ class Store:
         self._closed = False
 
     def load(self) -> Loaded:
-        """Load everything. Damage is reported in `problems`. If this node has no keys yet, they are made.
+        """Load everything. Damage is reported in `problems`. If this node has no keys yet, they are made. Keys that no
+        mesh needs are made anew at each boot, so that machines from one image are different nodes.
 
         Problem codes: `database-damaged`, `mesh-damaged`, `mesh-newer`, `key-file-damaged`, `store-failed`.
 
@@ -94,13 +96,17 @@ class Store:
                 has_meshes = False
                 for name in ("identity.key", "curve.key"):
                     (self._folder / name).unlink(missing_ok=True)
-            identity = self._read_or_create_key(self._folder / "identity.key", has_meshes)
-            curve = self._read_or_create_key(self._folder / "curve.key", has_meshes)
+            may_be_copy = self._may_be_from_image()
+            identity = self._read_or_create_key(self._folder / "identity.key", has_meshes, may_be_copy)
+            curve = self._read_or_create_key(self._folder / "curve.key", has_meshes, may_be_copy)
             is_new_database = self._documents.open()
             if is_new_database and has_meshes:
                 message = f"the database {self._folder / DATABASE} was missing or empty, so a new one was created"
                 problems.append(Problem("database-damaged", message, RELEARN_HINT))
             meshes, not_loaded = self._load_meshes(problems)
+        with suppress(LocalError):
+            # On a full disk, a node without meshes gets new keys at each start. That does no harm.
+            note_host(self._folder)
         documents = self._documents.read()
         with suppress(LocalError):
             # These rows belong to unfinished joins and forgotten meshes. If they cannot be deleted now, the next start
@@ -255,10 +261,16 @@ class Store:
         meshes = any(_MESH_ID.fullmatch(path.parent.name) for path in self._meshes.glob("*/mesh.json"))
         return not meshes and any(ended.problem.code == REPLACED for ended in read_endings(self._folder))
 
-    def _read_or_create_key(self, path: Path, has_meshes: bool) -> Secret:
+    def _may_be_from_image(self) -> bool:
+        """Whether no mesh needs the keys, and other machines may have the same ones."""
+        return all(".left-" in name for name in os.listdir(self._meshes)) and not is_last_host(self._folder)
+
+    def _read_or_create_key(self, path: Path, has_meshes: bool, may_be_copy: bool) -> Secret:
         """A missing key is an error if there are meshes: their certificates name the old key."""
         if os.path.lexists(path) or has_meshes:
-            return read_secret(path)
+            secret = read_secret(path)
+            if not may_be_copy:
+                return secret
         secret = new_secret(self._entropy)
         write_secret(path, secret)
         return secret

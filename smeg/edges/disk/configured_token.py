@@ -1,0 +1,50 @@
+"""The files for joining by configuration: `tokenFile`, and the marks of the meshes that it must not join again.
+
+A mark is an empty file in the state folder, `stays-out.MESH_ID`, so that it can be made on a full disk, too.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from smeg.decoding import decode
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, sync_folder, system_calls
+from smeg.errors import LocalError
+
+MAX_FILE_BYTES = 128 * 1024
+"""A token may be in UTF-16, and have other text around it."""
+_MARK = "stays-out."
+
+
+def read_token_file(path: str) -> str:
+    """The text of the file. Raises `LocalError` (`token-unreadable`)."""
+    try:
+        # A pipe without a writer must not block the daemon.
+        with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:
+            return decode(file.read(MAX_FILE_BYTES) or b"")
+    except OSError as error:
+        hint = "put a token from `smeg-cli invite` into this file, and let the user of smeg-node own it"
+        if path.startswith(("/home/", "/root/", "/tmp/", "/var/tmp/")):
+            hint += "; systemd hides home folders and /tmp from the service"
+        raise LocalError("token-unreadable", f"cannot read it: {error.strerror}", hint) from None
+
+
+class Marks:
+    """The meshes that this node has left or was evicted from. The methods raise `LocalError` (`store-failed`)."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+
+    def read(self) -> set[str]:
+        with system_calls(f"read {self._folder}"):
+            return {name.removeprefix(_MARK) for name in os.listdir(self._folder) if name.startswith(_MARK)}
+
+    def save(self, mesh: str, stays_out: bool) -> None:
+        path = self._folder / f"{_MARK}{mesh}"
+        with system_calls(f"change {path}"):
+            if stays_out:
+                path.touch(PRIVATE_FILE)
+            else:
+                path.unlink(missing_ok=True)
+            sync_folder(self._folder)

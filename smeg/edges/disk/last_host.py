@@ -1,0 +1,43 @@
+"""`last-host`: tells whether a state folder is still where a daemon has last used it, or may be one of many copies.
+
+Machines from one image can have the same name, machine id and files. But each boot has its own id, and so has each
+network namespace within a boot.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+from contextlib import suppress
+from pathlib import Path
+
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
+
+_FILE = "last-host"
+_SO_NETNS_COOKIE = 71
+"""Since Linux 5.14. Unlike the inode of a namespace, its cookie is never used again."""
+
+
+def is_last_host(folder: Path) -> bool:
+    try:
+        return (folder / _FILE).read_bytes() == _here(folder)
+    except OSError:
+        return False
+
+
+def note_host(folder: Path) -> None:
+    """Raises `LocalError` (`store-failed`)."""
+    if not is_last_host(folder):
+        write_file(folder / _FILE, _here(folder), PRIVATE_FILE)
+
+
+def _here(folder: Path) -> bytes:
+    """A system that hides one of these ids is told apart by the others."""
+    parts = [os.fsencode(folder)]
+    with suppress(OSError):
+        parts.append(Path("/proc/sys/kernel/random/boot_id").read_bytes().strip())
+    with suppress(OSError):
+        parts.append(os.readlink(b"/proc/self/ns/net"))
+    with suppress(OSError), socket.socket(socket.AF_UNIX) as any_socket:
+        parts.append(any_socket.getsockopt(socket.SOL_SOCKET, _SO_NETNS_COOKIE, 8).hex().encode())
+    return b"\n".join([*parts, b""])
