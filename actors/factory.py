@@ -87,7 +87,7 @@ class ActorFactory:
         runtime, mesh = self._runtime, stored.id
         yield self._paths(mesh)
         yield CoreActor(runtime, mesh, self._membership(stored, origin), ActorKind.MEMBERSHIP)
-        yield CoreActor(runtime, mesh, self._heartbeat(mesh), ActorKind.HEARTBEAT)
+        yield CoreActor(runtime, mesh, self._heartbeat(stored), ActorKind.HEARTBEAT)
         yield CoreActor(runtime, mesh, self._mesh(stored, origin, token), ActorKind.MESH)
 
     def make_device(self, stored: StoredMesh, ports: tuple[int, ...]) -> DeviceActor:
@@ -107,8 +107,8 @@ class ActorFactory:
             self._runtime, stored.id, self._own, spec, device, environment.open_backend, environment.underlay()
         )
 
-    def self_configured(self, mesh: str) -> m.SelfConfigured:
-        return m.SelfConfigured(mesh, self._mesh_settings())
+    def self_configured(self, stored: StoredMesh) -> m.SelfConfigured:
+        return m.SelfConfigured(stored.id, self._mesh_settings(stored))
 
     def device_configured(self, stored: StoredMesh) -> m.DeviceConfigured:
         config = self.config
@@ -132,12 +132,17 @@ class ActorFactory:
         own = self._own, keys.identity, keys.curve
         return Membership(stored.id, *own, ledger, random, runtime.wall, interval, stored.documents, has_others)
 
-    def _heartbeat(self, mesh: str) -> Heartbeat:
+    def _heartbeat(self, stored: StoredMesh) -> Heartbeat:
         config = self.config
         detection = Detection(
-            config.heart_beat_interval, config.suspect_after, config.restart_grace, self.environment.fast_detection
+            config.heart_beat_interval,
+            config.suspect_after,
+            config.restart_grace,
+            self.environment.fast_detection,
+            config.hide_after,
         )
-        return Heartbeat(mesh, self._own, detection, self._runtime.random(f"heartbeat@{mesh}"))
+        dead_for = {prefix: self._runtime.wall() - since for prefix, since in stored.dead_since}
+        return Heartbeat(stored.id, self._own, detection, self._runtime.random(f"heartbeat@{stored.id}"), dead_for)
 
     def _paths(self, mesh: str) -> PathsActor:
         runtime, identity, environment = self._runtime, self._keys.identity, self.environment
@@ -150,12 +155,12 @@ class ActorFactory:
         runtime = self._runtime
         verifier = self.environment.verifier()
         random = runtime.random(f"mesh@{stored.id}")
-        return Mesh(
-            stored, origin, self._keys, self._mesh_settings(), verifier, random, runtime.entropy, runtime.wall, token
-        )
+        settings = self._mesh_settings(stored)
+        return Mesh(stored, origin, self._keys, settings, verifier, random, runtime.entropy, runtime.wall, token)
 
-    def _mesh_settings(self) -> MeshSettings:
+    def _mesh_settings(self, stored: StoredMesh) -> MeshSettings:
         config = self.config
+        here = config.for_mesh(stored.id, stored.name)
         asks_peers = config.ip_discovery == "peers" and not config.public_endpoint
         found = tuple(PublicEndpoint(each) for each in (*(self.seen if asks_peers else ()), *self._gossip.addresses))
         public = config.public_endpoint or found
@@ -166,7 +171,7 @@ class ActorFactory:
         if role is RoleSetting.AUTO and config.routes.forwards_for_others:
             # A client forwards nothing, but this node is configured to forward packets.
             role = RoleSetting.PEER
-        return MeshSettings(config.name, role, gossip, config.keep_alive_wg, provisional)
+        return MeshSettings(config.name, role, gossip, config.keep_alive_wg, provisional, here.alias, here.services)
 
     def _gossip_ports(self) -> tuple[int, ...]:
         """The gossip port of this node, and the default port, on which most other members listen."""
@@ -174,6 +179,5 @@ class ActorFactory:
 
 
 def host_settings(config: Config) -> HostSettings:
-    return HostSettings(
-        config.routes, config.exit, config.shared, Mode(config.forwarding), config.packet_filter == "manage"
-    )
+    switch, shared = config.exit_in_force, config.shared_in_force
+    return HostSettings(config.routes, switch, shared, Mode(config.forwarding), config.packet_filter == "manage")

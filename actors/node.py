@@ -32,6 +32,7 @@ from actors.reloading import ReloadHandler
 from actors.runtime import Runtime
 from actors.stop_order import LEAVE_TIMEOUT_SECONDS, StagedStop
 from actors.supervision import DAY, NodeProblems, Supervisor
+from actors.switches import overridden_keys
 from actors.wiring import Directory
 from smeg import messages as m
 from smeg.core import Message
@@ -101,6 +102,7 @@ class Node(Actor):
             out += self._reloading.confirm_switches()
             if self._is_ready:
                 out += self._reloading.end_pause(schedule)
+                self._reloading.settle_turned_off()
                 self._configured_join.act(schedule)
         elif self._stop.advance(now):
             self.address.tell(m.Stop())
@@ -109,7 +111,8 @@ class Node(Actor):
         return [*self._publish_state(now), *out]
 
     def problems(self) -> Iterable[Problem]:
-        return [*self._problems.all(), *self._supervisor.problems(), *self._configured_join.problems()]
+        found = [*self._problems.all(), *self._supervisor.problems(), *self._configured_join.problems()]
+        return found + overridden_keys(self._factory.config)
 
     def _handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -241,7 +244,7 @@ class Node(Actor):
 
     def _configure_records(self) -> list[Message]:
         """Tell each mesh what to publish in this node's record."""
-        return [self._factory.self_configured(mesh) for mesh in self._meshes]
+        return [self._factory.self_configured(entry.stored) for entry in self._meshes.values()]
 
     # Commands.
 

@@ -37,6 +37,8 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
 )
 """The order in which actors are stopped, and the seconds that each stage may take. Gossip and the Store come last, so
 that the last messages of the others are still sent and saved."""
+LEAVE_TIMEOUT_SECONDS = 3.0
+"""How long an ephemeral member may take to leave its meshes, before the first stage."""
 HOLD_TUNNELS = frozenset({ActorKind.DEVICE, ActorKind.PATHS})
 """A stage with one of these actors gets no `Release` if the tunnels stay for the next daemon."""
 

@@ -30,6 +30,10 @@ STATE_PARTS_SINCE = 7
 """Nodes with a lower version do not know `STATE_PART` and `TAKEN_NUMBERS`."""
 SENIORITY_SINCE = 7
 """Nodes with a lower version give an IPv4 address that two members have published to the lower key."""
+FORGETTING_SINCE = 7
+"""Nodes with a lower version keep the members that an admin has forgotten."""
+EPHEMERAL_SINCE = 7
+"""Nodes with a lower version neither hide ephemeral members nor drop their documents, and do not know `LONG_DEAD`."""
 MAX_VERSION = 65_535
 MAX_PAYLOAD = 60_000
 """In bytes. Together with its headers, this fits into a frame of 64 KiB."""
@@ -70,6 +74,11 @@ class PayloadKind(bytes, Enum):
     JOIN_REQUEST = b"A"
     """From a joining node: the certificates of the admin, of the invite and of the node, and a proof that it holds
     the WireGuard key."""
+    CREDENTIAL_REQUEST = b"a"
+    """From a joining node, to a peer that is not in its token: the certificates of the admin and of the invite, and a
+    signature by the invite's key."""
+    CREDENTIAL = b"y"
+    """The answer: the sender's certificates, each after those of its issuers. An empty item follows the last one."""
     INTRODUCTION = b"I"
     """From a joining node or a forgotten member: the digest of its replica, then its own documents."""
     ADMITTED = b"Y"
@@ -92,6 +101,8 @@ class PayloadKind(bytes, Enum):
     """The key of a member that the sender suspects, and the state that it suspects."""
     STATE_UPDATES = b"V"
     """Reports that members are dead or alive: see `liveness.member_states.StateUpdate`."""
+    LONG_DEAD = b"d"
+    """The ephemeral members that the sender has pruned, and for how long. Without items, it asks for that list."""
     PATH_MESSAGE = b"T"
     """An agreement about the path between two members: see `paths.path_messages`."""
     DIAL_BACK_REQUEST = b"O"

@@ -31,7 +31,9 @@ read."""
 _KIND_BY_REASON: Mapping[str, str] = {
     "leave": "left",
     "evict": "evicted",
+    "hidden": "hidden",
     "expired": "expired",
+    "forgotten": "forgotten",
     "orphaned": "orphaned",
     "quarantined": "quarantined",
     "usurping": "usurping",

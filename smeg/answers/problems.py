@@ -97,13 +97,14 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
 
 def cut_off(view: MeshView, own: NodeKey) -> list[Problem]:
     """A problem if no member can connect to this node, and no peer is left to which it could connect."""
-    member = view.table.get(own)
-    peers = [key for key in view.table.rings.peers if key != own]
+    table = view.members.with_hidden if view.members is not None else view.table
+    member = table.get(own)
+    peers = [key for key in table.rings.peers if key != own]
     if member is None or not peers or not (member.role is Role.CLIENT or member.record.client):
         return []
     if any(key not in view.pruned for key in peers):
         return []
-    if all(each.record.client for each in view.table.values()):
+    if all(each.record.client for each in table.values()):
         message = f"all members of {view.name} are clients, so none can connect to another"
         hint = "on a host that others can reach, set `role: auto` and run `smeg-cli reload`"
         return [Problem("only-clients", message, hint)]

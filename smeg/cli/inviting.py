@@ -57,6 +57,8 @@ _CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --us
 @click.option("--tag", "tags", type=tag, multiple=True, help="A tag for the new node, which rules can name.")
 @click.option("--ephemeral", is_flag=True,
               help="For machines that come and go: they leave when stopped, and are hidden when dead.")  # fmt: skip
+@click.option("--via", multiple=True, metavar="HOST[:PORT]",
+              help="A name or address at which any peer may let the new node in; can be repeated.")  # fmt: skip
 @output_option("Write the token to a new file that only you can read.")
 @with_settings
 def invite(
@@ -71,6 +73,7 @@ def invite(
     exit_: bool,
     tags: tuple[str, ...],
     ephemeral: bool,
+    via: tuple[str, ...],
     output: Path | None,
 ) -> None:
     """Create a token or short code for another node to join.
@@ -85,11 +88,15 @@ def invite(
         sources = (click.get_current_context().get_parameter_source(name) for name in ("uses", "expires", "output"))
         if any(source is not ParameterSource.DEFAULT for source in sources):
             raise click.UsageError(_CODE_EXCLUDES)
+        if via:
+            raise click.UsageError("a code names this machine, so --code excludes --via")
         _show_code(settings, rights, qr)
         return
     if qr:
         raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
     arguments: Inviting = {**rights, "uses": uses, "expires": expires}
+    if via:
+        arguments["via"] = list(via)
     if output is None:
         token = new_token(settings.ask, arguments)
         settings.show({"token": token, "changed": True}, lambda _: click.echo(token))

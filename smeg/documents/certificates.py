@@ -48,6 +48,9 @@ class Grant:
     """Whether it may advertise a default route."""
     expires: int
     """In seconds since 1970."""
+    ephemeral: bool = False
+    """Whether the mesh tidies up after the holder. Older releases ignore this, so for a node that has joined with an
+    invitation, only the invitation decides."""
 
     def check_within(self, issuer: Grant) -> None:
         """Raise `RemoteError` (`too-broad`) if this grant allows more than that of the issuer."""
@@ -68,6 +71,7 @@ def _grant_fields(grant: Grant) -> dict[str, object]:
         "prefixes": [str(prefix) for prefix in grant.prefixes],
         "exit": grant.exit,
         "expires": grant.expires,
+        **({"ephemeral": True} if grant.ephemeral else {}),
     }
 
 
@@ -76,7 +80,8 @@ def _read_grant(fields: Fields) -> Grant:
         role = Role(fields.text("role", 10))
     except ValueError as error:
         raise RemoteError("malformed", "the role in the certificate is neither peer nor client") from error
-    return Grant(role, fields.prefixes("prefixes"), fields.flag("exit"), fields.integer("expires", 0, MAX_TIME))
+    expires, ephemeral = fields.integer("expires", 0, MAX_TIME), fields.unchecked("ephemeral") is True
+    return Grant(role, fields.prefixes("prefixes"), fields.flag("exit"), expires, ephemeral)
 
 
 @dataclass(frozen=True, slots=True)

@@ -176,6 +176,10 @@ class Member:
         return Role.CLIENT if self.acts_as_client else self.certified.role
 
     @property
+    def is_ephemeral(self) -> bool:
+        return self.certified.grant.ephemeral
+
+    @property
     def direct_endpoints(self) -> tuple[Endpoint, ...]:
         """The endpoints of its WireGuard interface. Empty if the mesh treats it as a client, whatever its record
         names."""

@@ -5,13 +5,16 @@
 - The failure detector: `beat_schedule` sends heartbeats, `probes` pings the members whose heartbeats are missing, and
   `failure_detector` declares a member dead when enough of its observers suspect it.
 
-Both write their results into `member_states`. `reports` passes these on to the other actors.
+Both write their results into `member_states`. `reports` passes these on to the other actors, together with the
+ephemeral members that `hiding` hides.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from random import Random
+
+from immutables import Map
 
 from smeg import messages as m
 from smeg.core import Message
@@ -24,6 +27,7 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.epochs import Epochs
 from smeg.liveness.failure_detector import FailureDetector
+from smeg.liveness.hiding import Hiding
 from smeg.liveness.isolation import SILENT_AFTER, Isolation
 from smeg.liveness.leader import Leadership
 from smeg.liveness.local_health import LocalHealth
@@ -45,7 +49,11 @@ STALL = 1.4
 
 
 class Heartbeat(Scheduled):
-    def __init__(self, mesh: str, own: NodeKey, detection: Detection, random: Random) -> None:
+    """`dead_for`: see `Hiding`."""
+
+    def __init__(
+        self, mesh: str, own: NodeKey, detection: Detection, random: Random, dead_for: Mapping[bytes, float] = Map()
+    ) -> None:
         self._own = own
         self._fast = detection.fast
         self._random = random
@@ -56,6 +64,7 @@ class Heartbeat(Scheduled):
         self._isolation = isolation = Isolation(random)
         self._recipients = recipients = Recipients(mesh, own, states, isolation, probes)
         self._leadership = Leadership(own, refresh, states, isolation, recipients, random, detection.fast)
+        self._hiding = Hiding(own, detection.hide_after, dead_for, refresh, states, recipients, random)
         self._epochs = Epochs(own, refresh, states, self._leadership, recipients, random)
         self._dissemination = Dissemination(own, refresh, states, recipients, self._epochs)
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination)
@@ -76,11 +85,13 @@ class Heartbeat(Scheduled):
         match message:
             case m.Received() if message.sender is not None:
                 try:
-                    return self._receive(message.sender, message.payload, now) + self._reports.member_heard()
+                    out = self._receive(message.sender, message.payload, now)
+                    return out + self._hiding.ask(message.sender, now) + self._reports.member_heard()
                 except RemoteError:
                     return []
             case m.MembersChanged():
                 self._set_members(message, now)
+                return [] if message.arrival.is_awaited else self._hiding.documents_complete(now)
             case m.LinesMeasured():
                 self._probes.slack.learn(message.members, message.least)
             case m.DigestChanged():
@@ -115,6 +126,8 @@ class Heartbeat(Scheduled):
                 return self._epochs.receive(sender, items, now)
             case PayloadKind.STATE_UPDATES:
                 return self._dissemination.receive(sender, items, now)
+            case PayloadKind.LONG_DEAD:
+                return self._hiding.receive(sender, items, now)
             case PayloadKind.SUSPECT if self._fast:
                 return self._detector.receive_suspicion(sender, items, now)
             case PayloadKind.MISSED:
@@ -149,13 +162,15 @@ class Heartbeat(Scheduled):
     # Members.
 
     def _set_members(self, message: m.MembersChanged, now: float) -> None:
-        before = self._recipients.members
-        ranks = message.members.ranks
-        old, new = before.get(self._own), message.members.get(self._own)
+        before, members = self._recipients.members, message.with_hidden
+        ranks = members.ranks
+        old, new = before.get(self._own), members.get(self._own)
         if old is not None and new is not None and old.record.gossip != new.record.gossip:
             self._probes.grant_grace_to_clients(before, now)
-        self._recipients.set_members(message.members)
-        self._refresh.set_members(ranks.change(message.expired, ()), ranks)
+        self._recipients.set_members(members)
+        # Answers to epochs refer to a list on which all members agree, and older releases keep the forgotten.
+        forgotten = () if members.all_support_forgetting else message.forgotten
+        self._refresh.set_members(ranks.change([*message.expired, *forgotten], ()), ranks)
         if ranks is before.ranks:
             return
         moves = ranks.since(before.ranks)
@@ -177,7 +192,7 @@ class Heartbeat(Scheduled):
         silent_peers = NOBODY if self._recipients.is_peer else self._probes.timed_out
         inputs = (members.ranks, members.rings, members.metered, silent_peers, self._states.version)
         if inputs == self._inputs:
-            return []
+            return self._report_liveness(silent_peers, now) if self._hiding.is_update_due(schedule) else []
         only_states_changed = inputs[:-1] == self._inputs[:-1]
         if not schedule.is_due(self._updated_at + UPDATE_EVERY if only_states_changed else now):
             return []
@@ -196,9 +211,13 @@ class Heartbeat(Scheduled):
         return [
             *self._dissemination.send_recent(new_neighbours, now),
             *([m.Watched(self._recipients.mesh, self._detector.connections)] if self._fast else []),
-            *self._reports.liveness(self._leadership.leader, silent_peers),
+            *self._report_liveness(silent_peers, now),
             *detection_times,
         ]
+
+    def _report_liveness(self, silent_peers: frozenset[NodeKey], now: float) -> list[Message]:
+        self._hiding.update(now)
+        return self._reports.liveness(self._leadership.leader, silent_peers, self._hiding.hidden)
 
     # Time.
 
@@ -223,7 +242,8 @@ class Heartbeat(Scheduled):
             out += self._send_beats(schedule)
             out += self._detector.act(schedule, self._is_cut_off(schedule.now))
             out += self._search_for_contacts(schedule)
-        out += self._epochs.act(schedule)
+        out += self._epochs.act(schedule, self._hiding.hidden)
+        out += self._hiding.dial(schedule)
         self._states.expire(schedule)
         out += self._dissemination.act(schedule)
         return out + self._update_recipients(schedule)
@@ -245,6 +265,6 @@ class Heartbeat(Scheduled):
         return out + self._anti_entropy.report(now)
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:
-        pinged = self._isolation.to_ping(self._recipients.members.rings.peers, schedule)
+        pinged = self._isolation.to_ping(self._recipients.members.rings.peers, schedule, self._hiding.hidden)
         others = [key for key in pinged if key != self._own]
         return self._recipients.send_all(others, pack(PayloadKind.PING, [])) if others else []

@@ -15,3 +15,4 @@ class Detection:
     restart_grace: float = 30.0
     fast: bool = True
     """Whether neighbours send each other heartbeats; without them, only the refresh finds dead members."""
+    hide_after: float = 600.0

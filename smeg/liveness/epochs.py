@@ -115,7 +115,7 @@ class Epochs:
 
     # Time.
 
-    def act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule, hidden: frozenset[NodeKey]) -> list[Message]:
         """A metered client does nothing here. Its peers answer for it, and send it the deaths."""
         if self._recipients.is_metered:
             return []
@@ -132,7 +132,7 @@ class Epochs:
             out += self._announce(now)
         if schedule.is_due(self._refresh.next_check_at()):
             self._prune_silent(now)
-        return out + self._reconnect(schedule)
+        return out + self._reconnect(schedule, hidden)
 
     def _prune_silent(self, now: float) -> None:
         epoch = self._refresh.take_epoch_to_check(now)
@@ -178,19 +178,19 @@ class Epochs:
         neighbours = self._recipients.without_metered(self._recipients.neighbours)
         return self._send([self._random.choice(neighbours)], {self._refresh.epoch}) if neighbours else []
 
-    def _reconnect(self, schedule: Schedule) -> list[Message]:
+    def _reconnect(self, schedule: Schedule, hidden: frozenset[NodeKey]) -> list[Message]:
         """Send a random offline peer the newest epoch. When each half of a mesh has pruned the other, nothing else
-        would bring them together."""
+        would bring them together. `hiding` dials the hidden peers, less often."""
         offline = self._states.offline
         members = self._recipients.members
-        if not offline:
+        if len(offline) <= len(hidden):
             self._reconnect_at = None
         elif self._reconnect_at is None:
             self._reconnect_at = schedule.now + self._random.uniform(0, RECONNECT_EVERY)
         if not schedule.is_due(self._reconnect_at):
             return []
         self._reconnect_at = schedule.now + RECONNECT_EVERY
-        peers = [key for key in offline if members.rings.is_peer(key)]
+        peers = [key for key in offline if members.rings.is_peer(key) and key not in hidden]
         if not peers or self._random.random() * (len(members) - len(offline)) >= RECONNECTING_NODES * len(peers):
             return []
         return [self.send_history(self._random.choice(peers))]

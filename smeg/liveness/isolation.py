@@ -11,9 +11,11 @@ it now. Times are monotonic seconds.
 
 from __future__ import annotations
 
+from collections.abc import Set
 from random import Random
 
 from smeg.documents.keys import NodeKey
+from smeg.model.rings import NOBODY
 from smeg.schedule import Schedule
 
 SILENT_SHARE = 0.5
@@ -67,7 +69,7 @@ class Isolation:
         if key in self.contacts:
             self.contacts.remove(key)
 
-    def to_ping(self, peers: tuple[NodeKey, ...], schedule: Schedule) -> list[NodeKey]:
+    def to_ping(self, peers: tuple[NodeKey, ...], schedule: Schedule, hidden: Set[NodeKey] = NOBODY) -> list[NodeKey]:
         if not schedule.is_due(self._ping_at):
             return []
         self._ping_at = schedule.now + PING_EVERY
@@ -75,4 +77,5 @@ class Isolation:
             return []
         self._rounds += 1
         count = PINGS if self._rounds <= EAGER_ROUNDS else LATER_PINGS
-        return self._random.sample(peers, min(count, len(peers)))
+        shown = [key for key in peers if key not in hidden]
+        return self._random.sample(shown, min(count, len(shown)))

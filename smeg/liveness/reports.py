@@ -23,12 +23,14 @@ class LivenessReports:
         self._had_contact = True
         return [m.FirstContact(self._mesh)]
 
-    def liveness(self, leader: NodeKey | None, silent_peers: frozenset[NodeKey]) -> list[Message]:
+    def liveness(
+        self, leader: NodeKey | None, silent_peers: frozenset[NodeKey], hidden: frozenset[NodeKey]
+    ) -> list[Message]:
         """`silent_peers`: on a client, those of its own peers that have timed out."""
         pruned = self._states.pruned
         down = interned(self._states.down)
         timed_out = interned(silent_peers - pruned - down)
-        return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out)]
+        return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden)]
 
     def detection_times(self, watched: Mapping[NodeKey, WatchedMember], now: float) -> list[Message]:
         """For the metrics: how long each watched member that is pruned now had been silent."""

@@ -7,6 +7,7 @@ whether a signed document counts.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from ipaddress import IPv4Network
@@ -14,6 +15,8 @@ from ipaddress import IPv4Network
 from smeg import messages as m
 from smeg.clock import check_clock
 from smeg.commands.invitations import TOKEN_HOURS, Inviting
+from smeg.config.keys import DEFAULT_GOSSIP_PORT
+from smeg.config.values import public_endpoint
 from smeg.core import Message
 from smeg.dns_labels import LABEL_RULE, did_you_mean
 from smeg.documents.addresses import mesh_id
@@ -28,10 +31,11 @@ from smeg.documents.certificates import (
     new_invite,
     new_node,
 )
+from smeg.documents.endpoints import Endpoint
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import Entropy, Secret, new_secret, node_key, x25519_public
 from smeg.documents.signing import MAX_PREFIXES
-from smeg.documents.tokens import MESH_NAME, Contact, write_token
+from smeg.documents.tokens import MAX_PLACES, MESH_NAME, Contact, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.limits import LIFETIME
@@ -173,7 +177,8 @@ class Authority:
             prefixes = tuple(map(ipv4.read, arguments.get("prefixes", ())))
         except ValueError as error:
             raise LocalError("bad-argument", f"cannot create the invitation: {error}", _SEE_HELP) from error
-        if not any(contact.endpoints for contact in contacts):
+        via = _places(arguments.get("via", ()), contacts)
+        if not via and not any(contact.endpoints for contact in contacts):
             raise LocalError(
                 "no-endpoint",
                 "this node does not know an address where others can reach it",
@@ -186,9 +191,25 @@ class Authority:
         if expires <= self._wall():
             hint = "run `smeg-cli admin add` again on the node with the root key"
             raise LocalError("admin-expired", "the admin certificate of this node has expired", hint)
-        grant = Grant(role, prefixes, arguments.get("exit", False), expires)
+        grant = Grant(role, prefixes, arguments.get("exit", False), expires, arguments.get("ephemeral", False))
         token_key = new_secret(self._entropy)
         deadline = min(self._wall() + lifetime, expires)
         invite = new_invite(admin.document, seed, node_key(token_key), self._wall(), uses, deadline, grant, TERM)
-        token = write_token(self._stored.name, admin.document, invite, token_key, contacts)
+        token = write_token(self._stored.name, admin.document, invite, token_key, contacts, via)
         return token, (admin.document.raw, invite.raw)
+
+
+def _places(texts: Collection[str], contacts: tuple[Contact, ...]) -> tuple[Endpoint, ...]:
+    """The places for a token. Without a port they get the one that most of its contacts have. Raises `LocalError`."""
+    if len(texts) > MAX_PLACES:
+        raise LocalError("bad-argument", f"a token can name at most {MAX_PLACES} places", _SEE_HELP)
+    ports = Counter(contact.endpoints[0].port for contact in contacts if contact.endpoints)
+    usual = max(ports, key=ports.__getitem__, default=DEFAULT_GOSSIP_PORT)
+    places = []
+    for text in texts:
+        try:
+            place = public_endpoint(text)
+        except ValueError as error:
+            raise LocalError("bad-argument", f"via: {error}", "give HOST or HOST:PORT") from error
+        places.append(Endpoint(place.host, place.port or usual))
+    return tuple(dict.fromkeys(places))

@@ -10,6 +10,7 @@ In all methods, `attached` has the certificates that came with a message, by has
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Self
 
 from immutables import Map
@@ -265,7 +266,7 @@ def _certified_by_peer(
         certificate.wireguard,
         certificate.curve,
         certificate.serial,
-        certificate.grant,
+        replace(certificate.grant, ephemeral=invite.grant.ephemeral),
         credential=countersignature.document.hash,
         certificate=certificate.document.hash,
         admin=invite.issuer,

@@ -16,12 +16,15 @@ from smeg.membership.clocks import time_payload
 from smeg.membership.introductions import introduction_payload
 from smeg.membership.ledger import Ledger
 from smeg.model.members import Members
+from smeg.model.rings import NOBODY
 
 OFFLINE_SHARE = 0.25
 """The largest share of rounds with an offline peer. These rounds join the parts of a partitioned mesh, and help members
 that have lost their databases."""
 TRIES_PER_OFFLINE_PEER = 8
 """On average, at most this many members try each offline peer in an interval."""
+HIDDEN_SHARE = 0.125
+"""The share of rounds in which hidden peers are among the offline ones that may be chosen."""
 INTRODUCTION_SHARE = 0.25
 """The share of rounds with an online partner in which this node also introduces itself."""
 METERED_FACTOR = 60
@@ -47,11 +50,13 @@ class RepairRounds:
     def start(self, now: float) -> None:
         self.due_at = now + self._random.uniform(0.05, 0.5) * min(1.0, self._interval)
 
-    def begin_round(self, members: Members, offline: frozenset[NodeKey], wall: int, now: float) -> list[Message]:
+    def begin_round(
+        self, members: Members, offline: frozenset[NodeKey], wall: int, now: float, hidden: frozenset[NodeKey] = NOBODY
+    ) -> list[Message]:
         """The messages that open a repair."""
         interval = self._interval * (METERED_FACTOR if self._own in members.metered else 1)
         self.due_at = now + interval * self._random.uniform(0.75, 1.25)
-        partner = self._choose_partner(members, offline, now)
+        partner = self._choose_partner(members, offline, hidden, now)
         if partner is None:
             return []
         ledger = self._ledger
@@ -69,14 +74,17 @@ class RepairRounds:
             out.append(m.SendMember(ledger.mesh, m.Channel.JOIN, partner, payload))
         return out
 
-    def _choose_partner(self, members: Members, offline: frozenset[NodeKey], now: float) -> NodeKey | None:
+    def _choose_partner(
+        self, members: Members, offline: frozenset[NodeKey], hidden: frozenset[NodeKey], now: float
+    ) -> NodeKey | None:
         """None if there is nobody, or if this round is skipped because the mesh is idle."""
         candidates = [key for key in members.rings.neighbours(self._own, offline) if key not in members.metered]
-        offline_peers = [key for key in sorted(offline) if self._is_peer(key)]
+        tried = offline if hidden and (not candidates or self._random.random() < HIDDEN_SHARE) else offline - hidden
+        offline_peers = [key for key in sorted(tried) if self._is_peer(key)]
         share = min(OFFLINE_SHARE, TRIES_PER_OFFLINE_PEER * len(offline_peers) / max(1, len(members) - len(offline)))
         if offline_peers and (not candidates or self._random.random() < share):
             candidates = offline_peers
-        is_idle = not offline and now > self.changed_at + IDLE_FACTOR * self._interval
+        is_idle = not tried and now > self.changed_at + IDLE_FACTOR * self._interval
         if not candidates or (is_idle and self._random.random() * IDLE_FACTOR >= 1):
             return None
         return self._random.choice(candidates)

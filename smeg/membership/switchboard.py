@@ -48,6 +48,8 @@ class Switchboard:
     def __init__(self) -> None:
         self._members: dict[str, Members] = {}
         self._dialled: dict[tuple[str, bytes], tuple[Endpoint, ...]] = {}
+        self._untrusted: set[tuple[str, bytes]] = set()
+        """The dialled keys that have yet to show that they belong to the mesh."""
         self._code_endpoints: dict[str, Mapping[bytes, Endpoint]] = {}
         """By mesh and CURVE key: the endpoint at which a short code of the member was answered."""
         self.curves = Curves(self._members)
@@ -56,16 +58,22 @@ class Switchboard:
         """Whether an address is in a network of this host."""
 
     def members_changed(self, message: m.MembersChanged) -> None:
-        self._members[message.mesh] = message.members
+        self._members[message.mesh] = message.with_hidden
 
     def mesh_stopped(self, mesh: str) -> None:
         self._members.pop(mesh, None)
         self._code_endpoints.pop(mesh, None)
         self._dialled = {key: endpoints for key, endpoints in self._dialled.items() if key[0] != mesh}
+        self._untrusted &= self._dialled.keys()
 
     def dialled(self, message: m.Dial) -> None:
         """Note that this node dials the owner of a key. From now on the owner may answer as a stranger."""
-        self._dialled[message.mesh, message.curve] = message.endpoints
+        key = message.mesh, message.curve
+        if message.is_trusted:
+            self._untrusted.discard(key)
+        elif key not in self._dialled:
+            self._untrusted.add(key)
+        self._dialled[key] = message.endpoints
 
     def found_at(self, message: m.MembersFoundAt) -> None:
         self._code_endpoints[message.mesh] = message.endpoints
@@ -154,6 +162,7 @@ class Switchboard:
         members = self._members.get(mesh)
         sender = members.holder(curve) if members is not None else None
         may_answer = channel in FROM_THE_DIALLED and (mesh, curve) in self._dialled
+        may_answer &= channel is Channel.WELCOME or (mesh, curve) not in self._untrusted
         if sender is None and channel is not Channel.JOIN and not may_answer:
             raise RemoteError("not-a-member", "the gossip message is from a node that is not in that mesh")
         return m.Received(mesh, channel, sender, curve, payload)

@@ -38,6 +38,8 @@ class MeshStarted:
     name: str
     address: str
     interface: str
+    ephemeral: bool = False
+    """Whether this node leaves the mesh when its daemon is stopped for good."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +133,11 @@ class Shutdown:
     """End the daemon in order."""
 
     stays: Leftovers = Leftovers.NOTHING
+
+
+@dataclass(frozen=True, slots=True)
+class StoppedForGood:
+    """This daemon is about to end, and no other one follows. So an ephemeral member leaves its mesh."""
 
 
 @dataclass(frozen=True, slots=True)

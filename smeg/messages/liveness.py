@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from smeg.documents.keys import NodeKey, interned
@@ -19,6 +20,8 @@ class LivenessChanged:
     nor take part in gossip."""
     timed_out_peers: frozenset[NodeKey] = frozenset()
     """Only on a client: its own peers that have timed out, although others may still reach them."""
+    hidden: frozenset[NodeKey] = frozenset()
+    """The pruned members that are ephemeral, and have been pruned for `hideAfter`."""
 
     @property
     def offline(self) -> frozenset[NodeKey]:
@@ -28,6 +31,14 @@ class LivenessChanged:
             if self.down or self.timed_out_peers
             else self.pruned
         )
+
+
+@dataclass(frozen=True, slots=True)
+class DeathsDated:
+    """Since when each pruned member is dead, in seconds since 1970."""
+
+    mesh: str
+    since: Mapping[NodeKey, int]
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,19 +22,29 @@ class MembersChanged:
 
     mesh: str
     members: Members
+    """Without the ephemeral members that this node hides."""
     quarantined: Mapping[NodeKey, Member] = field(default_factory=dict)
     """Nodes that are not members because more nodes have used their invite than it allows."""
     own_verdict: str = "member"
     """Whether this node itself is a member, and if not, why: see `Verdict` in `smeg/membership/roster.py`."""
     gone: tuple[tuple[NodeKey, str], ...] = ()
     """The members that have gone since the receiver got the previous one of these messages, each with the reason:
-    `leave`, `evict`, or its verdict."""
+    `leave`, `evict`, `hidden`, or its verdict."""
     expired: frozenset[NodeKey] = frozenset()
     """Nodes whose certificates have expired. A node with a clock that is behind still treats them as members."""
     arrival: Arrival = Arrival.COMPLETE
     """Whether this node has all documents of the mesh. Until then, members and annexes may be missing."""
     taken_numbers: frozenset[int] | None = None
     """Until then: the IPv4 numbers of all other nodes, if a member has listed them."""
+    unabridged: Members | None = None
+    """The members together with the hidden ones. None if none is hidden."""
+    forgotten: Mapping[NodeKey, Member] = field(default_factory=dict)
+    """Nodes that an admin has removed because they were dead. Older releases still treat them as members."""
+
+    @property
+    def with_hidden(self) -> Members:
+        """For gossip, and for the lists that admins sign."""
+        return self.members if self.unabridged is None else self.unabridged
 
 
 @dataclass(frozen=True, slots=True)

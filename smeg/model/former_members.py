@@ -14,7 +14,13 @@ MAX_REMEMBERED = 256
 """Former members that are remembered."""
 MIN_ID_LENGTH = 4
 """Letters of an id that are enough to find a former member."""
-_REASONS: Mapping[str, str] = {"leave": "has left", "evict": "was evicted from"}
+_HIDDEN = "is ephemeral and does not answer, so it is hidden in"
+_REASONS: Mapping[str, str] = {
+    "leave": "has left",
+    "evict": "was evicted from",
+    "hidden": _HIDDEN,
+    "forgotten": "was forgotten in",
+}
 
 
 class FormerMembers:
@@ -42,5 +48,6 @@ class FormerMembers:
         for node, (name, reason) in reversed(self._former.items()):
             if name == label_or_text(text) or (len(text) >= MIN_ID_LENGTH and begins(node)):
                 hint = "it can join again with a new token: `smeg-cli invite`"
+                hint = "it is back as soon as it answers" if reason == _HIDDEN else hint
                 return LocalError("unknown-node", f"{name} {reason} {mesh}", hint)
         return None

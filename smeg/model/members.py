@@ -25,7 +25,7 @@ from smeg.documents.records import Member
 from smeg.model.rings import NOBODY, Rings, sorted_differences
 from smeg.model.role_reasons import METERED
 from smeg.model.tracked_map import TrackedMap, changed_keys
-from smeg.wire import CALM_SINCE, END_TO_END_SINCE
+from smeg.wire import CALM_SINCE, END_TO_END_SINCE, FORGETTING_SINCE
 
 V = TypeVar("V")
 
@@ -128,6 +128,8 @@ class Members(Mapping[NodeKey, Member]):
         """The number of members that run release 1."""
         self._without_calm = 0
         """The number of members whose release does not know calm times (`docs/liveness.md`)."""
+        self._without_forgetting = 0
+        """The number of members whose release keeps the members that an admin has forgotten."""
         self._declared_clients: frozenset[NodeKey] = frozenset()
         """The members that may be peers, but say in their records that they are clients."""
         self._clients: frozenset[NodeKey] = frozenset()
@@ -144,19 +146,26 @@ class Members(Mapping[NodeKey, Member]):
     def of(cls, members: Mapping[NodeKey, Member]) -> Members:
         return cls().change(members)
 
-    def change(self, changed: Mapping[NodeKey, Member | None]) -> Members:
-        """A table in which these members are added or replaced. Members with the value None are removed."""
+    def change(self, changed: Mapping[NodeKey, Member | None], part_of: Members | None = None) -> Members:
+        """A table in which these members are added or replaced. Members with the value None are removed.
+
+        A table that is `part_of` a larger one leaves the roles to that one, because all nodes have to agree on them.
+        """
         result = Members()
         old = [self._table[key] for key in changed if key in self._table]
         new = [member for member in changed.values() if member is not None]
         result._possible_peers = self._possible_peers + _count_difference(old, new, _may_be_peer)
         result._release_1 = self._release_1 + _count_difference(old, new, _runs_release_1)
         result._without_calm = self._without_calm + _count_difference(old, new, _lacks_calm)
+        result._without_forgetting = self._without_forgetting + _count_difference(old, new, _lacks_forgetting)
         result._declared_clients = _subset(self._declared_clients, changed, _declares_client)
         result.decrypting_relays = _subset(self.decrypting_relays, changed, _must_decrypt)
         result.rekeyed = _subset(self.rekeyed, changed, _is_rekeyed)
 
-        changed = {**changed, **result._role_changes(changed, self)}
+        if part_of is None:
+            changed = {**changed, **result._role_changes(changed, self)}
+        else:
+            result._release_1, result._without_calm = part_of._release_1, part_of._without_calm
         added = [key for key, member in changed.items() if member is not None and key not in self._table]
         removed = [key for key, member in changed.items() if member is None and key in self._table]
         result._tracked = self._tracked.change(changed)
@@ -247,6 +256,10 @@ class Members(Mapping[NodeKey, Member]):
         return self._without_calm == 0
 
     @property
+    def all_support_forgetting(self) -> bool:
+        return self._without_forgetting == 0
+
+    @property
     def curves(self) -> Mapping[bytes, NodeKey]:
         """CURVE key → member."""
         return self._by_curve
@@ -301,6 +314,10 @@ def _is_client(member: Member) -> bool:
 
 def _runs_release_1(member: Member) -> bool:
     return member.record.protocol == 1
+
+
+def _lacks_forgetting(member: Member) -> bool:
+    return member.record.protocol < FORGETTING_SINCE
 
 
 def _lacks_calm(member: Member) -> bool:

@@ -1,0 +1,152 @@
+"""Decides which ephemeral members this node hides: those that have been pruned for `hideAfter`.
+
+Hiding is this node's own judgement, like pruning, and nothing is signed for it. The Membership core leaves hidden
+members out of `MembersChanged.members`, so they get no name and no tunnel. Only gossip still knows them. So a hidden
+member can answer an epoch like any pruned one, and then it is back.
+
+A node that has just started would show the dead of two days for another ten minutes, and look for its neighbours among
+them. So it asks a few members for how long they have missed each one (`LONG_DEAD`), and prunes these members at once. A
+false answer lasts until the next epoch. Times are monotonic seconds.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable, Mapping
+from random import Random
+
+from smeg.allowance import TokenBuckets
+from smeg.core import Message
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import PREFIX_BYTES
+from smeg.errors import RemoteError
+from smeg.liveness.member_states import MemberStates
+from smeg.liveness.recipients import Recipients
+from smeg.liveness.refresh import Refresh
+from smeg.model.rings import NOBODY
+from smeg.schedule import Schedule
+from smeg.wire import EPHEMERAL_SINCE, PayloadKind, chunks, pack
+
+DIAL_INTERVAL_SECONDS = 10.0
+"""Between two attempts of this node to reach a hidden peer."""
+DIALLING_NODES = 2
+"""Nodes that try to reach each hidden peer in an interval, on average."""
+ASKED_MEMBERS = 4
+MAX_ASKERS = 1024
+"""Members whose questions are counted."""
+ASKING_SECONDS = 60.0
+"""How long after its start this node asks, and believes the answers."""
+_ENTRY = struct.Struct(f">{PREFIX_BYTES}sI")
+"""The beginning of a key, and the seconds for which that member has been pruned."""
+
+
+class Hiding:
+    """`dead_for` has the seconds for which members were pruned before this start, by the beginnings of their keys."""
+
+    def __init__(
+        self,
+        own: NodeKey,
+        hide_after: float,
+        dead_for: Mapping[bytes, float],
+        refresh: Refresh,
+        states: MemberStates,
+        recipients: Recipients,
+        random: Random,
+    ) -> None:
+        self._own = own
+        self._hide_after = hide_after
+        self._dead_for = dead_for
+        self._refresh = refresh
+        self._states = states
+        self._recipients = recipients
+        self._random = random
+        self.hidden: frozenset[NodeKey] = NOBODY
+        self._pruned_since: dict[NodeKey, float] = {}
+        """The ephemeral members that are pruned, hidden or not."""
+        self._hide_at: float | None = None
+        self._dial_at: float | None = None
+        self._asks_until: float | None = None
+        """None until this node has the documents of the mesh."""
+        self._asked: set[NodeKey] = set()
+        self._answers = TokenBuckets(1 / ASKING_SECONDS, 4.0, None, MAX_ASKERS)
+
+    # Hiding.
+
+    def update(self, now: float) -> None:
+        """The members or their states have changed."""
+        members, before = self._recipients.members.table, self._pruned_since
+        pruned = (key for key in self._states.offline if self._states.is_pruned(key) and key in members)
+        since = {key: before.get(key, now) for key in pruned if members[key].is_ephemeral and key != self._own}
+        hide_times = {key: at + self._hide_after for key, at in since.items()}
+        self._pruned_since = since
+        self._hide_at = min((at for at in hide_times.values() if at > now), default=None)
+        hidden = frozenset(key for key, at in hide_times.items() if at <= now)
+        if hidden != self.hidden:
+            self.hidden = hidden
+
+    def is_update_due(self, schedule: Schedule) -> bool:
+        return schedule.is_due(self._hide_at)
+
+    def dial(self, schedule: Schedule) -> list[Message]:
+        """Send a random hidden peer the newest epoch. After a long partition, each side may have hidden the other."""
+        if not self.hidden:
+            self._dial_at = None
+        elif self._dial_at is None:
+            self._dial_at = schedule.now + self._random.uniform(0, DIAL_INTERVAL_SECONDS)
+        if not schedule.is_due(self._dial_at):
+            return []
+        self._dial_at = schedule.now + DIAL_INTERVAL_SECONDS
+        members = self._recipients.members
+        peers = [key for key in self._pruned_since if key in self.hidden and members.rings.is_peer(key)]
+        living = len(members) - len(self._states.offline)
+        if self._recipients.is_metered or self._random.random() * living >= DIALLING_NODES * len(peers):
+            return []
+        return [self._recipients.send(self._random.choice(peers), self._refresh.history())] if peers else []
+
+    # After a start.
+
+    def documents_complete(self, now: float) -> list[Message]:
+        """This node knows all members. Only the first call does anything."""
+        own = self._recipients.members.get(self._own)
+        if self._asks_until is not None or own is None:
+            return []
+        has_ephemeral = any(member.is_ephemeral for member in self._recipients.members.table.values())
+        self._asks_until = now + ASKING_SECONDS if has_ephemeral else now
+        self._believe(self._dead_for, now)
+        # A node that has just joined has not heard from anybody else yet.
+        admitter = own.certified.countersigner
+        return self.ask(admitter, now) if admitter is not None else []
+
+    def ask(self, key: NodeKey, now: float) -> list[Message]:
+        """This member is probably alive."""
+        if self._asks_until is None or now >= self._asks_until or len(self._asked) >= ASKED_MEMBERS:
+            return []
+        member = self._recipients.members.get(key)
+        if member is None or key in self._asked or member.record.protocol < EPHEMERAL_SINCE:
+            return []
+        self._asked.add(key)
+        return [self._recipients.send(key, pack(PayloadKind.LONG_DEAD, []))]
+
+    def receive(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
+        """A question or an answer. Raises `RemoteError`."""
+        if any(len(item) != _ENTRY.size for item in items):
+            raise RemoteError("malformed", "the list of dead members cannot be read")
+        if not items and self._pruned_since and self._answers.take(sender, now):
+            entries = (_ENTRY.pack(key, int(now - since)) for key, since in self._pruned_since.items())
+            return [self._recipients.send(sender, payload) for payload in chunks(PayloadKind.LONG_DEAD, entries)]
+        if sender in self._asked and self._asks_until is not None and now < self._asks_until:
+            self._believe(dict(map(_ENTRY.unpack, items)), now)
+        return []
+
+    def _believe(self, dead_for: Mapping[bytes, float], now: float) -> None:
+        last_missed = self._refresh.epoch - 1
+        for key in self._ephemeral_among(dead_for):
+            if not self._refresh.answered_after(key, last_missed):
+                self._states.prune(key, last_missed, now)
+                since = now - min(dead_for[key[:PREFIX_BYTES]], self._hide_after)
+                self._pruned_since[key] = min(since, self._pruned_since.get(key, now))
+
+    def _ephemeral_among(self, prefixes: Mapping[bytes, float]) -> Iterable[NodeKey]:
+        members = self._recipients.members
+        named = (key for key in members if key[:PREFIX_BYTES] in prefixes) if prefixes else ()
+        return [key for key in named if key != self._own and members[key].is_ephemeral]

@@ -1,0 +1,31 @@
+"""The members that this node shows and makes tunnels to: all but those that it hides (`smeg/liveness/hiding.py`)."""
+
+from __future__ import annotations
+
+from smeg.documents.keys import NodeKey
+from smeg.model.members import Members
+from smeg.model.rings import NOBODY
+
+HIDDEN = "hidden"
+"""The reason in `MembersChanged.gone`."""
+
+
+class ShownMembers:
+    def __init__(self) -> None:
+        self.members = Members()
+        self._everybody = self.members
+        self._hidden = NOBODY
+
+    def update(self, everybody: Members, hidden: frozenset[NodeKey]) -> list[tuple[NodeKey, str]]:
+        """Bring `members` up to date. Returns those that were shown and are hidden now, each with that reason."""
+        before = self.members
+        moved = hidden ^ self._hidden if hidden is not self._hidden else NOBODY
+        if hidden:
+            keys = everybody.changed_since(self._everybody) | moved
+            changed = {key: None if key in hidden else everybody.get(key) for key in keys}
+            self.members = before.change(changed, part_of=everybody)
+        else:
+            self.members = everybody
+        self._everybody, self._hidden = everybody, hidden
+        self.members.prepare()
+        return [(key, HIDDEN) for key in sorted(moved & hidden) if key in before and key in everybody]

@@ -1,0 +1,108 @@
+"""Ephemeral members in the simulated world: they leave when they are stopped, and are hidden when they are dead."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from scenarios.simulation import Host, World
+from smeg import messages as m
+from smeg.errors import LocalError
+
+HIDE_AFTER = 40.0
+
+
+def fleet(jobs: int, spare: int = 0, permanent: int = 1, **invitation: Any) -> tuple[World, str]:
+    """The first hosts are permanent members, the next `jobs` are ephemeral, and the last `spare` have not joined."""
+    world = World(seed=1, hosts=permanent + jobs + spare, hide_after=HIDE_AFTER, restart_grace=5.0)
+    world.start()
+    admin = world.hosts[0]
+    admin.ask("new-mesh", name="ci")
+    for host in world.hosts[1:permanent]:
+        host.ask("join-mesh", token=admin.ask("invite", mesh="ci")["token"])
+    token = admin.ask("invite", mesh="ci", uses=100, ephemeral=True, **invitation)["token"]
+    for host in world.hosts[permanent : permanent + jobs]:
+        host.ask("join-mesh", token=token)
+    world.run(10)
+    return world, token
+
+
+def alive(*hosts: Host) -> dict[str, str]:
+    return {host.name: "alive" for host in hosts}
+
+
+def test_a_job_leaves_when_it_is_stopped_but_not_when_it_restarts() -> None:
+    world, token = fleet(3)
+    admin, stopped, restarted, upgraded = world.hosts
+    stopped.shut_down()
+    for host, stays in ((restarted, m.Leftovers.TUNNELS), (upgraded, m.Leftovers.EVERYTHING)):
+        host._node.tell(m.Shutdown(stays))
+    assert world.run(5, lambda: all(host.ended == [None] for host in world.hosts[1:]))
+    assert set(admin.members("ci")) == {admin.name, restarted.name, upgraded.name}
+    for host in world.hosts[1:]:
+        host.start()
+    world.run(2)
+    stopped.ask("join-mesh", token=token)
+    assert world.run(30, lambda: admin.members("ci") == alive(*world.hosts))
+    assert admin.ask("list-tokens", mesh="ci")["tokens"][0]["used"] == 3
+
+
+def test_a_permanent_member_neither_leaves_nor_is_hidden() -> None:
+    world, _ = fleet(1, permanent=2)
+    admin, server, job = world.hosts
+    server.shut_down()
+    job.crash()
+    world.run(HIDE_AFTER + 30)
+    assert admin.members("ci") == {admin.name: "alive", server.name: "pruned"}
+
+
+@pytest.mark.parametrize("role", ["peer", "client"])
+def test_a_dead_job_is_hidden_after_its_time_and_back_when_it_answers(role: str) -> None:
+    world, _ = fleet(2, role=role)
+    admin, job, other = world.hosts
+    job.crash()
+    assert world.run(30, lambda: admin.members("ci")[job.name] == "pruned")
+    digest = admin.dashboard.find("ci").digest
+    world.run(HIDE_AFTER - 1)
+    assert job.name in admin.members("ci")
+    world.run(5)
+    assert admin.members("ci") == other.members("ci") == alive(admin, other)
+    assert admin.dashboard.find("ci").digest == digest
+    (row,) = admin.ask("list-tokens", mesh="ci")["tokens"]
+    assert (row["used"], row["used_by"]) == (2, [other.name])
+    job.start()
+    assert world.run(15, lambda: admin.members("ci") == other.members("ci") == alive(*world.hosts))
+
+
+@pytest.mark.parametrize("role", ["peer", "client"])
+def test_a_newcomer_and_a_restarted_node_hide_the_long_dead_at_once(role: str) -> None:
+    world, token = fleet(6, spare=1)
+    admin, *jobs, newcomer = world.hosts
+    for job in jobs:
+        job.crash()
+    assert world.run(HIDE_AFTER + 40, lambda: admin.members("ci") == alive(admin))
+    admin.crash()
+    admin.start()
+    world.run(2)
+    assert set(admin.members("ci")) == {admin.name}
+    newcomer.crash()
+    newcomer.start(role=role)
+    world.run(1)
+    newcomer.ask("join-mesh", token=token)
+    assert world.run(2, lambda: newcomer.members("ci") == alive(admin, newcomer))
+
+
+def test_hidden_members_outlast_the_end_of_their_token_and_can_be_evicted() -> None:
+    world, _ = fleet(3)
+    admin, returning, evicted, _ = world.hosts
+    returning.crash()
+    evicted.crash()
+    assert world.run(HIDE_AFTER + 30, lambda: len(admin.members("ci")) == 2)
+    admin.ask("evict", mesh="ci", node=evicted.name)
+    returning.start()
+    evicted.start()
+    world.run(40)
+    assert set(admin.members("ci")) == {host.name for host in world.hosts if host is not evicted}
+    with pytest.raises(LocalError):
+        evicted.members("ci")
