@@ -37,6 +37,7 @@ from smeg.edges.gossip.events import (
     Reason,
     TcpConnected,
 )
+from smeg.edges.gossip.key_queries import KeyQueries
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
 from smeg.edges.system.resolver import Resolver
@@ -101,6 +102,7 @@ class GossipActor(Actor):
         self._outbox: Outbox | None = None
         """None until `begin` has opened the sockets."""
         self._dial_backs = DialBacks(keys.curve)
+        self._key_queries = KeyQueries(self._resolver, self._random)
         self._tunnels = TunnelSockets(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
         self._reached_hosts: dict[str, frozenset[str]] = {}
         """The hosts at which other nodes were reached, by mesh."""
@@ -127,6 +129,7 @@ class GossipActor(Actor):
     def begin(self, now: float) -> Iterable[Message]:
         address, port = self._bind
         transport = Transport(self._keys.curve, address, port, self._limits, self._random)
+        transport.answer_key_queries(self._switchboard.meshes)
         self._outbox = Outbox(transport, self._switchboard, self._resolver, self._beats)
         self._resolver.listen(lambda: self.address.tell(m.Resolved()))
         others = self._tunnels.descriptor, self._beats.descriptor, *self._addresses.descriptors
@@ -173,6 +176,8 @@ class GossipActor(Actor):
                 self._switchboard.found_at(message)
             case m.DialBack():
                 self._dial_backs.begin(message, self._resolver.endpoints, now)
+            case m.QueryKeys():
+                self._key_queries.begin(message, now)
             case m.ListenAt():
                 return self._listen(message)
             case m.MeshStopped(mesh):
@@ -205,6 +210,7 @@ class GossipActor(Actor):
         self._addresses.close()
         self._resolver.close()
         self._dial_backs.close()
+        self._key_queries.close()
         self._tunnels.close()
         self._beats.close()
         if self._outbox is not None:
@@ -285,6 +291,7 @@ class GossipActor(Actor):
         out = self._read(now)
         out += self._handle_events(self.transport.act(schedule), now)
         out += self._dial_backs.poll(schedule)
+        out += self._key_queries.poll(self.outbox.resolve, schedule)
         self._redial(schedule)
         self.outbox.expire(schedule)
         if schedule.is_due(self._addresses.refresh_at):

@@ -30,9 +30,12 @@ from smeg.local.directory import find_member, members_called
 from smeg.membership.name_conflicts import name_keepers
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import DeviceState, PeerStats, Quality
+from smeg.model.enforced_rules import SETTING as RULES
 from smeg.model.former_members import FormerMembers
 from smeg.model.ipv4 import MeshNetwork, network_of
 from smeg.model.members import Members
+from smeg.model.rules_value import summary
+from smeg.model.standing import standing_of
 from smeg.model.static_clients import StaticClient, static_clients
 
 V = TypeVar("V")
@@ -65,6 +68,8 @@ class MeshView:
     admin_count: int = 1
     authority: m.AuthorityChanged | None = None
     liveness: m.LivenessChanged | None = None
+    dead_since: Mapping[NodeKey, int] = field(default_factory=dict)
+    """Since when each pruned member is dead, in seconds since 1970."""
     annexes: m.AnnexesChanged | None = None
     admitted: m.OwnCertificates | None = None
     digest: bytes = b""
@@ -81,6 +86,8 @@ class MeshView:
     """The last handshake, the endpoint and the traffic of each tunnel, by the WireGuard key of its other end."""
     silent_tunnels: Mapping[NodeKey, m.Silence] = field(default_factory=dict)
     """Members whose tunnels do not answer."""
+    silent_through_relay: frozenset[NodeKey] = frozenset()
+    """Members that do not answer through their relays."""
     next_hops: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
     """The neighbour that gets the packets for a member, where that is not the default path."""
     tcp: m.TcpTunnels = field(default_factory=lambda: m.TcpTunnels(""))
@@ -128,6 +135,8 @@ class MeshView:
                 self.admin_count = len({admin.key for admin in message.admins})
             case m.LivenessChanged():
                 self.liveness = message
+            case m.DeathsDated():
+                self.dead_since = message.since
             case m.AnnexesChanged():
                 self.annexes = message
             case m.OwnCertificates():
@@ -157,6 +166,7 @@ class MeshView:
                 self.handshakes = dict(message.stats)
             case m.TunnelsSeen():
                 self.silent_tunnels = message.silent
+                self.silent_through_relay = message.silent_through_relay
             case m.PathsChanged():
                 self.next_hops = message.hops
                 self.direct_tunnels = message.dialled
@@ -209,6 +219,14 @@ class MeshView:
         """The evictions and the settings that admins have signed."""
         return self.authority.admin_documents.values() if self.authority is not None else ()
 
+    @property
+    def rules_trial_until(self) -> int:
+        """When the rules on trial end, in seconds since 1970. 0 if there are none."""
+        if self.authority is None:
+            return 0
+        rules = standing_of(RULES, self.admin_documents, self.authority.clock).setting
+        return summary(rules).until if rules is not None else 0
+
     def uses_tcp(self, key: NodeKey) -> bool:
         """Whether WireGuard sends packets for a member over TCP."""
         port, member = self.tcp.all().get(key), self.table.get(key)
@@ -217,7 +235,12 @@ class MeshView:
 
     @property
     def pruned(self) -> frozenset[NodeKey]:
+        """Includes the hidden members, which are not in `table`."""
         return self.liveness.pruned if self.liveness is not None else frozenset()
+
+    @property
+    def shown_pruned(self) -> list[NodeKey]:
+        return [key for key in self.pruned if key in self.table]
 
     @property
     def down(self) -> frozenset[NodeKey]:
@@ -240,7 +263,7 @@ class MeshView:
     @property
     def alive_count(self) -> int:
         """The number of members in the state `alive`."""
-        return len(self.table) - len(self.pruned | self.down) if self.has_contact else int(self.is_member)
+        return len(self.table) - len(self.shown_pruned) - len(self.down) if self.has_contact else int(self.is_member)
 
     def member_states(self) -> Iterator[tuple[Member, MemberState]]:
         """Each member with its state, including the quarantined ones."""
@@ -288,6 +311,10 @@ class MeshView:
         packets, so it counts as alive."""
         state = "self" if key == own else self.state_of(key)
         return {**self.node_reference(key), "mesh": self.name, "state": "alive" if state == "daemon-down" else state}
+
+    def record_name(self, key: NodeKey) -> str:
+        """The name that a member has given itself. Empty if it is no member."""
+        return self.table[key].record.name if key in self.table else ""
 
     def display_name(self, key: NodeKey) -> str:
         """The name of a member. For other nodes, the beginning of the id."""

@@ -1,6 +1,6 @@
-"""`smeg-cli evict`: removes a member from a mesh, and can wait until the other members have applied the eviction.
+"""`smeg-cli evict` removes a member that is not trusted, and `smeg-cli forget` members that are dead.
 
-The daemon signs the eviction in `smeg/local/evicting.py`, and gossip spreads it.
+The daemon signs this in `smeg/local/evicting.py` and `smeg/local/forgetting.py`, and gossip spreads it.
 """
 
 from __future__ import annotations
@@ -12,14 +12,17 @@ from typing import Literal
 import click
 
 from smeg.cli.losses import warn_of_losses, yes_option
-from smeg.cli.parameters import NODE, mesh_argument
+from smeg.cli.parameters import MESH, NODE, Duration, mesh_argument, only_mesh
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import names_of, short_id
-from smeg.commands.members import EVICT, EVICTED, Evicted, EvictionProgress
+from smeg.commands.members import EVICT, EVICTED, FORGET, ChoosingDead, Evicted, EvictionProgress, Forgotten
+from smeg.commands.values import NodeName
+from smeg.limits import LIFETIME
 from smeg.steps.polling import poll_until
 
 APPLY_TIMEOUT_SECONDS = 30.0
+MAX_NAMES_SHOWN = 20
 _NOT_APPLIED: Mapping[Literal["waiting", "unreached", "unknown"], str] = {
     "waiting": "not yet",
     "unreached": "not reached; they will learn of it when they are back",
@@ -48,6 +51,8 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     This node needs an admin key of the mesh. The command lists the members that NODE admitted, and says which of them
     stay. To remove them later, use --with-guests with the id of NODE. NODE can also be a device without smeg-node: its
     name, NAME.PEER or its address.
+
+    This also ends the token with which NODE had joined. For machines that are merely gone, use `forget`.
     """
     warn_of_losses(settings, mesh, node, yes)
     start = time.monotonic()
@@ -78,6 +83,10 @@ def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], sta
 def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProgress | None, seconds: float) -> None:
     """Report the eviction, the members that have applied it, and the members that the evicted node had admitted."""
     report("done", f"evicted {node} from {mesh}")
+    for token in result.get("ended_tokens", ()):
+        report("warning", f"this has ended the token {token}, which still had uses: nobody can join with it any more")
+    if result.get("ended_tokens"):
+        report("hint", "`smeg-cli invite` makes a new one; `smeg-cli forget` removes dead members and ends no token")
     if progress is not None:
         report("applied", f"after {round(seconds, 2):g} s by {names_of(progress['applied'])}")
         for kind, explanation in _NOT_APPLIED.items():
@@ -90,3 +99,52 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
     if any(row.get("stays") is True for row in admitted):
         evicted = short_id(result, "node")
         report("hint", f"`smeg-cli evict {mesh} {evicted} --with-guests` removes them too")
+
+
+@click.command()
+@click.argument("mesh", type=MESH, required=False)
+@click.argument("node", type=NODE, required=False)
+@click.option(
+    "--dead-for",
+    type=Duration(LIFETIME, may_be_zero=True),
+    help="Instead of NODE, forget all members that have been dead for this long, such as 7d.",
+)
+@click.option("--dry-run", is_flag=True, help="Only list the members that would be forgotten.")
+@with_settings
+def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: int | None, dry_run: bool) -> None:
+    """Remove dead members, and leave their tokens alone.
+
+    This node needs an admin key of the mesh. A forgotten machine that starts again is a member again. Use `evict` for
+    a machine that must not come back.
+    """
+    if dead_for is None and node is None:
+        mesh, node = None, mesh
+    if (node is None) == (dead_for is None):
+        raise click.UsageError("give either NODE or --dead-for")
+    arguments: ChoosingDead = {"mesh": only_mesh(settings) if mesh is None else mesh, "dry_run": dry_run}
+    if node is not None:
+        arguments["node"] = node
+    if dead_for is not None:
+        arguments["dead_for"] = dead_for
+    result = settings.ask(FORGET(arguments))
+    settings.show(result, lambda _: _show_forgotten(arguments, result))
+
+
+def _show_forgotten(arguments: ChoosingDead, result: Forgotten) -> None:
+    if result["changed"]:
+        report("done", f"forgot {_some_names(result['forgotten'])} in {arguments['mesh']}")
+    elif result["forgotten"]:
+        report("note", f"this would forget {_some_names(result['forgotten'])}")
+    elif "node" in arguments:
+        report("note", f"{arguments['node']} is forgotten already")
+    else:
+        report("note", "nobody was forgotten; `smeg-cli members` shows since when members are dead")
+    if result["admins"]:
+        report("note", f"dead admins stay until `smeg-cli admin remove`: {_some_names(result['admins'])}")
+    if result["older"]:
+        report("note", f"older versions go on listing them as dead: upgrade {_some_names(result['older'])}")
+
+
+def _some_names(rows: list[NodeName]) -> str:
+    more = len(rows) - MAX_NAMES_SHOWN
+    return names_of(rows[:MAX_NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")

@@ -84,19 +84,17 @@ def invite(
     rights: Admitting = {"mesh": mesh, "role": role, "prefixes": list(prefixes), "exit": exit_, "tags": list(tags)}
     if ephemeral:
         rights["ephemeral"] = True
+    if via:
+        rights["via"] = list(via)
     if as_code:
         sources = (click.get_current_context().get_parameter_source(name) for name in ("uses", "expires", "output"))
         if any(source is not ParameterSource.DEFAULT for source in sources):
             raise click.UsageError(_CODE_EXCLUDES)
-        if via:
-            raise click.UsageError("a code names this machine, so --code excludes --via")
         _show_code(settings, rights, qr)
         return
     if qr:
         raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
     arguments: Inviting = {**rights, "uses": uses, "expires": expires}
-    if via:
-        arguments["via"] = list(via)
     if output is None:
         token = new_token(settings.ask, arguments)
         settings.show({"token": token, "changed": True}, lambda _: click.echo(token))

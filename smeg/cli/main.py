@@ -26,6 +26,7 @@ COMMANDS = {
         Listed("list-meshes", "meshes", "List the meshes that this node is in."),
         Listed("members", "members", "List the members of MESH and their state."),
         Listed("evict", "evicting", "Remove NODE from MESH permanently, on all members."),
+        Listed("forget", "evicting", "Remove dead members, and leave their tokens alone."),
         Listed("rotate-key", "rekeying", "Replace this node's WireGuard key in MESH."),
     ),
     "Networks": (

@@ -44,6 +44,7 @@ _SYNONYMS = {
     "invite --code": "code add",
     "export --static NAME --qr": "phone add-phone device qr",
     "evict": "remove kick ban",
+    "forget": "prune tidy cleanup",
     "members": "list ls peers nodes devices show address",
     "status": "info",
     "watch": "log logs events",

@@ -22,6 +22,10 @@ class Admitting(InMesh):
     """Whether the new node may be an exit."""
     tags: NotRequired[Tags]
     """The tags of the new node, which rules can name."""
+    ephemeral: NotRequired[bool]
+    """Whether the new node leaves when its daemon is stopped, and is hidden when it has been dead for ten minutes."""
+    via: NotRequired[Annotated[list[str], Value(example=["mesh.example.org"])]]
+    """Up to four names or addresses, with or without a port, at which any peer may let the new node in."""
 
 
 class Inviting(Admitting):
@@ -52,8 +56,11 @@ class TokenRow(MemberRights):
     expires: int
     """In seconds since 1970."""
     uses: int
+    used: int
+    """How many nodes have joined with it, whether they are still members or not."""
     used_by: list[str]
     """Names of members."""
+    ephemeral: bool
 
 
 class Tokens(TypedDict):

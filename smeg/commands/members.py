@@ -1,12 +1,13 @@
-"""The commands that list the members of a mesh, evict one, or give this node a new key."""
+"""The commands that list the members of a mesh, remove some, or give this node a new key."""
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, InMesh, MeshName, NodeName, NodeText, Value
-from smeg.limits import MAX_OVERLAP
+from smeg.limits import LIFETIME, MAX_OVERLAP
 
 MemberState = Literal["alive", "daemon-down", "pruned", "quarantined", "unknown"]
+Condition = Literal[MemberState, "unreachable"]
 RoleName = Literal["peer", "client"]
 PathKind = Literal["self", "direct", "relay", "tcp", "none"]
 
@@ -80,7 +81,14 @@ class OtherAddresses(TypedDict):
     """When that address ends, in seconds since 1970."""
 
 
-class MemberRow(NodeName, Card, Traffic, PathFields, OtherAddresses):
+class Offers(TypedDict):
+    exit: bool
+    """Whether it offers to be an exit now, whether or not anybody uses it."""
+    shares: list[str]
+    """The networks that it shares now."""
+
+
+class MemberRow(NodeName, Card, Traffic, PathFields, Offers, OtherAddresses):
     address: str
     tags: list[str]
     """Rules name members by these."""
@@ -89,6 +97,8 @@ class MemberRow(NodeName, Card, Traffic, PathFields, OtherAddresses):
     """The reason for the role, if it is known."""
     state: MemberState
     """`unknown`: this node has heard from no member since its start."""
+    condition: Condition
+    """The state, but `unreachable` if the member is alive and packets from this node do not reach it."""
     leader: bool
     self: bool
     wireguard: str
@@ -113,7 +123,12 @@ class DeviceRow(Traffic):
     address: str
     state: Literal[MemberState, "never-connected"]
     """If its peer is not alive, the peer's state. `unknown`: only the peer knows whether it connected."""
+    condition: Literal[Condition, "never-connected"]
+    """The state, but `unreachable` if its peer is."""
     via: str
+    """The name of its peer."""
+    peer: str
+    """The id of its peer."""
     wireguard: str
     expires: int
     """In seconds since 1970."""
@@ -159,11 +174,37 @@ class Evicted(Changed):
     """The members that it had admitted."""
     tunnels: list[str]
     """The WireGuard keys of all evicted nodes."""
+    ended_tokens: NotRequired[list[str]]
+    """The ids of the tokens that still had uses, and have ended with this eviction."""
 
 
 EVICT = Command(
     "evict", Evicting, Evicted, "Remove a member permanently, on all members. Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/evictions", status=201),
+)  # fmt: skip
+
+
+class ChoosingDead(InMesh):
+    node: NotRequired[NodeText]
+    """A dead member. Give this or `dead_for`."""
+    dead_for: NotRequired[Annotated[int, Value("duration", 0, LIFETIME, example=604800)]]
+    """All members that have been dead for at least this time."""
+    dry_run: NotRequired[bool]
+    """Only list the members."""
+
+
+class Forgotten(Changed):
+    forgotten: list[NodeName]
+    admins: list[NodeName]
+    """Dead members that stay, because they are admins."""
+    older: list[NodeName]
+    """Members that go on listing the forgotten ones as dead, until they are upgraded."""
+
+
+FORGET = Command(
+    "forget", ChoosingDead, Forgotten,
+    "Remove dead members, and leave their tokens alone. Needs the mesh's admin key on this node.",
+    by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/forgotten"),
 )  # fmt: skip
 
 

@@ -17,7 +17,7 @@ from smeg.documents.certificates import (
     new_admin,
 )
 from smeg.documents.keys import NodeKey, Secret, node_key
-from smeg.documents.records import MAX_ADMITTED, MAX_PARTS
+from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES, Record
 from smeg.documents.removes import (
     AdminChange,
     InviteEnd,
@@ -27,6 +27,7 @@ from smeg.documents.removes import (
     admin_fields,
     cancellation_key,
     confirmation_key,
+    forgetting_key,
     history_list_key,
     invite_fields,
     key_prefixes,
@@ -117,6 +118,14 @@ def seal_invite_end(
     fields = admin_fields(lasting_key(subject, invite, node_key(seed)), at, by, key_prefixes(staying))
     fields |= invite_fields(invite, closed=True)
     return seal(Kind.REMOVE, mesh, {"evicted": encode(subject), "at": at, **fields}, seed)
+
+
+def seal_forgetting(mesh: str, by: Document, seed: Secret, records: Iterable[Record], at: int) -> Document:
+    """Forget the nodes of these records, at most `MAX_ADMITTED`."""
+    listed = {record.hash[:PREFIX_BYTES] for record in records}
+    subject = forgetting_key(listed)
+    fields = admin_fields(lasting_key(subject, b"", node_key(seed)), at, by, listed)
+    return seal(Kind.REMOVE, mesh, {"forgets": True, "evicted": encode(subject), "at": at, **fields}, seed)
 
 
 def is_expiry(revocation: Revocation, invite: InviteCertificate) -> bool:

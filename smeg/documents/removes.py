@@ -9,6 +9,7 @@
 | `AdminChange` | A node becomes an admin, or is one no longer. | `admin_change_key` |
 | `Confirmation` | These members stay, whatever others do with their invitations. | `confirmation_key` |
 | `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `lasting_key` |
+| `Forgetting` | The nodes of these records are dead, and no longer members. | `lasting_key` |
 | `HistoryList` | These entries belong to the history of the mesh. | `history_list_key` |
 
 They share one format so that release 1, which knows only the first two, stores the others and passes them on. To it,
@@ -196,6 +197,15 @@ class Confirmation(AdminDocument):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Forgetting(AdminDocument):
+    records: frozenset[bytes]
+    """The first 8 bytes of the hashes of the records."""
+
+    def expected_key(self, signer: bytes) -> NodeKey:
+        return lasting_key(self.subject, b"", signer)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryList(AdminDocument):
     entries: frozenset[bytes]
     """Ids of entries of the history, 8 bytes each."""
@@ -326,6 +336,8 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     if eviction.invite:
         is_end = eviction.subject == cancellation_key(eviction.invite)
         return InviteEnd(**base, invite=eviction.invite, staying=listed, closed=eviction.closed) if is_end else eviction
+    if "forgets" in fields and eviction.subject == forgetting_key(listed):
+        return Forgetting(**base, records=listed)
     try:
         setting = fields.text("setting", MAX_SETTING, default="")
         value = fields.blob("value", MAX_DOCUMENT)
@@ -350,6 +362,11 @@ def lasting_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
 def cancellation_key(invite: bytes) -> NodeKey:
     """The subject of an `InviteEnd`."""
     return _derive_key("smeg-cancel", invite)
+
+
+def forgetting_key(records: Iterable[bytes]) -> NodeKey:
+    """The subject of a `Forgetting`. It depends on the list, so no other list replaces it."""
+    return _derive_key("smeg-forget", b"".join(sorted(records)))
 
 
 def setting_key(setting: str, version: int, part: int) -> NodeKey:

@@ -27,6 +27,8 @@ from smeg.errors import LocalError, RemoteError
 CHECKSUM_BYTES = 6
 MAX_TOKEN_CHARACTERS = 16384
 MAX_CONTACTS = 8
+MAX_PLACES = 4
+"""Entries of `Token.via`."""
 MESH_NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z")
 """A mesh's name is a DNS label."""
 
@@ -58,13 +60,28 @@ class Token:
     invite: InviteCertificate
     seed: Secret = field(repr=False)
     contacts: tuple[Contact, ...]
+    via: tuple[Endpoint, ...] = ()
+    """Places at which any peer that answers will do."""
 
     @property
     def mesh(self) -> str:
         return self.admin.document.mesh
 
 
-def write_token(name: str, admin: Document, invite: Document, seed: Secret, contacts: tuple[Contact, ...]) -> Secret:
+def token_proof_message(joiner: bytes, peer: bytes) -> bytes:
+    """The bytes that a joining node signs with the token's key, to show a peer that it has the token. The arguments
+    are the CURVE keys of the two, so the signature is of no use on another connection."""
+    return b"smegmesh/1/token-proof\0" + joiner + peer
+
+
+def write_token(
+    name: str,
+    admin: Document,
+    invite: Document,
+    seed: Secret,
+    contacts: tuple[Contact, ...],
+    via: tuple[Endpoint, ...] = (),
+) -> Secret:
     """Make the text of a token, as bytes in a `Secret`."""
     content = orjson.dumps(
         {
@@ -73,6 +90,7 @@ def write_token(name: str, admin: Document, invite: Document, seed: Secret, cont
                 {"curve": base64(contact.curve), "endpoints": [str(endpoint) for endpoint in contact.endpoints]}
                 for contact in contacts
             ],
+            **({"via": [str(place) for place in via]} if via else {}),
             "admin": base64(admin.raw),
             "invite": base64(invite.raw),
             "seed": base64(seed.reveal()),
@@ -96,6 +114,7 @@ def read_token(text: str, given_at: str = "") -> Token:
     try:
         fields = orjson.loads(content)
         contacts = tuple(_contact(entry) for entry in fields["dial"][:MAX_CONTACTS])
+        via = tuple(map(parse_endpoint, fields.get("via", [])[:MAX_PLACES]))
         admin = read_certificate(read(from_base64(fields["admin"])))
         invite = read_certificate(read(from_base64(fields["invite"])))
         seed = Secret(from_base64(fields["seed"]))
@@ -114,7 +133,7 @@ def read_token(text: str, given_at: str = "") -> Token:
         raise LocalError("token-damaged", f"this token cannot be read: {error}", "ask for a new one") from error
     if given_at and contacts:
         contacts = (replace(contacts[0], found=_endpoint(given_at)), *contacts[1:])
-    return Token(name, admin, invite, seed, contacts)
+    return Token(name, admin, invite, seed, contacts, via)
 
 
 def _endpoint(text: str) -> Endpoint:

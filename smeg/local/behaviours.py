@@ -7,6 +7,8 @@ from collections.abc import Callable
 from smeg.local.confirming import Confirming
 from smeg.local.contacts import StoredContacts
 from smeg.local.context import Behaviour, MeshContext
+from smeg.local.dead_since import DeadSince
+from smeg.local.forgetting import Returning
 from smeg.local.granting import Granting
 from smeg.local.history_lists import HistoryLists
 from smeg.local.invitations import TokenExpiry
@@ -16,6 +18,7 @@ from smeg.local.mesh_rules import MeshRules
 from smeg.local.own_certificate import OwnCertificate
 from smeg.local.own_role import OwnRole
 from smeg.local.presence_reports import PresenceReporter
+from smeg.local.profile_commands import OwnProfile
 from smeg.local.rekeying import Rekeying
 from smeg.local.renewing import Renewing
 from smeg.local.setting_copies import SettingCopies
@@ -32,6 +35,7 @@ class Behaviours:
         self.contacts = StoredContacts(context)
         self.leaving = Leaving(context)
         self.presence = PresenceReporter(context)
+        self.profile = OwnProfile(context, settings)
         self.rekeying = Rekeying(context)
         self.renewing = Renewing(context)
         self.granting = Granting(context, self.renewing)
@@ -49,8 +53,11 @@ class Behaviours:
             self.rules,
             SettingCopies(context),
             self.static_clients,
+            DeadSince(context),
+            Returning(context),
             self.contacts,
             self.presence,
+            self.profile,
             self.role,
         )
         """These get all snapshots, and act in this order while the node is active."""

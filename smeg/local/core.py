@@ -98,8 +98,12 @@ class Mesh(Scheduled):
                     return self._end(error.problem)
             case State.JOINING, m.LinkFailed() | m.LinkAccepted() if self._joining is not None:
                 self._joining.link_changed(message, now)
+            case State.JOINING, m.KeyQueried() if self._joining is not None:
+                self._joining.key_queried(message, now)
             case _, m.Received(channel=m.Channel.DIAL_BACK) | m.DialledBack():
                 return self._behaviours.role.handle_dial_back(message, now)
+            case State.ACTIVE, m.StoppedForGood():
+                self._saving.commit(self._behaviours.leaving.leave({"mesh": self._context.mesh}))
             case _, m.Saved():
                 return self._saving.saved(message.ticket, now)
             case _, m.SaveFailed():
@@ -194,6 +198,7 @@ class Mesh(Scheduled):
         on_disk = remember(self._saving.stored, context.directory.own, context.verifier)
         self._behaviours.alarms.has_left = on_disk.left
         self._behaviours.role.resume(on_disk.record)
+        self._behaviours.profile.resume(on_disk.record)
         writer = self._new_writer(on_disk.certified)
         if on_disk.record is not None:
             writer.resume(on_disk.record)
@@ -234,7 +239,8 @@ class Mesh(Scheduled):
         return self._save_first_record(now, result.rules)
 
     def _new_writer(self, certified: CertifiedNode) -> OwnRecordWriter:
-        wanted = replace(self._behaviours.role.record_contents(certified.role), profile=self._saving.stored.profile)
+        profile = self._behaviours.profile.for_first_record()
+        wanted = replace(self._behaviours.role.record_contents(certified.role), profile=profile)
         return OwnRecordWriter(self._context.mesh, self._context.keys.identity, wanted, certified)
 
     def _save_first_record(self, now: float, rules: tuple[bytes, ...] = ()) -> list[Message]:
@@ -278,7 +284,8 @@ class Mesh(Scheduled):
         self._restored.finish()
         self._behaviours.rekeying.publish_request()
         stored = self._saving.stored
-        started = m.MeshStarted(stored.id, stored.name, str(self._publishing.address), stored.interface)
+        ephemeral = self._publishing.certified.grant.ephemeral
+        started = m.MeshStarted(stored.id, stored.name, str(self._publishing.address), stored.interface, ephemeral)
         return [started, m.OwnCertificates(stored.id, stored.admission), *self._behaviours.static_clients.announce()]
 
     def _end(self, problem: Problem | None) -> list[Message]:

@@ -7,10 +7,12 @@ only looks things up. It does not decide who is a member, or alive.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Mapping
-from itertools import islice
+from collections.abc import Callable, Collection, Iterator, Mapping
+from itertools import chain, islice
 from random import Random
 from typing import TypeVar
+
+from immutables import Map
 
 from smeg import messages as m
 from smeg.core import Message
@@ -20,7 +22,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, Role
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import CertifiedNode, Member
+from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Member
 from smeg.documents.removes import AdminDocument
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
@@ -40,12 +42,18 @@ class MemberDirectory:
         self.mesh_name = mesh_name
         self._former_members = FormerMembers()
         self.members = Members()
-        """Without the nodes in quarantine."""
+        """Without the nodes in quarantine, and without the hidden ones."""
+        self.with_hidden = self.members
         self.is_catching_up = False
         """Whether this node still waits for documents of the mesh, after it has joined or lost its database."""
         self._offline: frozenset[NodeKey] = frozenset()
         self._pruned: frozenset[NodeKey] = frozenset()
         self.quarantined: Mapping[NodeKey, Member] = {}
+        self.forgotten: Mapping[NodeKey, Member] = {}
+        self.dead_since: Map[NodeKey, int] = Map()
+        """Since when each pruned member is dead, in seconds since 1970. `dead_since.py` sets it."""
+        self.dead_before_start: dict[bytes, int] = {}
+        """The same from the disk, for members that are not pruned again yet, by the first 8 bytes of their keys."""
         self.issuers: Mapping[bytes, AdminCertificate | InviteCertificate] = {}
         """The certificates of admins and the invitations, by hash."""
         self.admins: tuple[AdminCertificate, ...] = ()
@@ -59,8 +67,9 @@ class MemberDirectory:
         match message:
             case m.MembersChanged():
                 self._former_members.remember(self.members, message.gone)
-                self.members = message.members
+                self.members, self.with_hidden = message.members, message.with_hidden
                 self.quarantined = message.quarantined
+                self.forgotten = message.forgotten
                 self.is_catching_up = message.arrival.is_awaited
             case m.AuthorityChanged():
                 self.issuers = message.issuers
@@ -95,13 +104,13 @@ class MemberDirectory:
 
     def is_alone(self) -> bool:
         """Whether no other member is known."""
-        return all(key == self.own for key in self.members)
+        return all(key == self.own for key in self.with_hidden)
 
     def is_any_other_up(self) -> bool:
         return any(key != self.own and self.is_up(key) for key in self.members)
 
     def contacts(self, limit: int, code_endpoints: Mapping[bytes, Endpoint] | None = None) -> tuple[Contact, ...]:
-        """The contacts of the first peers, at most `limit`.
+        """The contacts of at most `limit` peers. Dead peers come last.
 
         `code_endpoints` has the endpoints at which short codes were answered, by the CURVE keys of the members that
         made the codes. These members come first. A private address that the member publishes anyway is not kept,
@@ -116,14 +125,27 @@ class MemberDirectory:
             if not is_private(endpoint.host) or all(endpoint.host != each.host for each in published):
                 first.append(Contact(curve, published, endpoint))
         listed = {contact.curve for contact in first}
-        # This is called after every change of a member. So of thousands only the first few are examined.
-        peers = (
-            Contact(member.certified.curve, member.record.gossip)
-            for key, member in self.members.items()
-            if key != self.own and member.role is Role.PEER and member.record.gossip
-            if member.certified.curve not in listed
-        )
+        in_order = chain(self._living_peers(), self._peers(lambda member: not self._seems_alive(member)))
+        peers = (contact for contact in in_order if contact.curve not in listed)
         return (*first, *islice(peers, limit - len(first)))
+
+    def living_contacts(self, limit: int) -> tuple[Contact, ...]:
+        """The contacts of at most `limit` peers that are not thought dead."""
+        return tuple(islice(self._living_peers(), limit))
+
+    def _living_peers(self) -> Iterator[Contact]:
+        """Ephemeral peers come last, because they may be gone within the hour."""
+        yield from self._peers(lambda member: not member.is_ephemeral and self._seems_alive(member))
+        yield from self._peers(lambda member: member.is_ephemeral and self._seems_alive(member))
+
+    def _peers(self, is_wanted: Callable[[Member], bool]) -> Iterator[Contact]:
+        """The other peers that can be dialled. Of thousands, only as many are examined as the caller takes."""
+        for key, member in self.members.items():
+            if key != self.own and member.role is Role.PEER and member.record.gossip and is_wanted(member):
+                yield Contact(member.certified.curve, member.record.gossip)
+
+    def _seems_alive(self, member: Member) -> bool:
+        return self.is_up(member.key) and member.key[:PREFIX_BYTES] not in self.dead_before_start
 
     def random_peers(self, limit: int, random: Random) -> tuple[NodeKey, ...]:
         """Random peers that are not thought dead, at most `limit`."""
@@ -141,9 +163,24 @@ class MemberDirectory:
     def find_any(self, text: str) -> Member:
         """The node that a name or the beginning of an id means. This node is allowed, too. Raises `LocalError`."""
         try:
+            return find_member({**self.members, **self.quarantined}, text, self._pruned)
+        except LocalError as error:
+            if error.problem.code != "unknown-node":
+                raise
+        try:
+            # A hidden member has no name that could be in the way of another, but an admin can still evict it.
             return find_member(self.everybody(), text, self._pruned)
         except LocalError as error:
             raise self._former_members.explain(text, self.mesh_name) or error from None
+
+    def find_forgotten(self, text: str) -> Member | None:
+        """The forgotten node that a name or the beginning of an id means. Raises `LocalError` (`ambiguous-node`)."""
+        try:
+            return find_member(self.forgotten, text, self.forgotten)
+        except LocalError as error:
+            if error.problem.code == "unknown-node":
+                return None
+            raise
 
     def outdated(self) -> list[str]:
         """The names of members that run releases 1 and 2, which drop a member when its certificate ends."""
@@ -162,8 +199,16 @@ class MemberDirectory:
         return node in self._pruned
 
     def everybody(self) -> dict[NodeKey, Member]:
-        """All members, and the nodes in quarantine."""
-        return {**self.members, **self.quarantined}
+        """All members, hidden or not, and the nodes in quarantine."""
+        return {**self.with_hidden, **self.quarantined}
+
+    def absent(self) -> dict[NodeKey, Member]:
+        """The hidden members and the forgotten nodes."""
+        hidden = {key: member for key, member in self.with_hidden.items() if key not in self.members}
+        return {**hidden, **self.forgotten}
+
+    def is_hidden(self, node: NodeKey) -> bool:
+        return node in self.with_hidden and node not in self.members
 
     # The nodes of admins.
 

@@ -26,6 +26,7 @@ from smeg.local.admins import remove_if_admin
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
+from smeg.local.invitations import usable_tokens
 from smeg.local.saving import Change
 from smeg.local.static_client_host import evict_static_client, find_static_client
 
@@ -52,11 +53,13 @@ def evict(context: MeshContext, arguments: Evicting) -> Change[Evicted]:
     documents: list[bytes] = []
     for effects in evictions:
         documents += [*_sign(context, effects, reason), *remove_if_admin(context, effects.target)]
+    invites = {effects.target.certified.joined_with for effects in evictions}
     answer: Evicted = {
         "evicted": target.record.name if target is not None else name,
         "node": node_id(node),
         "tunnels": [wireguard_text(effects.target.certified.wireguard) for effects in evictions],
         "guests": _admitted_rows(evictions, node),
+        "ended_tokens": [row["id"] for row in usable_tokens(context, invites)],
         "changed": bool(documents),
     }
     return Change(documents=tuple(dict.fromkeys(documents)), answer=answer)
@@ -69,7 +72,7 @@ def _evictions(directory: MemberDirectory, named: list[Member]) -> list[Eviction
     while waiting:
         member = waiting.popleft()
         if member.key not in evictions:
-            effects = evictions[member.key] = effects_of_evicting(member, directory.members, directory.quarantined)
+            effects = evictions[member.key] = effects_of_evicting(member, directory.with_hidden, directory.quarantined)
             # If an admin has renewed a member's certificate, it no longer depends on the node that had admitted the
             # member. Such a member needs an eviction of its own.
             waiting += [each for each in effects.removed if each.certified.parent is None]
@@ -88,10 +91,12 @@ def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[Gues
 
 
 def _find(directory: MemberDirectory, name: str, may_be_gone: bool) -> tuple[NodeKey, Member | None]:
-    """The key of the node to evict, and the node itself if it is still in the mesh."""
+    """The key of the node to evict, and the node itself if it is still in the mesh, or was only forgotten."""
     try:
         target = directory.find_other(name)
     except LocalError as error:
+        if error.problem.code == "unknown-node" and (forgotten := directory.find_forgotten(name)) is not None:
+            return forgotten.key, forgotten
         gone = _former_countersigner(directory, name) if may_be_gone and error.problem.code == "unknown-node" else None
         if gone is None:
             raise

@@ -55,7 +55,7 @@ STARTUP_GRACE = 600.0
 @carries_out(INVITE)
 def invite(context: MeshContext, arguments: Inviting) -> Change[NewToken]:
     own = Contact(x25519_public(context.keys.curve), context.publishing.record.gossip)
-    token, documents = context.authority.invite(arguments, (own, *context.directory.contacts(MAX_CONTACTS - 1)))
+    token, documents = context.authority.invite(arguments, (own, *context.directory.living_contacts(MAX_CONTACTS - 1)))
     if named := tags.checked(arguments.get("tags") or ()):
         setting = context.directory.setting(tags.of_invitation(document_hash(documents[-1])))
         documents += context.settings.change(setting, lambda _: tags.value(named)).documents
@@ -70,10 +70,10 @@ def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
     cancelled = _cancelled(directory)
     rows: list[TokenRow] = []
     for key, invitation in invites.items():
-        used_by = users.get(key, [])
+        used = len(all_users.get(key, ()))
         if key in cancelled or not _is_by_current_admin(directory, invitation):
             state: TokenState = "cancelled"
-        elif len(all_users.get(key, used_by)) >= invitation.uses:
+        elif used >= invitation.uses:
             state = "used up"
         else:
             state = "expired" if invitation.deadline < context.wall() else "valid"
@@ -84,11 +84,21 @@ def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
                 "made": invitation.serial,
                 "expires": invitation.deadline,
                 "uses": invitation.uses,
-                "used_by": sorted(member.record.name for member in used_by),
+                "used": used,
+                "used_by": sorted(each.record.name for each in users.get(key, ()) if not directory.is_hidden(each.key)),
+                "ephemeral": invitation.grant.ephemeral,
                 **grant_as_json(invitation.grant),
             }
         )
     return Change(answer={"tokens": sorted(rows, key=lambda row: (row["made"], row["id"]))})
+
+
+def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> list[TokenRow]:
+    """The tokens with these hashes with which nodes can still join."""
+    ids = {_token_id(key) for key in invites if key is not None}
+    listed = list_tokens(context, {"mesh": context.mesh}).answer
+    assert listed is not None
+    return [row for row in listed["tokens"] if row["id"] in ids and row["state"] == "valid"]
 
 
 @carries_out(CANCEL_TOKEN)

@@ -3,7 +3,8 @@
 For the command, the Node actor starts the actors of a new mesh (`actors/meshes.py`). Then, in the Mesh actor:
 
 1. The joiner signs its own node certificate with the token's key.
-2. It sends the certificate to the token's contacts, one after another (`ContactAttempts`).
+2. It sends the certificate to the token's contacts, one after another (`ContactAttempts`). Peers that are found at
+   the token's places (`via.py`) become contacts, too.
 3. A contact checks it (`smeg.membership.admission`), and answers with a countersignature or a refusal.
 4. The joiner verifies the countersignature. `smeg/local/core.py` saves and publishes the `JoinResult`.
 5. The joiner asks the same contact for all documents of the mesh (`contacts`).
@@ -15,6 +16,7 @@ the tunnels work.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -22,6 +24,7 @@ from datetime import UTC, datetime
 from smeg import messages as m
 from smeg.commands.meshes import MadeMesh
 from smeg.core import Message
+from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Certificate, Countersignature, Grant, new_node
 from smeg.documents.endpoints import Endpoint, is_private
@@ -30,15 +33,17 @@ from smeg.documents.keys import NodeKey, Secret, possession, x25519_public
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import AdminDocument, Leave, Remove, SettingPart
 from smeg.documents.signing import Document
-from smeg.documents.tokens import Contact, Token, read_token
+from smeg.documents.tokens import MAX_CONTACTS, Contact, Token, read_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError, Problem
 from smeg.local.contacts import StoredContacts, introduce
 from smeg.local.context import MeshContext
 from smeg.local.membership_alarms import MembershipAlarms
 from smeg.local.own_role import OwnRole
+from smeg.local.via import ViaSearch, readable
 from smeg.membership.chain import Chain, MissingDocuments
 from smeg.model.ipv4 import plain
+from smeg.model.tags import merged_tags, tags_of_invitation
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 
@@ -90,6 +95,9 @@ class ContactAttempts:
 
     def __init__(self, token: Token, now: float) -> None:
         self._token = token
+        self._contacts = list(token.contacts)
+        self._found: set[bytes] = set()
+        """The CURVE keys of the contacts that were found at the token's places."""
         self._index = 0
         self._ask_at = now
         self._repeat_interval = REPEAT_AFTER
@@ -101,18 +109,32 @@ class ContactAttempts:
         """Endpoints that did not answer the first time. They are tried again with more time."""
         self._was_put_off = False
         """Whether a node listens at an endpoint, but did not accept the connection."""
-        self.exhausted = not token.contacts
+        self.exhausted = not token.contacts and not token.via
 
     @property
     def contact(self) -> Contact:
         """The contact that is being asked."""
-        return self._token.contacts[self._index]
+        return self._contacts[self._index]
+
+    def is_asking(self, curve: bytes) -> bool:
+        return not self.exhausted and bool(self._contacts) and curve == self.contact.curve
+
+    def add_found(self, contact: Contact, now: float) -> None:
+        """A peer has just answered. It is asked at once, or next if another such peer is being asked."""
+        is_next = any(map(self.is_asking, self._found))
+        self._found.add(contact.curve)
+        self._contacts.insert(self._index + is_next, contact)
+        if not is_next:
+            self._ask_at, self._next_contact_at = now, now + ASK_TIMEOUT
+            self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
 
     def should_ask(self, schedule: Schedule) -> bool:
         """Whether to send the request to `contact` now."""
         now = schedule.now
         if self.exhausted or schedule.is_due(self._give_up_at):
             self.exhausted = True
+            return False
+        if not self._contacts:
             return False
         if schedule.is_due(self._next_contact_at):
             silent = self.contact
@@ -134,7 +156,7 @@ class ContactAttempts:
         self._next_contact(now)
 
     def _next_contact(self, now: float) -> None:
-        self._index = (self._index + 1) % len(self._token.contacts)
+        self._index = (self._index + 1) % len(self._contacts)
         self._next_contact_at = now + ASK_TIMEOUT
         has_failed_before = any(endpoint in self._failures for endpoint in self.contact.dial_endpoints)
         self._ask_at = now + REPEAT_AFTER if has_failed_before else now
@@ -155,13 +177,15 @@ class ContactAttempts:
             self._timed_out_once.discard(message.endpoint)
         self._failures[message.endpoint] = message.reason
         hopeless = self._failures.keys() - self._timed_out_once
-        if all(endpoint in hopeless for contact in self._token.contacts for endpoint in contact.dial_endpoints):
+        endpoints = (endpoint for contact in self._contacts for endpoint in contact.dial_endpoints)
+        if not self._token.via and all(endpoint in hopeless for endpoint in endpoints):
             self.exhausted = True
         elif all(endpoint in self._failures for endpoint in self.contact.dial_endpoints):
             self._next_contact(now)
 
-    def why_exhausted(self) -> Problem:
-        tried = ", ".join(f"{endpoint} ({reason})" for endpoint, reason in self._failures.items())
+    def why_exhausted(self, at_places: Mapping[Endpoint, str]) -> Problem:
+        """`at_places` has the failures at the token's places."""
+        tried = ", ".join(f"{endpoint} ({reason})" for endpoint, reason in {**self._failures, **at_places}.items())
         hint = "check that smeg-node is running there and that its gossip port is open"
         if self._failures and all(is_private(endpoint.host) for endpoint in self._failures):
             hint = f"{hint}. From another network, join by the code that `smeg-cli up` prints there"
@@ -184,6 +208,7 @@ class Joining:
         self._keys = keys
         self._verifier = verifier
         self._attempts = ContactAttempts(token, now)
+        self._search = ViaSearch(token, x25519_public(keys.curve), verifier, now)
         term = token.invite.term
         self._grant = replace(grant, expires=min(grant.expires, wall + term)) if term else grant
         self._serial = wall
@@ -205,11 +230,15 @@ class Joining:
     def poll(self, schedule: Schedule) -> list[Message]:
         if self.result is not None or self.problem is not None:
             return []
-        if self._attempts.should_ask(schedule):
-            return self._ask(self._attempts.contact)
+        out = self._ask(self._attempts.contact) if self._attempts.should_ask(schedule) else []
         if self._attempts.exhausted:
-            self.problem = self._attempts.why_exhausted()
-        return []
+            self.problem = self._attempts.why_exhausted(self._search.failures)
+            return []
+        return out + self._search.poll(schedule)
+
+    def key_queried(self, message: m.KeyQueried, now: float) -> None:
+        if (found := self._search.key_queried(message)) is not None:
+            self._attempts.add_found(found, now)
 
     def _ask(self, contact: Contact) -> list[Message]:
         token, certificate = self._token, self.certificate.raw
@@ -221,8 +250,7 @@ class Joining:
         ]
 
     def _is_waiting_for(self, curve: bytes) -> bool:
-        is_over = self.result is not None or self.problem is not None or self._attempts.exhausted
-        return not is_over and curve == self._attempts.contact.curve
+        return self.result is None and self.problem is None and self._attempts.is_asking(curve)
 
     def link_changed(self, message: m.LinkFailed | m.LinkAccepted, now: float) -> None:
         if not self._is_waiting_for(message.curve):
@@ -234,11 +262,13 @@ class Joining:
 
     def receive(self, message: m.Received, now: float) -> None:
         """Handle the answer of a contact. Raises `RemoteError` if it is malformed."""
+        if self._search.is_candidate(message.curve) and (found := self._search.receive(message)) is not None:
+            self._attempts.add_found(found, now)
         if not self._is_waiting_for(message.curve):
             return
         kind, items = unpack(message.payload)
         if kind is PayloadKind.REFUSED and len(items) == 3:
-            self._refused(Problem(*map(_readable, items)), now)
+            self._refused(Problem(*map(readable, items)), now)
         elif kind is PayloadKind.ADMITTED:
             for raw in items:
                 self._add_document(raw)
@@ -289,7 +319,7 @@ class Joining:
                     self.result = JoinResult(
                         certified,
                         admission=tuple(chain.ancestry([certified.credential])),
-                        contacts=tuple(dict.fromkeys((self._attempts.contact, *self._token.contacts))),
+                        contacts=tuple(dict.fromkeys((self._attempts.contact, *self._token.contacts)))[:MAX_CONTACTS],
                         rules=tuple(dict.fromkeys(self._rules)),
                         earlier_counter=self._earlier_counter,
                     )
@@ -323,6 +353,13 @@ def join_again(
         "already": True,
         "changed": False,
     }
+    member = context.directory.members.get(context.directory.own)
+    # The tags of an expired token no longer matter.
+    if member is not None and token.invite.deadline >= context.wall():
+        settings = context.directory.settings()
+        kept, offered = merged_tags(member, settings).tags, tags_of_invitation(token.invite.document.hash, settings)
+        if kept != offered:
+            answer["other_tags"] = {"node": node_id(member.key), "member": sorted(kept), "token": sorted(offered)}
     return [*out, m.Reply(request.ticket, answer)]
 
 
@@ -335,10 +372,3 @@ def _check_same_rights(mesh: str, present: Grant, offered: Grant) -> None:
     if changes:
         message = f"this node is already in mesh {mesh}, and cannot {' or '.join(changes)} by joining again"
         raise LocalError("already-joined", message, f"an admin can allow it: `smeg-cli grant {mesh} NODE`")
-
-
-def _readable(raw: bytes) -> str:
-    """Text from a stranger, made safe for a terminal and a log: without control characters, and at most 500 characters
-    long."""
-    text = raw.decode("utf-8", "replace")[:500]
-    return "".join(character if character.isprintable() else "\N{REPLACEMENT CHARACTER}" for character in text)

@@ -110,7 +110,8 @@ class Publishing:
     def act(self, schedule: Schedule) -> None:
         writer, now = self.writer, schedule.now
         members, is_catching_up = self._directory.members, self._directory.is_catching_up
-        earlier_holders = self._name_check.poll(writer.wanted.name, members, schedule, is_catching_up)
+        name = writer.wanted.name
+        earlier_holders = self._name_check.poll(name, members, schedule, is_catching_up, self._directory.absent)
         if earlier_holders is not None:
             writer.set_earlier_holders(earlier_holders)
         # The annexes come first, because the record's floor voids the annexes that they replace.

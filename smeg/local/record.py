@@ -123,6 +123,12 @@ class OwnRecordWriter:
         """Whether the contents have changed since the newest record."""
         return self._written != (self._wanted, self.certified.credential)
 
+    def supersede(self, record: Record) -> None:
+        """Sign another record even if nothing has changed, unless there is a newer one than this already."""
+        if self.record is None or self.record.counter <= record.counter:
+            self.raise_counter(record.counter)
+            self._written = None
+
     def has_changed_relay(self) -> bool:
         """Whether the newest record names a relay that this node no longer uses."""
         return self.record is not None and self.record.via[:1] not in ((), self._wanted.via[:1])

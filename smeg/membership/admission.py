@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import (
+    AdminCertificate,
     Certificate,
     Countersignature,
     InviteCertificate,
@@ -20,16 +21,17 @@ from smeg.documents.certificates import (
     Role,
     new_countersignature,
 )
-from smeg.documents.keys import Secret, possession
+from smeg.documents.keys import Secret, possession, verify, x25519_public
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Remove, SettingPart
+from smeg.documents.tokens import token_proof_message
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster
 from smeg.model.enforced_rules import SETTING
-from smeg.wire import PayloadKind, chunks, pack
+from smeg.wire import PayloadKind, chunks, expect, pack
 
 MAX_CLOCK_LAG = 600
 """Seconds by which a peer's clock may be behind the clock of an admin whose tokens it accepts."""
@@ -68,6 +70,12 @@ class Admission:
         self.credential: bytes | None = None
         """The hash of this node's own credential, once it is a member."""
 
+    def answer(self, kind: PayloadKind, request: list[bytes], curve: bytes) -> Iterator[bytes]:
+        """The payloads for a joining node with this CURVE key. Raises `RemoteError`."""
+        if kind is PayloadKind.CREDENTIAL_REQUEST:
+            return self.show_credential(request, curve)
+        return self.welcome(self.admit(request, curve))
+
     def admit(self, request: list[bytes], curve: bytes) -> CertifiedNode:
         """Answer the items of a `JOIN_REQUEST` message: certificates, and the proof of the WireGuard key. Raises
         `RemoteError`."""
@@ -88,6 +96,21 @@ class Admission:
         earlier = (*self._replica.statements(certified.node), *self._replica.sorted_annexes(certified.node)[-1:])
         certificates = self._chain.ancestry([certified.credential])
         return chunks(PayloadKind.ADMITTED, [*rules, *(each.raw for each in earlier), *certificates])
+
+    def show_credential(self, request: list[bytes], curve: bytes) -> Iterator[bytes]:
+        """Answer the items of a `CREDENTIAL_REQUEST`. Raises `RemoteError`.
+
+        The certificates name other members, so only the holder of a token gets them. That token may have ended: its
+        holder needs them to believe the refusal.
+        """
+        *documents, proof = expect(request, None, None, None)
+        admin, invite = map(self._verifier.read, documents)
+        if not isinstance(admin, AdminCertificate) or not isinstance(invite, InviteCertificate):
+            raise RemoteError("malformed", "the request has no invitation")
+        if not verify(invite.key, proof, token_proof_message(curve, x25519_public(self._curve))):
+            raise RemoteError("no-possession", "the holder of the token did not sign this request")
+        self._chain.verify_invite(invite, {admin.document.hash: admin})
+        return chunks(PayloadKind.CREDENTIAL, [*self._chain.ancestry([self._own_certified().credential]), b""])
 
     def countersign(self, documents: list[bytes], proof: bytes, curve: bytes) -> CertifiedNode:
         """Admit the holder of the CURVE key `curve` if the certificates in `documents` allow it. Raises

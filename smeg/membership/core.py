@@ -38,6 +38,7 @@ from smeg.membership.range_digest import EMPTY
 from smeg.membership.repair_rounds import RepairRounds
 from smeg.membership.rumours import Rumours
 from smeg.membership.settings_watch import SettingsWatch
+from smeg.membership.shown_members import ShownMembers
 from smeg.model.annex_table import AnnexTable
 from smeg.model.members import Members
 from smeg.schedule import Schedule, Scheduled
@@ -89,6 +90,8 @@ class Membership(Scheduled):
         self._rounds = RepairRounds(own, ledger, random, repair_interval)
         self._offline: frozenset[NodeKey] = frozenset()
         """Members that are thought dead, or whose daemons are down."""
+        self._hidden: frozenset[NodeKey] = frozenset()
+        self._shown = ShownMembers()
         self._day = wall() // DAY
         """In days since 1970, as of the last repair round."""
         self._double_counter: Problem | None = None
@@ -129,7 +132,7 @@ class Membership(Scheduled):
             case m.MayAdmit(_, credential):
                 self._admission.credential = credential
             case m.LivenessChanged():
-                self._offline = message.offline
+                self._offline, self._hidden = message.offline, message.hidden
                 self._rounds.changed_at = now
             case m.DocumentsLost():
                 return [m.Learned(self._mesh, tuple(self.ledger.documents()))]
@@ -147,7 +150,8 @@ class Membership(Scheduled):
         if schedule.is_due(self._rounds.due_at):
             # The timer of the repairs also serves to poll the wall clock.
             out += self._poll_wall_clock()
-            out += self._rounds.begin_round(self._announced_members, self._offline, self._wall(), schedule.now)
+            members = self._announced_members
+            out += self._rounds.begin_round(members, self._offline, self._wall(), schedule.now, self._hidden)
         if schedule.is_due(self._alarm_over_at):
             self._double_counter = self._alarm_over_at = None
         if certificates := self.ledger.chain.pop_new():
@@ -188,8 +192,8 @@ class Membership(Scheduled):
         """Raises `RemoteError`."""
         kind, items = unpack(message.payload)
         if message.channel is m.Channel.JOIN:
-            if kind is PayloadKind.JOIN_REQUEST:
-                return self._answer_join_request(message.curve, items)
+            if kind in (PayloadKind.JOIN_REQUEST, PayloadKind.CREDENTIAL_REQUEST):
+                return self._answer_joiner(kind, message.curve, items)
             if kind is PayloadKind.INTRODUCTION and items:
                 return self._answer_introduction(message, items[0], items[1:MAX_INTRODUCTION_ITEMS], now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
@@ -280,16 +284,16 @@ class Membership(Scheduled):
 
     # Requests of nodes that may not be known as members.
 
-    def _answer_join_request(self, curve: bytes, items: list[bytes]) -> list[Message]:
+    def _answer_joiner(self, kind: PayloadKind, curve: bytes, items: list[bytes]) -> list[Message]:
         try:
             if self._first_state.arrival.is_awaited:
                 # It may not know yet that the token is cancelled or used up.
                 raise RemoteError("no-authority", "the node that was asked is still catching up", "try again soon")
-            certified = self._admission.admit(items, curve)
+            answer = self._admission.answer(kind, items, curve)
         except RemoteError as error:
             self.ledger.refused[error.problem.code] += 1
             return self._send_to_curve(curve, m.Channel.WELCOME, refusal_payloads(error))
-        return self._send_to_curve(curve, m.Channel.WELCOME, self._admission.welcome(certified))
+        return self._send_to_curve(curve, m.Channel.WELCOME, answer)
 
     def _answer_introduction(
         self, message: m.Received, digest: bytes, documents: list[bytes], now: float
@@ -365,21 +369,24 @@ class Membership(Scheduled):
 
     def _announce_members(self) -> list[Message]:
         roster, state = self.ledger.roster, self._first_state
-        basis = roster.version, state.arrival, state.is_misleading, state.numbers is None
+        basis = roster.version, state.arrival, state.is_misleading, state.numbers is None, self._hidden
         if basis == self._announced_basis:
             return []
         self._announced_basis = basis
         members = self._certain_members()
         members.prepare()
+        hidden = self._shown.update(members, self._hidden)
         snapshot = m.MembersChanged(
             self._mesh,
-            members,
+            self._shown.members,
             roster.quarantined,
             own_verdict=roster.verdict(self._own, self._wall()).value,
-            gone=() if state.is_misleading else roster.departures(self._announced_members, self._wall()),
+            gone=() if state.is_misleading else (*hidden, *roster.departures(self._announced_members, self._wall())),
             expired=roster.expired,
+            forgotten=roster.forgotten,
             arrival=state.arrival,
             taken_numbers=state.numbers,
+            unabridged=members if self._hidden else None,
         )
         self._announced_members = members
         return [snapshot]

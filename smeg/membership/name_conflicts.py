@@ -2,11 +2,14 @@
 
 No clock decides this, since clocks may be wrong. The record of a node lists the members that had its name before it,
 and all nodes read the same records.
+
+A node that has left, is forgotten or is hidden has no name, so a newcomer gets it at once. The last two may come back,
+like a dead member. So the newcomer lists them, too, and the name never leads to two machines.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_NAMESAKES, Member
@@ -50,9 +53,15 @@ class NameConflictCheck:
         self._name = name
 
     def poll(
-        self, name: str, members: Members, schedule: Schedule, is_catching_up: bool = False
+        self,
+        name: str,
+        members: Members,
+        schedule: Schedule,
+        is_catching_up: bool = False,
+        absent: Callable[[], Mapping[NodeKey, Member]] = dict,
     ) -> tuple[NodeKey, ...] | None:
-        """The members to list in the record. None if it is not time to check."""
+        """The members to list in the record. None if it is not time to check. `absent` returns the nodes that are not
+        among `members`, but may come back."""
         if self._name != name:
             self._name = name
             self._check_times = [schedule.now + delay for delay in CHECK_DELAYS]
@@ -61,10 +70,11 @@ class NameConflictCheck:
         if not self._check_times or not schedule.is_due(self._check_times[0]):
             return None
         del self._check_times[0]
-        namesakes = [
-            key for key, member in members.table.items() if member.record.name == name and self._is_earlier(member)
-        ]
-        return tuple(sorted(name_keepers(members, namesakes))[:MAX_NAMESAKES])
+        return (*self._first_holders(name, members.table), *self._first_holders(name, absent()))[:MAX_NAMESAKES]
+
+    def _first_holders(self, name: str, nodes: Mapping[NodeKey, Member]) -> list[NodeKey]:
+        namesakes = [key for key, member in nodes.items() if member.record.name == name and self._is_earlier(member)]
+        return sorted(name_keepers(nodes, namesakes))
 
     def _is_earlier(self, member: Member) -> bool:
         """Whether a member had the name before this node. A member is later if it lists this node as earlier, or has

@@ -14,8 +14,8 @@ from immutables import Map
 from smeg.documents.admin_documents import is_expiry
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import PREFIX_BYTES, CertifiedNode
-from smeg.documents.removes import AdminDocument, Confirmation, Revocation
+from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Record
+from smeg.documents.removes import AdminDocument, Confirmation, Forgetting, Revocation
 from smeg.membership.admins import Admins
 from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
@@ -31,6 +31,8 @@ class Removals:
         """The documents of admins at the last `update`."""
         self._confirmed: frozenset[bytes] = frozenset()
         """The first 8 bytes of the keys of all nodes that admins have confirmed."""
+        self._forgettings: Map[bytes, Forgetting] = Map()
+        """By the first 8 bytes of the hash of a record: a document that lists it."""
         self._closing: Map[bytes, Map[NodeKey, Revocation]] = Map()
         """By invitation and key: the revocations that orphan all users of the invitation that they do not list."""
         self._orphan_cache: Map[bytes, bool] = Map()
@@ -40,6 +42,7 @@ class Removals:
         self._admin_changes = other._admin_changes
         self._applied = other._applied
         self._confirmed = other._confirmed
+        self._forgettings = other._forgettings
         self._closing = other._closing
         self._orphan_cache = other._orphan_cache
 
@@ -74,6 +77,8 @@ class Removals:
             affected |= self._chain.users(invite)
         if any(isinstance(document, Confirmation) for document in (*old, *new)):
             affected |= self._update_confirmed()
+        if any(isinstance(document, Forgetting) for document in (*old, *new)):
+            affected |= self._update_forgotten(old, new)
         # Descendants are found by their certificates, because a node between two of them may have no record.
         return affected | self._chain.descendants(affected)
 
@@ -84,6 +89,19 @@ class Removals:
         differing = confirmed ^ self._confirmed
         self._confirmed = confirmed
         return {node for node in self._replica.records if node[:PREFIX_BYTES] in differing}
+
+    def _update_forgotten(self, old: list[AdminDocument], new: list[AdminDocument]) -> set[NodeKey]:
+        """Returns the nodes whose records these documents list."""
+        listed = {entry for each in (*old, *new) if isinstance(each, Forgetting) for entry in each.records}
+        if any(isinstance(each, Forgetting) for each in old):
+            self._forgettings, new = Map(), list(self._applied.values())
+        added = {entry: each for each in new if isinstance(each, Forgetting) for entry in each.records}
+        self._forgettings = self._forgettings.update(added)
+        return {node for node, record in self._replica.records.items() if record.hash[:PREFIX_BYTES] in listed}
+
+    def forgetting(self, record: Record) -> Forgetting | None:
+        """The document by which an admin has forgotten a node with this record. None if there is none."""
+        return self._forgettings.get(record.hash[:PREFIX_BYTES])
 
     def is_orphaned(self, certified: CertifiedNode) -> bool:
         """The answer is cached until an admin signs anything."""

@@ -48,6 +48,8 @@ class Verdict(Enum):
     """The node claims a WireGuard or CURVE key without proof, and another node has proven that it holds this key."""
     QUARANTINED = "quarantined"
     """The node's invitation is overdrawn: more nodes have used it than it allows. No admin has confirmed the node."""
+    FORGOTTEN = "forgotten"
+    """An admin has removed the node because it was dead, and the node has signed no record since."""
     EXPIRED = "expired"
     """The node's certificate has expired, and no other member has seen it for a year."""
 
@@ -64,10 +66,11 @@ class Roster:
         self._presence = Presence(replica, chain, self.admins)
         self.members = Members()
         self.quarantined = Members()
+        self.forgotten: Map[NodeKey, Member] = Map()
         self.expired: frozenset[NodeKey] = frozenset()
         """Equal replicas agree on the union of `members` and `expired`, whatever their clocks show."""
         self.version = 0
-        """Grows with every change of `members`, `quarantined` or `expired`."""
+        """Grows with every change of `members`, `quarantined`, `forgotten` or `expired`."""
         self._members_past_expiry: frozenset[NodeKey] = frozenset()
         self._next_expiry: float = inf
         self._indexed: Map[NodeKey, CertifiedNode] = Map()
@@ -84,6 +87,7 @@ class Roster:
         self._presence.copy_from(other._presence)
         self.members = other.members
         self.quarantined = other.quarantined
+        self.forgotten = other.forgotten
         self.expired = other.expired
         self.version = other.version
         self._members_past_expiry = other._members_past_expiry
@@ -107,6 +111,8 @@ class Roster:
             return Verdict.USURPING
         if self._is_overdrawn(certified.invite) and not self.removals.is_confirmed(node):
             return Verdict.QUARANTINED
+        if self.removals.forgetting(self._replica.records[node]) is not None:
+            return Verdict.FORGOTTEN
         if certified.expires <= wall and not self._presence.stays(certified, wall):
             return Verdict.EXPIRED
         return Verdict.MEMBER
@@ -219,6 +225,7 @@ class Roster:
 
     def _apply_verdicts(self, nodes: set[NodeKey], wall: int) -> None:
         verdicts = {node: self.verdict(node, wall) for node in nodes}
+        self._update_forgotten(verdicts)
         members = self._updated_table(self.members, verdicts, Verdict.MEMBER)
         quarantined = self._updated_table(self.quarantined, verdicts, Verdict.QUARANTINED)
         expired = (self.expired - nodes) | {node for node in nodes if verdicts[node] is Verdict.EXPIRED}
@@ -228,6 +235,16 @@ class Roster:
             self.members = members
             self.quarantined = quarantined
             self.expired = expired
+            self.version += 1
+
+    def _update_forgotten(self, verdicts: dict[NodeKey, Verdict]) -> None:
+        before = self.forgotten
+        for node, verdict in verdicts.items():
+            if verdict is Verdict.FORGOTTEN:
+                self.forgotten = self.forgotten.set(node, self._member(node))
+            elif node in self.forgotten:
+                self.forgotten = self.forgotten.delete(node)
+        if self.forgotten is not before:
             self.version += 1
 
     def _updated_table(self, table: Members, verdicts: dict[NodeKey, Verdict], wanted: Verdict) -> Members:
@@ -266,7 +283,8 @@ class Roster:
         certified = self.certified(node)
         if certified is None or certified.curve != curve or node in self.members:
             return []
-        return self.removals.documents_about(certified)
+        forgetting = self.removals.forgetting(self._replica.records[node])
+        return [*self.removals.documents_about(certified), *([forgetting] if forgetting is not None else [])]
 
     def proof_of_absence(self, node: NodeKey, wall: int) -> list[Record]:
         """The records in which other members report that they have not seen an expired node for a year."""

@@ -83,6 +83,26 @@ class Dial:
     mesh: str
     curve: bytes
     endpoints: tuple[Endpoint, ...]
+    is_trusted: bool = True
+    """False if nothing shows yet that the key belongs to the mesh. It may then answer only on the channel `WELCOME`."""
+
+
+@dataclass(frozen=True, slots=True)
+class QueryKeys:
+    """Ask every address of a place for the CURVE key of the node there."""
+
+    mesh: str
+    place: Endpoint
+
+
+@dataclass(frozen=True, slots=True)
+class KeyQueried:
+    """The result of `QueryKeys` for one address: a key that the host claims, or the reason why there is none."""
+
+    mesh: str
+    endpoint: Endpoint
+    curve: bytes | None
+    reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)

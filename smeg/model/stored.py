@@ -51,6 +51,8 @@ class StoredMesh:
     """When this was last restored from a backup, in seconds since 1970. 0 if never."""
     stale: bool = False
     """Whether this comes from a backup, so that the other members may know newer documents of this node."""
+    dead_since: tuple[tuple[bytes, int], ...] = ()
+    """The first 8 bytes of the key of each dead member, and since when it is dead in seconds since 1970."""
 
 
 @dataclass(frozen=True, slots=True)

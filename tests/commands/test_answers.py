@@ -25,7 +25,7 @@ NOTHING_LEFT_TO_DO = {
 """The commands that refuse to be run again, with the code of the error."""
 
 
-def requests(admin: Daemon) -> Iterator[tuple[str, dict[str, Any]]]:
+def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]:
     """Requests in the mesh `home` with the members `one` and `two`. Each finds something to change."""
     yield "put-alias", {"alias": "web"}
     yield "put-description", {"description": "the shop"}
@@ -68,6 +68,9 @@ def requests(admin: Daemon) -> Iterator[tuple[str, dict[str, Any]]]:
     yield "backup-written", {"meshes": [admin.meshes()["work"]["id"]]}
     yield "root-forget", {}
     yield "root-use", {"root": root}
+    two.kill9()
+    wait_for("it is dead", lambda: admin.members("home")["two"]["state"] == "pruned", 20)
+    yield "forget", {"node": "two"}
     yield "evict", {"node": "two"}
     yield "leave-mesh", {"mesh": "work"}
     yield "rotate-key", {}
@@ -90,11 +93,11 @@ def check(daemon: Daemon, name: str, arguments: Mapping[str, Any]) -> Command[An
 
 def test_every_command_answers_as_declared_and_changes_nothing_when_it_is_run_again(tmp_path: Path) -> None:
     with daemon_factory() as make:
-        one, two = make(tmp_path / "one"), make(tmp_path / "two")
+        one, two = make(tmp_path / "one", restartGrace=0), make(tmp_path / "two")
         one.start()
         two.start()
         one.ask("new-mesh", name="home")
         tested = {check(two, "join-mesh", {"token": one.invite("home")})}
         wait_for("it is a member", lambda: "two" in one.members("home"), 20)
-        tested |= {check(one, name, {"mesh": "home", **arguments}) for name, arguments in requests(one)}
+        tested |= {check(one, name, {"mesh": "home", **arguments}) for name, arguments in requests(one, two)}
     assert [each.name for each in COMMANDS if each not in tested] == []

@@ -9,6 +9,7 @@ A new field of `StoredMesh` goes into `encode`, `Description` and `parse`, and i
 from __future__ import annotations
 
 import re
+import struct
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -43,6 +44,8 @@ PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {
 TEMPORARY_KEYS = ("planned", "former")
 """Keys that exist only for a while. Earlier versions do not know them in `keys`, so each has a field of its own."""
 
+_DEATH = struct.Struct(">8sq")
+"""An entry of `StoredMesh.dead_since`."""
 _INTERFACE = re.compile(rf"(?!\.{{1,2}}\Z)[A-Za-z0-9_=+.-]{{1,{MAX_INTERFACE_NAME}}}")
 
 
@@ -66,6 +69,7 @@ class Description:
     """The interface, port and end of the former key, as in `KeptKey`."""
     restored: int
     stale: bool
+    dead_since: tuple[tuple[bytes, int], ...] = ()
 
 
 def secrets(mesh: StoredMesh) -> dict[str, Secret]:
@@ -105,6 +109,8 @@ def encode(mesh: StoredMesh) -> bytes:
         body["former"] = {"key": keys["former"], **about}
     if mesh.restored:
         body["restored"] = {"at": mesh.restored, "stale": mesh.stale}
+    if mesh.dead_since:
+        body["deadSince"] = base64(b"".join(_DEATH.pack(*entry) for entry in mesh.dead_since))
     try:
         encoded = orjson.dumps(body, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
         parse(encoded, mesh.id)
@@ -162,7 +168,15 @@ def parse(data: bytes, mesh: str) -> Description:
         overlap,
         former,
         *_restored(rest.get("restored")),
+        _dead_since(rest.get("deadSince")),
     )
+
+
+def _dead_since(value: object) -> tuple[tuple[bytes, int], ...]:
+    packed = _decode_bytes(value) if value is not None else b""
+    if len(packed) % _DEATH.size:
+        raise ValueError("mesh.json has an invalid list of dead members")
+    return tuple(_DEATH.iter_unpack(packed))
 
 
 def _restored(value: object) -> tuple[int, bool]:

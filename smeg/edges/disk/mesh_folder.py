@@ -85,6 +85,7 @@ class MeshFolder:
             worked=self._read_endpoints(),
             restored=description.restored,
             stale=description.stale,
+            dead_since=description.dead_since,
         )
 
     def _read_temporary_key(self, stem: str, public: Mapping[str, bytes]) -> Secret | None:

@@ -13,11 +13,12 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Collection, Container, Iterator
+from collections.abc import Callable, Collection, Container, Iterator
 from dataclasses import dataclass
 
-from smeg.edges.gossip.descriptors import end, measure, own_address, round_trip, source
+from smeg.edges.gossip.descriptors import answer, end, measure, own_address, round_trip, source
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
+from smeg.edges.gossip.key_queries import QUERY
 from smeg.edges.gossip.routers import Limits
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule
@@ -106,6 +107,8 @@ class Connections:
         self._max_undelivered = limits.max_undelivered + limits.receive_queue * MAX_PAYLOAD_BYTES
         self._limits = limits
         self._strangers_swept_at = self._all_swept_at = -math.inf
+        self.key_answer: Callable[[], bytes] = bytes
+        """Makes the answer to a key query (`key_queries.py`)."""
         self.cuts = 0
         self.flooded_by = ""
         """The address whose silent connection was last cut because there were too many."""
@@ -215,6 +218,11 @@ class Connections:
             measured = measure(descriptor)
             if measured is None:
                 self.closed(descriptor)
+                continue
+            if measured.received == len(QUERY) and not connection.delivered:
+                answer(descriptor, len(QUERY), self.key_answer())
+                self._forget(descriptor)
+                end(descriptor)
                 continue
             is_buffering = measured.received - connection.delivered - age * _PING_BYTES_RATE > self._max_undelivered
             if is_buffering or (is_stranger and age > self._stranger_timeout(connection, measured.round_trip)):

@@ -7,6 +7,7 @@ sockets can be ended.
 
 from __future__ import annotations
 
+import os
 import socket
 import struct
 from collections.abc import Iterator
@@ -80,6 +81,20 @@ def set_user_timeout(descriptor: int, seconds: float) -> None:
     """Have the kernel end a connection when the other host has not acknowledged sent data for this long."""
     with suppress(OSError), _borrowed(descriptor) as connection:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(seconds * 1000))
+
+
+def answer(descriptor: int, received: int, data: bytes) -> None:
+    """Write to a connection past libzmq, if exactly `received` bytes have arrived on it. The descriptor is duplicated
+    first, so the connection that is checked is the one that is written to."""
+    with suppress(OSError):
+        own = os.dup(descriptor)
+        try:
+            measured = measure(own)
+            if measured is not None and measured.received == received:
+                with _borrowed(own) as connection:
+                    connection.send(data, socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)
+        finally:
+            os.close(own)
 
 
 def end(descriptor: int) -> None:

@@ -13,14 +13,14 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Collection, Container, Iterable
+from collections.abc import Callable, Collection, Container, Iterable
 from dataclasses import dataclass, replace
 
 import zmq
 
 from smeg.allowance import TokenBucket
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import KEY_BYTES, Secret
+from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.descriptors import round_trip
 from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.events import (
@@ -39,6 +39,7 @@ from smeg.edges.gossip.frames import (
     hello_answer,
     parse,
 )
+from smeg.edges.gossip.key_queries import seal_answer
 from smeg.edges.gossip.listener import Listener
 from smeg.edges.gossip.message_filter import MessageFilter, peer_address, proved_key
 from smeg.edges.gossip.routers import ZAP_DOMAIN, Limits, RouterInbox
@@ -86,6 +87,7 @@ class Transport:
 
     def __init__(self, curve: Secret, address: str, port: int, limits: Limits, rng: random.Random) -> None:
         self._limits = limits
+        self._public = x25519_public(curve)
         self._counts: Counter[str] = Counter()
         self._events: list[Event] = []
         self._policy = AccessPolicy(
@@ -127,6 +129,10 @@ class Transport:
         """
         self._policy.members = members
         self._listener.connections.set_members(members)
+
+    def answer_key_queries(self, meshes: Callable[[], list[str]]) -> None:
+        """Tell this node's CURVE key to callers that know the id of one of these meshes."""
+        self._listener.connections.key_answer = lambda: seal_answer(self._public, meshes())
 
     def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Keep a connection to `curve` at one of `endpoints` until it is idle. Raises `LocalError` if `curve` is not a

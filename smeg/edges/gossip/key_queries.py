@@ -1,0 +1,159 @@
+"""Key queries: a joining node asks a gossip port for its CURVE key, because its token names only a place (`--via`).
+
+CURVE says nothing to a caller that lacks the key, and libzmq owns the port. So the query is a greeting of ZeroMQ that
+stops after `QUERY`. libzmq sends the beginning of its own greeting, and waits for more. `connections.py` checks all
+silent connections anyway. It finds one on which exactly so many bytes have arrived, writes the answer, and ends it.
+
+The answer has one box for each mesh of the node, sealed with the id of that mesh. So it is noise to a stranger. It
+proves nothing: `smeg/local/via.py` then asks for the certificates of the key. `docs/tokens.md` has the format.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import socket
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from hashlib import blake2b
+from random import Random
+
+from nacl.bindings import crypto_secretbox, crypto_secretbox_open
+from nacl.exceptions import CryptoError
+
+from smeg import messages as m
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.gossip.events import Reason
+from smeg.edges.system.resolver import Resolver
+from smeg.edges.system.sockets import family_of, underlay_socket
+from smeg.schedule import Schedule
+
+QUERY = b"\xffsmeg?\n"
+"""Shorter than the first 10 bytes of a greeting, which ZeroMQ always sends together."""
+GREETING_BYTES = 10
+NONCE_BYTES = 24
+BOX_BYTES = 48
+MAX_MESHES = 64
+"""Meshes in one answer."""
+MAX_ADDRESSES = 16
+"""Addresses of one name that are asked at the same time."""
+TIMEOUT_SECONDS = 5.0
+POLL_SECONDS = 0.05
+_MAX_ANSWER_BYTES = GREETING_BYTES + NONCE_BYTES + MAX_MESHES * BOX_BYTES
+
+
+def seal_answer(curve: bytes, meshes: Sequence[str]) -> bytes:
+    """The answer of a node with this public CURVE key, in the meshes with these ids."""
+    nonce = os.urandom(NONCE_BYTES)
+    return nonce + b"".join(crypto_secretbox(curve, nonce, _box_key(mesh)) for mesh in meshes[:MAX_MESHES])
+
+
+def open_answer(answer: bytes, mesh: str) -> bytes | None:
+    """The CURVE key in an answer. None if it has no box for this mesh."""
+    for at in range(NONCE_BYTES, len(answer) - BOX_BYTES + 1, BOX_BYTES):
+        with suppress(CryptoError):
+            return crypto_secretbox_open(answer[at : at + BOX_BYTES], answer[:NONCE_BYTES], _box_key(mesh))
+    return None
+
+
+def _box_key(mesh: str) -> bytes:
+    return blake2b(mesh.encode(), digest_size=32, person=b"smeg-key-query").digest()
+
+
+class _Query:
+    """The query of one literal endpoint."""
+
+    def __init__(self, mesh: str, endpoint: Endpoint, now: float) -> None:
+        self._mesh = mesh
+        self._endpoint = endpoint
+        self._deadline = now + TIMEOUT_SECONDS
+        self._socket: socket.socket | None = None
+        self._is_sent = False
+        self._received = b""
+
+    def poll(self, now: float) -> m.KeyQueried | None:
+        """The result, or None while it is not known yet."""
+        try:
+            self._exchange()
+        except BlockingIOError:
+            if now < self._deadline:
+                return None
+            return self._failed("does not tell its key: an older release?" if self._is_sent else Reason.UNREACHABLE)
+        except OSError as error:
+            return self._failed(Reason.REFUSED if error.errno == errno.ECONNREFUSED else error.strerror or str(error))
+        curve = open_answer(self._received[GREETING_BYTES:], self._mesh)
+        if curve is None:
+            return self._failed("not in this mesh, or an older release")
+        return m.KeyQueried(self._mesh, self._endpoint, curve)
+
+    def _exchange(self) -> None:
+        """Go on until the answer is complete. Raises `BlockingIOError` if that takes longer."""
+        if self._socket is None:
+            self._socket = underlay_socket(family_of(self._endpoint.host), socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+            self._socket.connect((self._endpoint.host, self._endpoint.port))
+        if not self._is_sent:
+            self._socket.send(QUERY)
+            self._is_sent = True
+        while len(self._received) < _MAX_ANSWER_BYTES and (more := self._socket.recv(_MAX_ANSWER_BYTES)):
+            self._received += more
+
+    def _failed(self, reason: str) -> m.KeyQueried:
+        return m.KeyQueried(self._mesh, self._endpoint, None, str(reason))
+
+    def close(self) -> None:
+        if self._socket is not None:
+            self._socket.close()
+
+
+class KeyQueries:
+    """All queries that are under way. The addresses of a name are asked at once, so dead ones delay nothing."""
+
+    def __init__(self, resolver: Resolver, random: Random) -> None:
+        self._resolver = resolver
+        self._random = random
+        self._unresolved: dict[m.QueryKeys, float] = {}
+        """The requests whose names are being looked up, each with its deadline."""
+        self._open: dict[m.QueryKeys, dict[Endpoint, _Query]] = {}
+
+    def begin(self, request: m.QueryKeys, now: float) -> None:
+        self._resolver.resolve_again((request.place,), now)
+        self._unresolved[request] = now + TIMEOUT_SECONDS
+
+    def poll(
+        self, resolve: Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]], schedule: Schedule
+    ) -> list[m.KeyQueried]:
+        """The results of the queries that have ended. `resolve` returns the addresses that are known by now."""
+        now = schedule.now
+        found: list[m.KeyQueried] = []
+        for request, deadline in list(self._unresolved.items()):
+            if addresses := resolve((request.place,), now):
+                self._ask(request, addresses, now)
+            elif now >= deadline or self._resolver.unresolved((request.place,)):
+                found.append(m.KeyQueried(request.mesh, request.place, None, "the name leads to no other host"))
+            else:
+                continue
+            del self._unresolved[request]
+        for queries in self._open.values():
+            for endpoint, query in list(queries.items()):
+                if (result := query.poll(now)) is not None:
+                    queries.pop(endpoint).close()
+                    found.append(result)
+        self._open = {request: queries for request, queries in self._open.items() if queries}
+        if self._open or self._unresolved:
+            schedule.wake_at(now + POLL_SECONDS)
+        return found
+
+    def _ask(self, request: m.QueryKeys, addresses: tuple[Endpoint, ...], now: float) -> None:
+        """Of very many addresses, a random choice replaces the queries that have waited longest."""
+        queries = self._open.setdefault(request, {})
+        others = [each for each in dict.fromkeys(addresses) if each not in queries]
+        for endpoint in self._random.sample(others, min(len(others), MAX_ADDRESSES)):
+            if len(queries) == MAX_ADDRESSES:
+                queries.pop(next(iter(queries))).close()
+            queries[endpoint] = _Query(request.mesh, endpoint, now)
+
+    def close(self) -> None:
+        for queries in self._open.values():
+            for query in queries.values():
+                query.close()
+        self._open.clear()

@@ -1,0 +1,76 @@
+"""Since when members are dead, as this node sees it. `members` shows these times, and `forget --dead-for` uses them.
+
+A time is that at which this node pruned the member. It is saved in the mesh's files. After a restart all members count
+as alive until they are pruned again, and those get their saved times back.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from immutables import Map
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import PREFIX_BYTES
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.saving import Change
+from smeg.schedule import Schedule
+
+STARTUP_GRACE_SECONDS = 600.0
+"""A member that is not pruned again within this time after a start has come back meanwhile."""
+SAVE_INTERVAL_SECONDS = 1.0
+SAVED_PER_SECOND = 50
+"""Entries that are written a second, on average. So a long list is saved less often."""
+MAX_SAVED = 20_000
+
+
+class DeadSince(Behaviour):
+    """Keeps `directory.dead_since` and `directory.dead_before_start` up to date."""
+
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._directory = context.directory
+        self._directory.dead_before_start = dict(context.saving.stored.dead_since)
+        self._pruned: frozenset[NodeKey] = frozenset()
+        self._grace_ends_at: float | None = None
+        self._save_at: float | None = None
+        self._no_save_before = 0.0
+        self._announced: Map[NodeKey, int] = self._directory.dead_since
+
+    def update(self, message: Message, now: float) -> None:
+        directory = self._directory
+        if self._grace_ends_at is None:
+            self._grace_ends_at = now + STARTUP_GRACE_SECONDS
+        if not isinstance(message, m.LivenessChanged) or message.pruned == self._pruned:
+            return
+        with directory.dead_since.mutate() as since:
+            for node in self._pruned - message.pruned:
+                del since[node]
+            for node in message.pruned - self._pruned:
+                since[node] = directory.dead_before_start.pop(node[:PREFIX_BYTES], self._context.wall())
+            directory.dead_since = since.finish()
+        self._pruned = message.pruned
+        self._save_at = max(now, self._no_save_before)
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        directory = self._directory
+        if directory.dead_before_start and schedule.is_due(self._grace_ends_at):
+            directory.dead_before_start = {}
+            self._save_at = schedule.now
+        if not self._context.saving.is_writing_files and schedule.is_due(self._save_at):
+            self._save(schedule.now)
+        if directory.dead_since is self._announced:
+            return []
+        self._announced = directory.dead_since
+        return [m.DeathsDated(self._context.mesh, directory.dead_since)]
+
+    def _save(self, now: float) -> None:
+        directory, saving = self._directory, self._context.saving
+        times = directory.dead_before_start | {node[:PREFIX_BYTES]: at for node, at in directory.dead_since.items()}
+        oldest = tuple(sorted(times.items(), key=lambda entry: entry[::-1])[:MAX_SAVED])
+        self._save_at = None
+        self._no_save_before = now + max(SAVE_INTERVAL_SECONDS, len(oldest) / SAVED_PER_SECOND)
+        if oldest != saving.stored.dead_since:
+            saving.commit(Change(files=replace(saving.stored, dead_since=oldest)))

@@ -1,0 +1,123 @@
+"""The command `forget`: an admin removes dead members, and leaves their tokens alone.
+
+The admin signs a `Forgetting`, which lists the newest records of these members. A node is out for as long as such a
+record is its newest one. So nobody is locked out: a machine that was only switched off or cut off learns of it, signs
+a new record, and is back (`Returning`). The members that it had admitted stay, and its token keeps its uses.
+
+Older releases ignore the document, and go on listing these members as dead. Every removal that they understand would
+also end the token.
+"""
+
+from __future__ import annotations
+
+from smeg import messages as m
+from smeg.commands.members import FORGET, ChoosingDead, Forgotten
+from smeg.commands.values import NodeName
+from smeg.core import Message
+from smeg.documents.addresses import node_id
+from smeg.documents.admin_documents import seal_forgetting
+from smeg.documents.certificates import Role
+from smeg.documents.records import MAX_ADMITTED, Member
+from smeg.documents.tokens import MAX_CONTACTS
+from smeg.errors import LocalError
+from smeg.local.carrying_out import carries_out
+from smeg.local.contacts import introduce
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.directory import MemberDirectory, members_called
+from smeg.local.saving import Change
+from smeg.schedule import Schedule
+from smeg.wire import FORGETTING_SINCE
+
+
+@carries_out(FORGET)
+def forget(context: MeshContext, arguments: ChoosingDead) -> Change[Forgotten]:
+    directory, wall = context.directory, context.wall()
+    name, seconds = arguments.get("node"), arguments.get("dead_for")
+    if (name is None) == (seconds is None):
+        raise LocalError("bad-argument", "give either a node, or the time for which members have to be dead")
+    admin, seed = context.authority.admin()
+    _check_connected(directory)
+    dead = _dead_called(directory, name) if name is not None else _dead_before(directory, wall - (seconds or 0))
+    admins = directory.admin_nodes()
+    chosen = [member for member in dead if member.key not in admins]
+    if name is not None and dead and not chosen:
+        hint = f"first run `smeg-cli admin remove {directory.mesh_name} {name}`"
+        raise LocalError("forget-admin", f"{name} is an admin of {directory.mesh_name}", hint)
+    records = [member.record for member in chosen] if not arguments.get("dry_run") else []
+    parts = (records[at : at + MAX_ADMITTED] for at in range(0, len(records), MAX_ADMITTED))
+    documents = [seal_forgetting(context.mesh, admin.document, seed, part, wall).raw for part in parts]
+    living = (member for key, member in directory.members.items() if not directory.is_pruned(key))
+    answer: Forgotten = {
+        "forgotten": _names(chosen),
+        "admins": _names([member for member in dead if member.key in admins]),
+        "older": _names([member for member in living if chosen and member.record.protocol < FORGETTING_SINCE]),
+        "changed": bool(documents),
+    }
+    return Change(documents=(admin.document.raw, *documents) if documents else (), answer=answer)
+
+
+def _check_connected(directory: MemberDirectory) -> None:
+    """Nobody can dial a client. If it forgot all peers, it would not find the mesh again."""
+    own = directory.members.get(directory.own)
+    if own is not None and own.role is Role.CLIENT and not any(map(directory.is_up, directory.members.rings.peers)):
+        message = f"this node reaches no peer of {directory.mesh_name}, so it cannot tell who is dead"
+        raise LocalError("cut-off", message, "`smeg-cli doctor` looks for the cause")
+
+
+def _dead_before(directory: MemberDirectory, latest: int) -> list[Member]:
+    """`latest` is in seconds since 1970."""
+    members = directory.with_hidden
+    return [members[key] for key, since in directory.dead_since.items() if since <= latest and key in members]
+
+
+def _dead_called(directory: MemberDirectory, text: str) -> list[Member]:
+    """The dead member that a name or an id means. Empty if it is forgotten already. Raises `LocalError`.
+
+    A replaced machine often has the name of its successor. The name then means the dead one.
+    """
+    try:
+        called = members_called(directory.everybody(), text)
+    except LocalError:
+        if directory.find_forgotten(text) is not None:
+            return []
+        called = []
+    dead = [member for member in called if directory.is_pruned(member.key)]
+    if len(dead) == 1 and dead[0].record.name == text:
+        return dead
+    member = directory.find_other(text)
+    if directory.is_pruned(member.key):
+        return [member]
+    evict = f"`smeg-cli evict {directory.mesh_name} {text}`"
+    if member.key in directory.quarantined:
+        raise LocalError("not-dead", f"{member.record.name} is in quarantine", f"remove it with {evict}")
+    hint = f"wait until `smeg-cli members` shows it as pruned; run `smeg-cli leave-mesh` there; or use {evict}"
+    raise LocalError("not-dead", f"{member.record.name} is not known to be dead", hint)
+
+
+def _names(members: list[Member]) -> list[NodeName]:
+    in_order = sorted(members, key=lambda member: (member.record.name, member.key))
+    return [{"node": node_id(member.key), "name": member.record.name} for member in in_order]
+
+
+class Returning(Behaviour):
+    """An admin has forgotten this node, although it lives. It signs a new record, and introduces itself with it,
+    because the others take nothing else from a node that is no member."""
+
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._was_forgotten = False
+
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.MembersChanged) and self._context.directory.own in message.forgotten:
+            self._was_forgotten = True
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        if not self._was_forgotten:
+            return []
+        directory, publishing = self._context.directory, self._context.publishing
+        if (forgotten := directory.forgotten.get(directory.own)) is not None:
+            publishing.writer.supersede(forgotten.record)
+            return []
+        self._was_forgotten = False
+        stored = self._context.saving.stored
+        return introduce(stored, publishing.record, directory.contacts(MAX_CONTACTS) or stored.contacts)

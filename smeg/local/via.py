@@ -1,0 +1,150 @@
+"""Finds the peers at the places that a token names (`invite --via`). They need not have existed when it was made.
+
+1. The Gossip actor asks every address of a place for its CURVE key (`smeg/edges/gossip/key_queries.py`).
+2. This node connects to such a key, and shows its token (`CREDENTIAL_REQUEST`).
+3. The peer answers with its certificates. If they lead from that key up to the mesh's root key, the peer is a contact
+   like those in the token, and `joining.py` asks it.
+
+Until then nothing that a host says can end the join: its refusals only explain why nobody was found.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass, field
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.certificates import Certificate, Role
+from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint
+from smeg.documents.keys import sign
+from smeg.documents.tokens import Contact, Token, token_proof_message
+from smeg.documents.verifier import Verifier
+from smeg.errors import RemoteError
+from smeg.membership.chain import Chain
+from smeg.schedule import Schedule
+from smeg.wire import PayloadKind, pack, unpack
+
+QUERY_INTERVAL_SECONDS = 3.0
+ASK_INTERVAL_SECONDS = 0.5
+"""Hosts are asked for their certificates in turn, because each lets only a few strangers connect in a second."""
+MAX_CANDIDATES = 32
+MAX_CERTIFICATES = 4096
+"""Certificates that are read from one host."""
+MAX_FAILURES = 16
+"""Endpoints that an error message names."""
+
+
+@dataclass(slots=True)
+class _Candidate:
+    """A host that has told its key."""
+
+    endpoint: Endpoint
+    certificates: dict[bytes, Certificate] = field(default_factory=dict)
+
+
+class ViaSearch:
+    """`curve` is this node's public CURVE key."""
+
+    def __init__(self, token: Token, curve: bytes, verifier: Verifier, now: float) -> None:
+        self._token = token
+        self._curve = curve
+        self._verifier = verifier
+        self._query_at = now if token.via else None
+        self._ask_at = now
+        self._candidates: dict[bytes, _Candidate] = {}
+        """By CURVE key."""
+        self._turns: deque[bytes] = deque()
+        """The keys of the candidates, the next one to ask first."""
+        self._proven: set[bytes] = set()
+        self.failures: dict[Endpoint, str] = {}
+
+    def poll(self, schedule: Schedule) -> list[Message]:
+        token = self._token
+        out: list[Message] = []
+        if schedule.is_due(self._query_at):
+            self._query_at = schedule.now + QUERY_INTERVAL_SECONDS
+            out += [m.QueryKeys(token.mesh, place) for place in token.via]
+        if self._turns and schedule.is_due(self._ask_at):
+            self._ask_at = schedule.now + ASK_INTERVAL_SECONDS
+            curve = self._turns[0]
+            self._turns.rotate(-1)
+            proof = sign(token.seed, token_proof_message(self._curve, curve))
+            request = pack(PayloadKind.CREDENTIAL_REQUEST, [token.admin.document.raw, token.invite.document.raw, proof])
+            out.append(m.Dial(token.mesh, curve, (self._candidates[curve].endpoint,), is_trusted=False))
+            out.append(m.SendStranger(token.mesh, m.Channel.JOIN, curve, request))
+        return out
+
+    def key_queried(self, message: m.KeyQueried) -> Contact | None:
+        """Returns the contact at once if the token itself names its key."""
+        curve = message.curve
+        if curve is None:
+            self._note(message.endpoint, message.reason)
+        elif curve not in self._proven and curve not in self._candidates and curve != self._curve:
+            if named := next((each for each in self._token.contacts if each.curve == curve), None):
+                self._proven.add(curve)
+                return Contact(curve, tuple(dict.fromkeys((message.endpoint, *named.endpoints)))[:MAX_ENDPOINTS])
+            if len(self._candidates) == MAX_CANDIDATES:
+                self._drop(next(iter(self._candidates)))
+            self._candidates[curve] = _Candidate(message.endpoint)
+            self._turns.appendleft(curve)
+            self._note(message.endpoint, "has not shown that it is a peer")
+        return None
+
+    def is_candidate(self, curve: bytes) -> bool:
+        return curve in self._candidates
+
+    def receive(self, message: m.Received) -> Contact | None:
+        """Read the answer of a candidate. Returns its contact as soon as it has proven that it is a peer."""
+        curve = message.curve
+        candidate = self._candidates[curve]
+        try:
+            if not self._is_proof(candidate, curve, message.payload):
+                return None
+        except RemoteError as error:
+            self._note(candidate.endpoint, error.problem.message)
+            self._drop(curve)
+            return None
+        self._drop(curve)
+        self._proven.add(curve)
+        self.failures.pop(candidate.endpoint, None)
+        return Contact(curve, (candidate.endpoint,))
+
+    def _is_proof(self, candidate: _Candidate, curve: bytes, payload: bytes) -> bool:
+        """False while certificates are missing. Raises `RemoteError` if the host is no peer."""
+        kind, items = unpack(payload)
+        if kind is PayloadKind.REFUSED and len(items) == 3:
+            raise RemoteError("refused", readable(items[1]))
+        if kind is not PayloadKind.CREDENTIAL:
+            return False
+        is_last = items[-1:] == [b""]
+        items = items[:-1] if is_last else items
+        if len(candidate.certificates) + len(items) > MAX_CERTIFICATES:
+            raise RemoteError("malformed", "it sends too many certificates")
+        for raw in items:
+            certificate = self._verifier.read(raw)
+            if not isinstance(certificate, Certificate):
+                raise RemoteError("malformed", "it sends documents that are not certificates")
+            candidate.certificates[certificate.document.hash] = certificate
+        if not is_last or not candidate.certificates:
+            return False
+        chain = Chain(self._token.mesh, self._verifier)
+        certified = chain.verify_credential(next(reversed(candidate.certificates)), candidate.certificates)
+        if certified.curve != curve or certified.role is not Role.PEER:
+            raise RemoteError("no-authority", "its certificates are not those of a peer with its key")
+        return True
+
+    def _drop(self, curve: bytes) -> None:
+        del self._candidates[curve]
+        self._turns.remove(curve)
+
+    def _note(self, endpoint: Endpoint, reason: str) -> None:
+        if endpoint in self.failures or len(self.failures) < MAX_FAILURES:
+            self.failures[endpoint] = reason
+
+
+def readable(raw: bytes) -> str:
+    """Text from a stranger, made safe for a terminal and a log: without control characters, and at most 500 characters
+    long."""
+    text = raw.decode("utf-8", "replace")[:500]
+    return "".join(character if character.isprintable() else "\N{REPLACEMENT CHARACTER}" for character in text)
