@@ -43,11 +43,13 @@ CHANGES = 7
 SPARE_NEWCOMERS = 30
 """Newcomers are left out if they would become a neighbour of a daemon."""
 WINDOW_SECONDS = 1.5
-"""The time from one change to the next."""
+"""The least time from one change to the next."""
 ANNEX_AFTER_SECONDS = 0.3
 """The time from the record of a newcomer to its IPv4 address."""
 REST_SECONDS, REST_SECONDS_PER_MEMBER = 5.0, 0.001
 """The time that the daemons get to finish their start. They put off changes of the rules after a long computation."""
+EPOCH_SECONDS = 300
+"""Epochs are so rare that none falls into a window, where it would count as the cost of a change."""
 ROLES = (Role.PEER, Role.CLIENT)
 
 
@@ -168,7 +170,8 @@ def costs(kind: Kind, size: int, programs: Iterable[Path]) -> dict[str, list[flo
         for number, (program, role) in enumerate(((each, role) for each in programs for role in ROLES), 1):
             address = f"127.83.0.{number}"
             dns = f"dnsAddress: {address}\ndnsPort: 0\n" if kind.has_ipv4_and_rules else ""
-            daemon = Daemon(Path(folder, f"daemon{number}"), address, f"role: {role.value}\n{dns}", program)
+            settings = f"role: {role.value}\nheartBeatInterval: {EPOCH_SECONDS}\n{dns}"
+            daemon = Daemon(Path(folder, f"daemon{number}"), address, settings, program)
             daemons[daemon] = founder.admit_daemon(daemon, role)
         count = size - len(daemons) - 1
         others = founder.invent_members(count)
@@ -181,6 +184,7 @@ def costs(kind: Kind, size: int, programs: Iterable[Path]) -> dict[str, list[flo
             {daemon.key: daemon.contact for daemon in daemons},
             sorted([founder.person.key, *(each.person.key for each in members)]),
             [each.person.key for each in members if each.role is Role.CLIENT],
+            EPOCH_SECONDS,
         )
         processes.enter_context(neighbours)
         for daemon in daemons:
@@ -198,14 +202,15 @@ def _play(
     daemons: Sequence[Daemon], neighbours: Neighbours, newcomers: Sequence[_Admitted], dying: list[NodeKey], size: int
 ) -> dict[str, list[float]]:
     """Raises `LocalError` if a daemon has missed a change, or has taken a living member for dead."""
-    joins = _medians(daemons, [partial(_join, neighbours, each) for each in newcomers])
-    idle = _medians(daemons, [lambda: None] * CHANGES)
-    deaths = _medians(daemons, [partial(neighbours.declare_dead, key) for key in dying])
+    joins = _windows(daemons, [partial(_join, neighbours, each) for each in newcomers])
+    idle = _windows(daemons, [lambda: None] * CHANGES)
+    deaths = _windows(daemons, [partial(neighbours.declare_dead, key) for key in dying])
     for daemon in daemons:
         daemon.check_alive(size + len(newcomers) - len(dying))
+    rates = {daemon: median(used[daemon] / seconds for seconds, used in idle) for daemon in daemons}
     return {
-        change: [busy - resting for busy, resting in zip(used, idle, strict=True)]
-        for change, used in (("a join", joins), ("a death", deaths))
+        change: [median(used[daemon] - rates[daemon] * seconds for seconds, used in windows) for daemon in daemons]
+        for change, windows in (("a join", joins), ("a death", deaths))
     }
 
 
@@ -217,16 +222,26 @@ def _join(neighbours: Neighbours, newcomer: _Admitted) -> None:
         neighbours.spread(list(newcomer.annexes))
 
 
-def _medians(daemons: Sequence[Daemon], changes: Iterable[Callable[[], None]]) -> list[float]:
-    """The milliseconds that each daemon uses in the window of a change."""
+def _windows(
+    daemons: Sequence[Daemon], changes: Iterable[Callable[[], None]]
+) -> list[tuple[float, dict[Daemon, float]]]:
+    """For each change, the seconds until all daemons have dealt with it, and the milliseconds that each has used."""
     windows = []
     for change in changes:
-        end = time.monotonic() + WINDOW_SECONDS
-        before = [_milliseconds(daemon.pid) for daemon in daemons]
+        began, before = time.monotonic(), {daemon: _milliseconds(daemon.pid) for daemon in daemons}
         change()
-        time.sleep(max(0.0, end - time.monotonic()))
-        windows.append([_milliseconds(daemon.pid) - used for daemon, used in zip(daemons, before, strict=True)])
-    return [median(of_daemon) for of_daemon in zip(*windows, strict=True)]
+        time.sleep(max(0.0, began + WINDOW_SECONDS - time.monotonic()))
+        for daemon in daemons:
+            until(partial(_is_resting, daemon.pid), f"{daemon.name} rests")
+        used = {daemon: _milliseconds(daemon.pid) - before[daemon] for daemon in daemons}
+        windows.append((time.monotonic() - began, used))
+    return windows
+
+
+def _is_resting(pid: int) -> bool:
+    """Whether no thread runs, or waits for a processor."""
+    states = (file.read_text().rpartition(") ")[2][0] for file in Path(f"/proc/{pid}/task").glob("*/stat"))
+    return "R" not in states
 
 
 def _milliseconds(pid: int) -> float:

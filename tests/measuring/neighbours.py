@@ -74,7 +74,7 @@ class Neighbours:
     """`with Neighbours(...)`: the neighbours run until the end of the block.
 
     `daemons` has the contacts of the real daemons, which are members or will join. `everybody` has the keys of all
-    members in order. `clients` are the members that are no peers.
+    members in order. `clients` are the members that are no peers. `interval` is the `heartBeatInterval`.
     """
 
     def __init__(
@@ -84,8 +84,10 @@ class Neighbours:
         daemons: dict[NodeKey, Contact],
         everybody: Iterable[NodeKey],
         clients: Collection[NodeKey] = (),
+        interval: float = INTERVAL,
     ) -> None:
         self._mesh = mesh
+        self._interval = interval
         self._daemons = daemons
         people = {person.key: person for person in others}
         self._everybody = tuple(everybody)
@@ -226,8 +228,8 @@ class Neighbours:
         if epoch <= self._epoch:
             return
         self._epoch = epoch
-        is_calm = time.monotonic() > self._changed_at + (CALM_AFTER_INTERVALS + 1) * INTERVAL
-        self._after(CALM_INTERVALS * INTERVAL if is_calm else INTERVAL, partial(self._enter_epoch, epoch + 1))
+        is_calm = time.monotonic() > self._changed_at + (CALM_AFTER_INTERVALS + 1) * self._interval
+        self._after((CALM_INTERVALS if is_calm else 1) * self._interval, partial(self._enter_epoch, epoch + 1))
         for after, share in GATHERING:
             self._after(after, partial(self._send_answers, share, REPORTERS if after else NEIGHBOURS))
 
