@@ -370,8 +370,7 @@ def forgetting_key(records: Iterable[bytes]) -> NodeKey:
 
 
 def setting_key(setting: str, version: int, part: int) -> NodeKey:
-    """The subject of a `SettingPart`. Versions alternate between two sets of keys, so the previous one stays
-    complete."""
+    """The subject of a `SettingPart`. Versions alternate between two sets of keys, so the previous one stays whole."""
     return _derive_key("smeg-setting", bytes([version % 2, part]) + setting.encode())
 
 
@@ -391,8 +390,7 @@ def _history_list_keys(by: bytes) -> frozenset[NodeKey]:
 
 
 def admin_change_key(admin: bytes, by: bytes, appoints: bool, part: int | None = None) -> NodeKey:
-    """The key of an admin change. There is one for each pair of admins, so no admin can replace what
-    another has signed."""
+    """The key of an admin change. There is one for each pair of admins, so none can replace those of another."""
     return _derive_key("smeg-ruling", admin + by + bytes([appoints] if part is None else [appoints, part]))
 
 

@@ -170,6 +170,7 @@ class Heartbeat(Scheduled):
         self._recipients.set_members(members)
         # Answers to epochs refer to a list on which all members agree, and older releases keep the forgotten.
         forgotten = () if members.all_support_forgetting else message.forgotten
+        self._states.set_forgotten(forgotten)
         self._refresh.set_members(ranks.change([*message.expired, *forgotten], ()), ranks)
         if ranks is before.ranks:
             return

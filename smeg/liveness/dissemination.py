@@ -87,6 +87,8 @@ class Dissemination:
                 out += self._refute(update, sender, now)
             elif self._is_plausible(update) and not self._hold_back(update, sender, now):
                 self._apply(update, sender, now)
+            else:
+                self._states.merge_if_forgotten(update)
         if missed_refutations and self._recipients.may_correct(sender, now):
             out += self._send([sender], missed_refutations)
         return out + self._flood(now)
@@ -179,7 +181,8 @@ class Dissemination:
 
     def repair(self, to: NodeKey) -> list[Message]:
         """A member disagrees on who is dead. It may lack a death, or the answer that has cleared one."""
-        return [*self._send([to], list(self._states.death_reports.values())), self._epochs.send_history(to)]
+        reports = [*self._states.death_reports.values(), *self._states.reports_of_forgotten.values()]
+        return [*self._send([to], reports), self._epochs.send_history(to)]
 
     def _send(self, to: Sequence[NodeKey], updates: list[StateUpdate]) -> list[Message]:
         payloads = chunks(PayloadKind.STATE_UPDATES, (update.raw for update in updates))

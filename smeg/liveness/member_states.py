@@ -17,6 +17,7 @@ An answer to a later epoch clears both.
 from __future__ import annotations
 
 import struct
+from collections.abc import Container
 from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import lru_cache
@@ -92,8 +93,11 @@ class MemberStates:
         self._newest: dict[NodeKey, StateUpdate] = {}
         self.death_reports: dict[NodeKey, StateUpdate] = {}
         """The updates that report a member dead or daemon-down, and that nothing has cleared."""
+        self._forgotten: Container[NodeKey] = ()
+        self.reports_of_forgotten: dict[NodeKey, StateUpdate] = {}
+        """The same about nodes that are members only to older releases. Without them, the digests would never agree."""
         self.digest = 0
-        """Equal on two nodes with the same `death_reports`."""
+        """Equal on two nodes with the same reports."""
         self._pruned_in_epoch: dict[NodeKey, int] = {}
         """The members that the refresh has pruned."""
         self._down_until: dict[NodeKey, float] = {}
@@ -192,6 +196,23 @@ class MemberStates:
         """The key is no longer a member."""
         self._mark_alive(key)
         self._newest.pop(key, None)
+
+    def set_forgotten(self, forgotten: Container[NodeKey]) -> None:
+        """Set the nodes that are members only to older releases."""
+        if forgotten is not self._forgotten:
+            self._forgotten = forgotten
+            for key in [key for key in self.reports_of_forgotten if key not in forgotten]:
+                self.digest ^= self.reports_of_forgotten.pop(key).digest()
+
+    def merge_if_forgotten(self, update: StateUpdate) -> None:
+        before = self.reports_of_forgotten.get(update.member)
+        if update.member not in self._forgotten or (before is not None and update.precedence <= before.precedence):
+            return
+        if before is not None:
+            self.digest ^= self.reports_of_forgotten.pop(update.member).digest()
+        if update.state is not MemberState.ALIVE:
+            self.reports_of_forgotten[update.member] = update
+            self.digest ^= update.digest()
 
     def _record_death(self, update: StateUpdate, now: float) -> None:
         key = update.member

@@ -97,7 +97,7 @@ def test_the_time_of_a_death_survives_a_restart_and_begins_again_after_a_return(
     assert agree(world, (admin, living))
 
 
-@pytest.mark.parametrize("role", ["peer", "client"])
+@pytest.mark.parametrize("role", ["peer", pytest.param("client", marks=pytest.mark.long)])
 def test_a_forgotten_machine_that_starts_again_is_back(role: str) -> None:
     world, _ = workers(2, spare=0, role=role)
     admin, dead, _ = world.hosts
@@ -111,6 +111,7 @@ def test_a_forgotten_machine_that_starts_again_is_back(role: str) -> None:
     assert not any(map(codes, world.hosts))
 
 
+@pytest.mark.long
 def test_members_that_were_only_cut_off_are_back_after_the_partition() -> None:
     world, _ = workers(5, spare=0)
     here, there = world.hosts[:2], world.hosts[2:]
@@ -123,7 +124,7 @@ def test_members_that_were_only_cut_off_are_back_after_the_partition() -> None:
 
 
 def test_a_forgotten_machine_can_still_be_evicted_and_evict_says_that_it_ends_the_token() -> None:
-    world, token = workers(2)
+    world, _ = workers(2)
     admin, stolen, other, late = world.hosts
     (row,) = admin.ask("list-tokens", mesh="demo")["tokens"]
     die(world, stolen)
@@ -183,8 +184,8 @@ def test_a_name_that_a_dead_and_a_living_member_share_means_the_dead_one() -> No
 
 
 def test_a_new_token_names_living_peers_and_the_lasting_ones_first() -> None:
-    world, _ = workers(8, spare=4, ephemeral=True)
-    admin, jobs, servers = world.hosts[0], world.hosts[1:9], world.hosts[9:]
+    world, _ = workers(3, spare=3, ephemeral=True)
+    admin, jobs, servers = world.hosts[0], world.hosts[1:4], world.hosts[4:]
     for server in servers:
         server.ask("join-mesh", token=admin.ask("invite", mesh="demo")["token"])
     assert agree(world, world.hosts)

@@ -1,0 +1,59 @@
+"""The documents by which an admin forgets members, and what other nodes make of them."""
+
+from __future__ import annotations
+
+import pytest
+
+from smeg.documents.admin_documents import seal_forgetting
+from smeg.documents.records import MAX_ADMITTED
+from smeg.liveness.member_states import MemberState, MemberStates, StateUpdate
+from smeg.membership.roster import Verdict
+from tests.builders import WALL, MadeMesh, NodeLedger, record_of, secret
+
+MESH = MadeMesh("forgetting")
+FOUNDER = MESH.founder()
+INVITE = MESH.invite("workers", uses=10)
+DEAD = MESH.joined("dead", INVITE, FOUNDER)
+FORGETTING = seal_forgetting(MESH.id, MESH.admin, MESH.admin_seed, [record_of(DEAD.record())], WALL).raw
+
+
+def test_the_order_of_the_documents_does_not_matter_and_a_newer_record_brings_the_node_back() -> None:
+    messages = [DEAD.documents(), [MESH.admin.raw, FORGETTING]]
+    for order in (messages, messages[::-1]):
+        ledger = NodeLedger(MESH.id)
+        for documents in order:
+            ledger.take(documents)
+        assert ledger.fork().roster.verdict(DEAD.key, WALL) is Verdict.FORGOTTEN
+        assert list(ledger.roster.forgotten) == [DEAD.key]
+        assert not ledger.roster.removals.is_invite_void(INVITE.document.hash)
+        ledger.take([DEAD.record(2).raw])
+        assert DEAD.key in ledger.members
+        assert not ledger.roster.forgotten
+
+
+def test_only_an_admin_can_forget() -> None:
+    ledger = NodeLedger(MESH.id)
+    forged = seal_forgetting(MESH.id, MESH.admin, secret("other"), [record_of(DEAD.record())], WALL)
+    ledger.take([*DEAD.documents(), forged.raw])
+    assert DEAD.key in ledger.members
+
+
+@pytest.mark.long
+def test_a_full_list_fits_into_a_document() -> None:
+    records = [record_of(DEAD.record(counter)) for counter in range(1, MAX_ADMITTED + 1)]
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*DEAD.documents(), seal_forgetting(MESH.id, MESH.admin, MESH.admin_seed, records, WALL).raw])
+    assert list(ledger.roster.forgotten) == [DEAD.key]
+
+
+def test_beside_older_releases_the_digest_of_the_deaths_includes_the_forgotten() -> None:
+    death = StateUpdate(DEAD.key, 0, 5, MemberState.DEAD)
+    older, newer = MemberStates(0.0), MemberStates(0.0)
+    older.merge(death, 0.0, outdated=False)
+    newer.set_forgotten({DEAD.key})
+    for _ in range(2):
+        newer.merge_if_forgotten(death)
+    assert newer.digest == older.digest
+    assert not newer.pruned
+    newer.set_forgotten(())
+    assert newer.digest == 0
