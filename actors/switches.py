@@ -5,19 +5,30 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
+from smeg.answers.queries import Query, objects_to
 from smeg.commands.declaration import A, Command, R
 from smeg.commands.exits import EXIT_OFFER, EXIT_PAUSE, EXIT_USE, ChoosingExit, OfferingExit, Pausing
+from smeg.commands.node import RENAME, Renamed, Renaming
 from smeg.commands.shares import IPV4, SHARE, UNSHARE, AskingForIpv4, NewShare, OneNetwork
-from smeg.commands.values import Changed
-from smeg.config.configuration import Config
+from smeg.commands.values import ID_SHOWN, Changed
+from smeg.config.configuration import Config, defaults
+from smeg.dns_labels import LABEL_RULE, is_label, label
+from smeg.documents.addresses import node_id
 from smeg.edges.disk.exit_switch import read_switch, write_switch
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.disk.shares_file import read_shared, write_shared
+from smeg.errors import LocalError
 from smeg.model.exits import ExitSwitch
 
+_RENAMED = "renamed"
+"""A file with two words: the name from `rename`, and the configured name that it replaces."""
 Function = Callable[[Config, A, int], tuple[Config, R]]
 SWITCHES: dict[Command[Any, Any], Function[Any, Any]] = {}
 
@@ -35,11 +46,15 @@ def switches(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R
 
 def with_switches(config: Config) -> Config:
     """The configuration from a file, with the settings in its state folder."""
+    config = replace(config, name=_name_in_force(config))
     return replace(config, exit=read_switch(config.state_dir), shared=read_shared(config.state_dir))
 
 
 def save_switches(before: Config, after: Config) -> None:
     """Raises `LocalError`."""
+    if after.name != before.name:
+        names = f"{after.name} {_configured_name(before)}\n"
+        write_file(after.state_dir / _RENAMED, names.encode(), PRIVATE_FILE)
     if after.exit != before.exit:
         write_switch(after.state_dir, after.exit)
     if after.shared != before.shared:
@@ -81,3 +96,63 @@ def _ask_for_ipv4(config: Config, arguments: AskingForIpv4, wall: int) -> tuple[
 def _with(config: Config, **settings: Any) -> tuple[Config, Changed]:
     after = replace(config, **settings)
     return after, {"changed": after != config}
+
+
+@objects_to(RENAME)
+def _refuse_taken_name(query: Query, arguments: Renaming) -> None:
+    name, own = _label(arguments["name"]), query.board.node
+    for view in query.board.meshes.values():
+        if own in view.table and view.table[own].record.name == name:
+            continue
+        if any(client.name == name for _, client in view.static_clients(query.wall).values()):
+            raise LocalError("name-taken", f"in {view.name}, a device is called {name}", "choose another name")
+        for key, member in view.table.items():
+            if key != own and name in (member.record.name, member.record.profile.alias):
+                holder = node_id(key)[:ID_SHOWN]
+                kind = "name of" if name == member.record.name else f"alias of {member.record.name},"
+                hint = "choose another name"
+                if key in view.pruned:
+                    hint += f"; if that node is gone for good, run `smeg-cli evict {view.name} {holder}` on an admin"
+                raise LocalError("name-taken", f"in {view.name}, {name} is the {kind} {holder}", hint)
+
+
+@switches(RENAME)
+def _rename(config: Config, arguments: Renaming, wall: int) -> tuple[Config, Renamed]:
+    name, configured = _label(arguments["name"]), _configured_name(config)
+    replaces = "" if name == configured else configured
+    answer = Renamed(name=name, former=config.name, replaces=replaces, changed=name != config.name)
+    return replace(config, name=name), answer
+
+
+def _label(text: str) -> str:
+    try:
+        return label(text)
+    except ValueError as error:
+        raise LocalError("bad-name", f"the name {error}", f"a name is {LABEL_RULE}") from None
+
+
+def _name_in_force(config: Config) -> str:
+    """The later change wins: `rename`, or a new `name` in the configuration. A new host name does not count."""
+    if (saved := _saved_names(config.state_dir)) is None:
+        return config.name
+    name, replaced = saved
+    if config.name in (replaced, defaults(socket.gethostname(), True, {}).name) and name != replaced:
+        return name
+    # If the file stays, it is ignored again the next time.
+    with suppress(OSError):
+        (config.state_dir / _RENAMED).unlink()
+    return config.name
+
+
+def _configured_name(config: Config) -> str:
+    """The name that this node would have without `rename`."""
+    saved = _saved_names(config.state_dir)
+    return saved[1] if saved is not None and saved[0] == config.name else config.name
+
+
+def _saved_names(folder: Path) -> tuple[str, str] | None:
+    """The words in `_RENAMED`. A damaged file counts as none."""
+    with suppress(OSError, ValueError):
+        name, replaced = (folder / _RENAMED).read_text().split()
+        return (name, replaced) if is_label(name) else None
+    return None

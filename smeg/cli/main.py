@@ -52,6 +52,7 @@ COMMANDS = {
         Listed("converge", "connectivity", "Check whether other members have this node's changes."),
     ),
     "Describe this node to others": (
+        Listed("rename", "names", "Give this node another name in all its meshes."),
         Listed("put-alias", "names", "Give this node a second name in MESH."),
         Listed("put-description", "names", "Describe this node in one line for other members."),
         Listed("set-service", "names", "Announce a service on this node, such as http."),

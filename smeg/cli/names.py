@@ -1,12 +1,13 @@
-"""Commands that change how this node presents itself to other members: alias, description and services."""
+"""Commands that change how this node presents itself to other members: name, alias, description and services."""
 
 from __future__ import annotations
 
 import click
 
 from smeg.cli.parameters import mesh_argument, one_of
-from smeg.cli.program import show_done, with_settings
+from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.commands.node import RENAME, Renamed
 from smeg.commands.profile import (
     DELETE_SERVICE,
     PUT_ALIAS,
@@ -20,6 +21,28 @@ from smeg.dns_labels import label_or_text
 from smeg.edges.system.argument_types import Whole
 
 _PROTOCOL = one_of(["tcp", "udp"])
+
+
+@click.command()
+@click.argument("name")
+@with_settings
+def rename(settings: CliSettings, name: str) -> None:
+    """Give this node another name in all its meshes.
+
+    Its addresses and its rights stay, and the old name stops working. A name that a member or a device has is refused.
+
+    The name is saved in the state folder, and the configuration file is left alone. It replaces `name` in that file,
+    or the host name, also after a restart or a reload. If you change `name` later, that counts again.
+    """
+    settings.show(settings.ask(RENAME({"name": name})), _show_renamed)
+
+
+def _show_renamed(result: Renamed) -> None:
+    before = f", no longer {result['former']}" if result["changed"] else " already"
+    report("done", f"this node is called {result['name']}{before}")
+    if result["replaces"]:
+        replaced = f"{result['replaces']} from the configuration or the host name"
+        report("note", f"this replaces {replaced}, until you change `name` in the configuration")
 
 
 @click.command("put-alias")

@@ -117,6 +117,24 @@ RELOAD = Command(
 )  # fmt: skip
 
 
+class Renaming(TypedDict):
+    name: Annotated[str, Value("label", example="berlin")]
+
+
+class Renamed(Changed):
+    name: str
+    former: str
+    replaces: str
+    """The name from the configuration or the host name, which no longer counts. Empty if it is the same."""
+
+
+RENAME = Command(
+    "rename", Renaming, Renamed,
+    "Give this node another name in all its meshes. It counts until `name` in the configuration is changed.",
+    by="host", effect="changes", needs=("members",), http=Http("PUT /name"),
+)  # fmt: skip
+
+
 class Archive(Changed):
     archive: str
     """The path of a file that only the daemon's user can read."""

@@ -27,6 +27,7 @@ NOTHING_LEFT_TO_DO = {
 
 def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]:
     """Requests in the mesh `home` with the members `one` and `two`. Each finds something to change."""
+    yield "rename", {"name": "uno"}
     yield "put-alias", {"alias": "web"}
     yield "put-description", {"description": "the shop"}
     yield "set-service", {"service": {"name": "http", "port": 80}}
@@ -42,7 +43,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     tokens = admin.ask("list-tokens", mesh="home")["tokens"]
     yield "cancel-token", {"token": next(each["id"] for each in tokens if each["state"] == "valid")}
     for end in ("rules-undo", "rules-confirm"):
-        yield "rules-apply", {"text": "allow: [{from: one}]", "trial": 600, "replace": True}
+        yield "rules-apply", {"text": "allow: [{from: two}]", "trial": 600, "replace": True}
         yield end, {}
     yield "admin-add", {"node": "two"}
     yield from (
