@@ -13,6 +13,7 @@ from actors.factory import ActorFactory
 from actors.meshes import MeshEntry, Meshes
 from actors.runtime import Runtime
 from smeg.backoff import Backoff
+from smeg.commands.meshes import NOT_JOINED, STAYS_OUT
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.decoding import decode
 from smeg.documents.tokens import Token, read_token
@@ -20,10 +21,6 @@ from smeg.edges.disk.configured_token import read_token_file
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
 
-NOT_JOINED = "not-joined"
-"""The code of the problem while this node tries to join."""
-STAYS_OUT = "stays-out"
-"""The code of the problem if it must not."""
 READ_INTERVAL_SECONDS = 1.0
 MEMBER_READ_INTERVAL_SECONDS = 60.0
 """A member reads the file, too: it may get the token of another mesh."""

@@ -64,7 +64,7 @@ class ExitChecker:
         """The exits to which the routes lead. Routes from before the last `exit use` do not count."""
         settings = self._board.policy.of(view.id, view.name)
         chosen = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}
-        return {key for key in chosen if settings.accepts_exit(node_id(key))}
+        return {key for key in chosen if settings.accepts_exit(node_id(key), view.record_name(key))}
 
     def _forbidden(self, view: MeshView, wall: int) -> Problem | None:
         """The problem if the rules of a mesh keep this node from the internet, or from the exit's DNS."""

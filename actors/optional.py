@@ -38,7 +38,7 @@ def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
 
 def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
     actors = {}
-    networks = config.routes.behind | {mapped(share.network) for share in config.shared.ipv4}
+    networks = config.routes.behind | {mapped(share.network) for share in config.shared_in_force.ipv4}
     if config.exit_probe or networks:
         # Without an interface, no packets come for these networks.
         probed = (config.exit_probe, networks if config.has_interfaces else frozenset())
@@ -67,7 +67,7 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
         actors[ActorKind.HOSTS] = OptionalActor(lambda _: HostsActor(runtime, *hosts), hosts)
     if config.has_interfaces:
         actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
-    if config.has_interfaces and config.exit.offer:
+    if config.has_interfaces and config.exit_in_force.offer:
         from actors.exit_dns import make_exit_dns
 
         zone = config.dns_zone

@@ -28,6 +28,7 @@ from smeg.core import Message
 from smeg.edges.disk.exit_switch import write_switch
 from smeg.errors import LocalError, Problem
 from smeg.limits import LONGEST_PAUSE
+from smeg.model.exits import ExitSwitch
 from smeg.model.mesh_settings import without_mesh
 from smeg.schedule import Schedule
 
@@ -98,13 +99,25 @@ class ReloadHandler:
             schedule.wake_at(schedule.now + 1.0)
             return []
         switch = replace(config.exit, paused_until=0)
-        try:
-            write_switch(config.state_dir, switch)
-        except LocalError as error:
-            # The next daemon finds the time over, too.
-            self._runtime.log("warning", "the end of the pause is not saved", problem=str(error.problem))
+        self._try_to_save(switch)
         change = compare(config, replace(config, exit=switch))
         return self._apply(change, self._environment_for(change), schedule.now)
+
+    def settle_turned_off(self) -> None:
+        """`exit off` overrides `exitUse` only until that key changes, even if it later has the old value again."""
+        config = self._factory.config
+        if config.exit.turned_off not in ("", config.exit_use):
+            switch = replace(config.exit, turned_off=config.exit_use if config.is_exit_turned_off else "")
+            self._try_to_save(switch)
+            # The settings in force stay the same.
+            self._factory.environment = replace(self._factory.environment, config=replace(config, exit=switch))
+
+    def _try_to_save(self, switch: ExitSwitch) -> None:
+        """For a change that the next daemon would make by itself, too."""
+        try:
+            write_switch(self._factory.config.state_dir, switch)
+        except LocalError as error:
+            self._runtime.log("warning", "the setting of the exit is not saved", problem=str(error.problem))
 
     def warn_of_unused(self) -> None:
         """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or
@@ -146,8 +159,8 @@ class ReloadHandler:
         self._supervisor.tell(_HOST_ACTOR, m.HostConfigured(host_settings(config)))
         out: list[Message] = [m.Reconfigured(config.name, config.keep_alive_wg, config.routes)]
         out.append(m.ListenAt(*config.gossip_endpoint))
-        for mesh, entry in self._meshes.items():
-            out += [self._factory.self_configured(mesh), self._factory.device_configured(entry.stored)]
+        for entry in self._meshes.values():
+            out += [self._factory.self_configured(entry.stored), self._factory.device_configured(entry.stored)]
         return out
 
 

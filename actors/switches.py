@@ -1,5 +1,6 @@
 """The commands that change the configuration without its file. Their settings are saved in the state folder.
 
+They refuse to change what the keys `share`, `exitOffer` and `exitUse` have set. Only `exit off` always works.
 `reloading.py` applies the new configuration, and the Host actor answers once the machine follows it.
 """
 
@@ -19,13 +20,16 @@ from smeg.commands.node import RENAME, Renamed, Renaming
 from smeg.commands.shares import IPV4, SHARE, UNSHARE, AskingForIpv4, NewShare, OneNetwork
 from smeg.commands.values import ID_SHOWN, Changed
 from smeg.config.configuration import Config, defaults
+from smeg.config.offers import ANY_EXIT, NO_EXIT
 from smeg.dns_labels import LABEL_RULE, is_label, label
 from smeg.documents.addresses import node_id
 from smeg.edges.disk.exit_switch import read_switch, write_switch
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.disk.shares_file import read_shared, write_shared
-from smeg.errors import LocalError
-from smeg.model.exits import ExitSwitch
+from smeg.errors import LocalError, Problem, set_by_key
+from smeg.model.exits import TURNED_OFF, ExitSwitch
+from smeg.model.route_policy import names_exit
+from smeg.model.shared_here import read_network
 
 _RENAMED = "renamed"
 """A file with two words: the name from `rename`, and the configured name that it replaces."""
@@ -65,7 +69,30 @@ def save_switches(before: Config, after: Config) -> None:
 def _use_exit(config: Config, arguments: ChoosingExit, wall: int) -> tuple[Config, Changed]:
     node, or_direct = arguments.get("node", ""), arguments.get("or_direct", False)
     switch = ExitSwitch(arguments["use"], node, or_direct, config.exit.offer, arguments.get("local_names", False))
-    return _with(config, exit=switch)
+    if not switch.use:
+        return _with(config, exit=replace(switch, turned_off=config.exit_use))
+    if not config.exit_use:
+        return _with(config, exit=switch)
+    is_same_exit = names_exit(config.exit_use, node, arguments.get("name", "")) if node else config.exit_use == ANY_EXIT
+    if not is_same_exit or (or_direct, switch.local_names) != (config.exit_or_direct, config.exit_local_names):
+        otherwise = "" if config.exit_use == NO_EXIT else f"run `{_command_for_key(config)}`"
+        raise set_by_key("exitUse", "the exit of this host", otherwise)
+    return _with(config, exit=replace(config.exit, paused_until=0, turned_off=""))
+
+
+def _command_for_key(config: Config) -> str:
+    """The command that says the same as `exitUse`."""
+    words = {config.exit_use: config.exit_use != ANY_EXIT, "--or-direct": config.exit_or_direct}
+    words["--local-names"] = config.exit_local_names
+    return " ".join(["smeg-cli exit use", *(word for word, is_given in words.items() if is_given)])
+
+
+def overridden_keys(config: Config) -> list[Problem]:
+    """The note for `status` if the configuration does not hold."""
+    if not config.is_exit_turned_off:
+        return []
+    message = f"internet traffic leaves directly: `smeg-cli exit off` has overridden `exitUse: {config.exit_use}`"
+    return [Problem(TURNED_OFF, message, f"to use the exit again, run `{_command_for_key(config)}`")]
 
 
 @switches(EXIT_PAUSE)
@@ -75,16 +102,32 @@ def _pause_exit(config: Config, arguments: Pausing, wall: int) -> tuple[Config, 
 
 @switches(EXIT_OFFER)
 def _offer_exit(config: Config, arguments: OfferingExit, wall: int) -> tuple[Config, Changed]:
-    return _with(config, exit=replace(config.exit, offer=arguments["offer"]))
+    if config.exit_offer is None:
+        return _with(config, exit=replace(config.exit, offer=arguments["offer"]))
+    if config.exit_offer != arguments["offer"]:
+        raise set_by_key("exitOffer", "whether this host is an exit")
+    return _with(config)
 
 
 @switches(SHARE)
 def _share(config: Config, arguments: NewShare, wall: int) -> tuple[Config, Changed]:
-    return _with(config, shared=config.shared.shared(arguments))
+    if not _is_in_key(config, arguments["network"]):
+        return _with(config, shared=config.shared.shared(arguments))
+    if config.shared_in_force.shared(arguments) != config.shared_in_force:
+        raise set_by_key("share", f"how {arguments['network']} is shared")
+    return _with(config)
+
+
+def _is_in_key(config: Config, network: str) -> bool:
+    return read_network(network) in {each.network for each in config.share}
 
 
 @switches(UNSHARE)
 def _unshare(config: Config, arguments: OneNetwork, wall: int) -> tuple[Config, Changed]:
+    if _is_in_key(config, arguments["network"]):
+        raise set_by_key("share", f"that {arguments['network']} is shared")
+    # For its error, which lists all shared networks.
+    config.shared_in_force.unshared(arguments["network"])
     return _with(config, shared=config.shared.unshared(arguments["network"]))
 
 

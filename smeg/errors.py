@@ -41,5 +41,11 @@ class LocalError(SmegError):
     """An error of this program, or something that the user of this machine can fix."""
 
 
+def set_by_key(key: str, what: str, otherwise: str = "") -> LocalError:
+    """The refusal of a command that would change what a key of the configuration has set."""
+    hint = f"change {key} there, and run `smeg-cli reload`" + (f"; or {otherwise}" if otherwise else "")
+    return LocalError("set-in-configuration", f"{what} is set by {key} in the configuration of smeg-node", hint)
+
+
 class RemoteError(SmegError):
     """An error of somebody else: the data is malformed, unauthorised or not acceptable now."""

@@ -16,7 +16,7 @@ from smeg.answers.journal import MAX_EVENTS, Event, Journal
 from smeg.answers.members import member_rows, mesh_row, static_client_rows
 from smeg.answers.mesh_view import MeshView, find_memberships, find_mesh
 from smeg.answers.metrics import EventCounters, Process, Queue, Readings, metrics_page
-from smeg.answers.notes import all_notes
+from smeg.answers.notes import all_notes, unreached_members
 from smeg.answers.path_reports import affects_paths
 from smeg.answers.plan_reports import changes, describe
 from smeg.answers.problems import name_conflicts, path_problems
@@ -34,13 +34,14 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
+from smeg.model.exits import TURNED_OFF
 from smeg.model.forwarding import MESH_ADDRESSES_OPEN, SLOW_RELAY, TABLES_NOT_HELD
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached as reachable_shares
 
 STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
 """The states of a member."""
-_HOST_NOTES = (MESH_ADDRESSES_OPEN, SLOW_RELAY, TABLES_NOT_HELD)
+_HOST_NOTES = (MESH_ADDRESSES_OPEN, SLOW_RELAY, TABLES_NOT_HELD, TURNED_OFF)
 """Codes of reported problems that are only notes. They are about the whole host, but every interface reports them."""
 _MESH_NOTES = ("tags-conflict", "ipv4-conflict")
 """The same, for problems of one mesh."""
@@ -232,6 +233,7 @@ class Dashboard:
         problems += [problem for view in views for problem in name_conflicts(view, self.node)]
         problems += [problem for view in views for problem in path_problems(view, self.node, now)]
         notes = all_notes(views, self.node, self._keys_without_backup, self.policy)
+        notes += [note for view in views for note in unreached_members(view, self.node, now)]
         notes += withheld_notes(views, self.node, self.policy)
         notes += short_name_notes(self._short_names_in_force, self._name)
         notes += [problem for problem in reported if problem.code in _MESH_NOTES]

@@ -38,14 +38,14 @@ def _chains(view: MeshView) -> Chains:
     """The chain of each member that is set to be an exit."""
     annexes = view.member_annexes
     keys = {each.node for each in withheld_in(view) if each.prefix == DEFAULT}
-    keys |= {key for key in annexes.keys() & view.table.keys() if _advertises(view, key)}
+    keys |= {key for key in annexes.keys() & view.table.keys() if offers_exit(view, key)}
     return {key: chain_of(annexes[key]) for key in sorted(keys)}
 
 
 def _exits(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow]:
     used = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}
     for key in chains:
-        if key != own and _advertises(view, key):
+        if key != own and offers_exit(view, key):
             has_ipv4 = ipv4.LABEL in view.member_annexes[key]
             yield {**view.advertiser(key, own), "used": key in used, "ipv4": has_ipv4, "uses": _used_by(key, chains)}
 
@@ -68,7 +68,8 @@ def _used_here(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePolicy
     if not (policy.uses_exit and settings.accept_defaults):
         return []
     if settings.exit:
-        return [settings.exit]
+        named = [node_id(key) for key in chains if settings.accepts_exit(node_id(key), view.record_name(key))]
+        return named or [settings.exit]
     return [
         node_id(key)
         for key, chain in chains.items()
@@ -76,7 +77,8 @@ def _used_here(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePolicy
     ]
 
 
-def _advertises(view: MeshView, key: NodeKey) -> bool:
+def offers_exit(view: MeshView, key: NodeKey) -> bool:
+    """`key` is a member that has annexes."""
     return _may_be_exit(view, key) and DEFAULT in advertised(view.member_annexes[key])
 
 

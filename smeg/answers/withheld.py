@@ -83,7 +83,7 @@ def _of_concern(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[W
     settings = policy.of(view.id, view.name)
     for each in withheld_in(view):
         if each.prefix == DEFAULT:
-            is_wanted = policy.uses_exit and settings.accepts_exit(node_id(each.node))
+            is_wanted = policy.uses_exit and settings.accepts_exit(node_id(each.node), view.record_name(each.node))
         else:
             is_wanted = settings.imports.passes(plain(each.prefix))
         if is_wanted or each.node == own:

@@ -6,13 +6,14 @@ A host that uses an exit blocks direct internet traffic, and the block outlasts 
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from pathlib import Path
 
 from smeg.cli.program import report
 from smeg.edges.disk.exit_switch import read_switch, write_switch
 from smeg.edges.host_setup.keeper import is_blocked, stop_keeping_in
 from smeg.errors import LocalError
-from smeg.model.exits import ExitSwitch
+from smeg.model.exits import WHICHEVER, ExitSwitch
 from smeg.steps.configuring import configured
 
 
@@ -25,14 +26,15 @@ def warn_if_blocked() -> None:
 def stop_using_exit(config_file: Path | None) -> bool:
     """Remove the block, and keep the next daemon from using an exit. Returns whether anything has changed. Raises
     `LocalError`."""
-    state_folder = configured(config_file).state_dir
+    config = configured(config_file)
+    state_folder = config.state_dir
     if os.geteuid() != 0:
         message = "smeg-node is not running, and only root can change this host"
         raise LocalError("needs-root", message, "run this as root")
     before = read_switch(state_folder)
-    write_switch(state_folder, after := ExitSwitch(use=False, offer=before.offer))
+    write_switch(state_folder, after := ExitSwitch(use=False, offer=before.offer, turned_off=WHICHEVER))
     lift_exit_guard(state_folder)
-    return after != before
+    return replace(config, exit=after).exit_in_force != replace(config, exit=before).exit_in_force
 
 
 def lift_exit_guard(state_folder: Path) -> None:

@@ -22,7 +22,8 @@ from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.clock import TOLERATED_SKEW, how_to_set, skew_text
 from smeg.commands.members import MemberRow
-from smeg.commands.meshes import JOIN_MESH
+from smeg.commands.meshes import JOIN_MESH, OtherTags
+from smeg.commands.values import ID_SHOWN
 from smeg.decoding import decode
 from smeg.documents.pasted_tokens import bare_token, token_length
 from smeg.documents.tokens import read_token
@@ -55,7 +56,9 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
     from `smeg-cli invite --code` takes the place of FILE.
     """
     request = join_arguments(settings.ask, read_invitation(file))
-    settings.show(settings.ask(JOIN_MESH(request)), show_membership)
+    membership = settings.ask(JOIN_MESH(request))
+    settings.show(membership, show_membership)
+    report_other_tags(membership["mesh"]["name"], membership.get("other_tags"))
     report_clock(request["token"])
 
 
@@ -72,6 +75,21 @@ def invited_by(code: Code, members: Iterable[MemberRow]) -> bool:
     others = [row for row in members if row.get("self") is not True]
     endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
     return any(endpoint.rpartition(":")[0].strip("[]") in hosts for endpoint in endpoints)
+
+
+def report_other_tags(mesh: str, tags: OtherTags | None) -> None:
+    """Warn if a member was given a token with other tags than it has."""
+    if tags is None:
+        return
+    offered, kept = (f"the tags {', '.join(each)}" if each else "no tags" for each in (tags["token"], tags["member"]))
+    report("warning", f"the token has {offered}, but this machine is a member already and still has {kept}")
+    changes = {"grant": set(tags["token"]) - set(tags["member"]), "revoke": set(tags["member"]) - set(tags["token"])}
+    commands = [
+        f"`smeg-cli {command} {mesh} {tags['node'][:ID_SHOWN]} --tag {' --tag '.join(sorted(named))}`"
+        for command, named in changes.items()
+        if named
+    ]
+    report("hint", f"an admin can change them: {' and '.join(commands)}")
 
 
 def report_clock(token: str) -> None:

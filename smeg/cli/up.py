@@ -1,7 +1,7 @@
 """`smeg-cli up`: starts smeg-node, creates or joins a mesh, and tests it. It can be run again at any time.
 
 The steps are: write the options into the configuration (`config_update.py`); start the daemon (`daemon_process.py`);
-join with the invitation (`joining.py`), or else find or create a mesh; ping some members; wait for their names
+join with the invitation, or else find or create a mesh (`entering.py`); ping some members; wait for their names
 (`names_ready.py`); and print a code for the next machine (`smeg/steps/inviting.py`), with the commands that open the
 firewall (`smeg/steps/doctor.py`).
 """
@@ -12,7 +12,6 @@ import math
 import os
 import time
 from collections.abc import Mapping
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -21,36 +20,30 @@ import click
 from smeg.cli.config_update import update_config
 from smeg.cli.connectivity import MAX_PINGED, ping_all
 from smeg.cli.daemon_process import NOT_AT_BOOT, check_may_start, daemon_answers, ensure_running, restart_daemon
-from smeg.cli.joining import invited_by, read_invitation, report_clock
+from smeg.cli.entering import DEFAULT_MESH, check_not_evicted, find_or_create_mesh, join
+from smeg.cli.joining import read_invitation, report_other_tags
 from smeg.cli.names_ready import await_names
-from smeg.cli.parameters import eviction_message, one_of
 from smeg.cli.parameters import name as name_type
+from smeg.cli.parameters import one_of
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
 from smeg.cli.tables import clean
-from smeg.commands.invitations import LIST_TOKENS
 from smeg.commands.members import MEMBERS
-from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, LIST_MESHES, MeshRow
+from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.node import RELOAD, STATUS
-from smeg.commands.values import ID_SHOWN, InMesh
+from smeg.commands.values import ID_SHOWN
 from smeg.dns_labels import label_or_text
-from smeg.documents.tokens import read_token
 from smeg.edges.serving.control_group import VIEWERS, is_listed
 from smeg.edges.system.underlay import local_addresses
-from smeg.errors import LocalError, SmegError
-from smeg.local.codes import Code
+from smeg.errors import LocalError
 from smeg.public_addresses import is_public
 from smeg.steps.doctor import active_firewall, closed_ports
-from smeg.steps.inviting import may_belong_to_code, new_code, private_address_note
-from smeg.steps.joining import join_arguments
-from smeg.steps.new_mesh import create_mesh
+from smeg.steps.inviting import new_code, private_address_note
 from smeg.steps.polling import poll_for
 
-_DEFAULT_MESH = "home"
-"""The default name of a new mesh."""
 _TIMEOUT = 30.0
-"""Seconds to wait for the mesh to start, and again for the first answer to a ping."""
+"""Seconds to wait for the first answer to a ping, without --timeout."""
 _OTHERS_TIMEOUT = 5.0
 """Seconds to wait for the other members after the first one has answered."""
 _FIRST_PING_TIMEOUT = 1.0
@@ -62,19 +55,23 @@ _HEADLINES = {"made": "This machine has created", "joined": "This machine has jo
 @click.command()
 @click.argument("invitation", required=False, metavar="[CODE|FILE]")
 @click.option(
-    "--mesh", type=name_type, metavar="NAME", help=f"The name of the mesh to create. Default: {_DEFAULT_MESH}."
+    "--mesh", type=name_type, metavar="NAME", help=f"The name of the mesh to create. Default: {DEFAULT_MESH}."
 )
 @click.option(
     "--name", type=name_type, metavar="NAME", help="The name of this machine in its meshes. Default: its host name."
 )
 @click.option("--role", type=one_of(["auto", "peer", "client"]),
               help="The role of this machine. Default: auto, a peer if others can reach it.")  # fmt: skip
+@click.option("--no-invite", is_flag=True, help="Make no code for the next machine. This is for scripts.")
 @with_settings
-def up(settings: CliSettings, invitation: str | None, mesh: str | None, name: str | None, role: str | None) -> int:
+def up(
+    settings: CliSettings, invitation: str | None, mesh: str | None, name: str | None, role: str | None, no_invite: bool
+) -> int:
     """Start smeg-node, create or join a mesh, and test it.
 
     To join a mesh, give the CODE that `up` or `invite --code` printed on a member, or a FILE with a token (- for
-    standard input). Without either, the command creates a mesh, unless this node is already in one.
+    standard input). Without either, the command creates a mesh, unless this node is already in one, or has a token in
+    tokenFile or SMEG_TOKEN. With --timeout, it keeps trying for that long while no member answers.
 
     You can run it again at any time: it starts what is not running, and reports whether other members answer.
     """
@@ -82,18 +79,19 @@ def up(settings: CliSettings, invitation: str | None, mesh: str | None, name: st
         raise click.UsageError("--mesh creates a new mesh, and cannot be used with an invitation to an existing one")
     code_or_token = None if invitation is None else read_invitation(invitation)
     values = {key: value for key, value in (("name", name), ("role", role)) if value is not None}
+    deadline = None if settings.timeout is None else time.monotonic() + settings.timeout
     service = _start_daemon(settings, values)
     if code_or_token is None:
-        membership = _find_or_create_mesh(settings, None if mesh is None else label_or_text(mesh))
+        membership = find_or_create_mesh(settings, None if mesh is None else label_or_text(mesh), deadline)
     else:
-        membership = _join(settings, code_or_token)
+        membership = join(settings, code_or_token, deadline)
     mesh_id = str(membership["mesh"]["id"])
     has_joined = membership.get("did") == "joined"
     try:
-        reached, silent = _ping_members(settings, mesh_id, others_exist=has_joined)
+        reached, silent = _ping_members(settings, mesh_id, has_joined, deadline)
     except LocalError as error:
         if error.problem.code == "unknown-mesh":
-            _check_not_evicted(settings)
+            check_not_evicted(settings)
         raise
     name_hints = await_names(settings, reached, str(membership["mesh"]["name"]))
     result = {
@@ -102,14 +100,14 @@ def up(settings: CliSettings, invitation: str | None, mesh: str | None, name: st
         "changed": service["changed"] or not membership.get("already"),
         "reached": reached,
         "silent": silent,
-        **_next_steps(settings, mesh_id),
+        **(_without_code(settings) if no_invite else _next_steps(settings, mesh_id)),
         "namesake": _name_conflict(settings),
         "name_hints": name_hints,
         "left": membership.get("left", []),
         "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],
         "viewer": _user_needing_sudo(),
     }
-    settings.show(result, _show_result)
+    settings.show(result, partial(_show_result, invites=not no_invite))
     return UNHEALTHY if silent and not reached else 0
 
 
@@ -131,88 +129,6 @@ def _start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str,
     return {**service, "changed": service["changed"] or is_updated}
 
 
-def _leave_empty(settings: CliSettings, token: str) -> list[dict[str, Any]]:
-    """Leave an empty mesh that an earlier `up` without a code created here by mistake.
-
-    Such a mesh has the same name as the one to join, and this node is its only member. It has no devices, and no valid
-    tokens except those behind short codes.
-    """
-    wanted = read_token(token)
-    left = []
-    for mesh in settings.ask(LIST_MESHES({})).get("meshes", []):
-        reference: InMesh = {"mesh": mesh["id"]}
-        if mesh["id"] == wanted.mesh or mesh.get("name") != wanted.name or mesh.get("members") != 1:
-            continue
-        tokens = settings.ask(LIST_TOKENS(reference)).get("tokens", [])
-        invited = any(each["state"] == "valid" and not may_belong_to_code(each) for each in tokens)
-        if not invited and not settings.ask(MEMBERS({"mesh": mesh["id"]})).get("statics"):
-            left.append({"id": mesh["id"], "name": mesh["name"], **settings.ask(LEAVE_MESH(reference))})
-    return left
-
-
-def _join(settings: CliSettings, invitation: str | Code) -> dict[str, Any]:
-    """Join a mesh. If this machine has joined with the same code before, returns that mesh instead."""
-    try:
-        request = join_arguments(settings.ask, invitation)
-    except LocalError as error:
-        is_used_code = error.problem.code in ("code-over", "code-unanswered")
-        if is_used_code and isinstance(invitation, Code) and (name := _mesh_joined_with(settings, invitation)):
-            return _find_or_create_mesh(settings, name)
-        raise
-    left = _leave_empty(settings, request["token"])
-    for _ in poll_for(_TIMEOUT):
-        try:
-            answer = settings.ask(JOIN_MESH(request))
-        except LocalError as error:
-            # If this node is already in the mesh, its daemon may still be starting.
-            if error.problem.code != "mesh-not-ready":
-                raise
-            not_ready = error
-        else:
-            report_clock(request["token"])
-            return {"did": "joined", **answer, "left": left}
-    raise not_ready
-
-
-def _mesh_joined_with(settings: CliSettings, code: Code) -> str | None:
-    """The name of this node's mesh that has a member at the address in a code, if there is one."""
-    with suppress(SmegError):
-        for mesh in _active_meshes(settings, None):
-            if invited_by(code, settings.ask(MEMBERS({"mesh": mesh["id"]})).get("members", [])):
-                return str(mesh["name"])
-    return None
-
-
-def _find_or_create_mesh(settings: CliSettings, name: str | None) -> dict[str, Any]:
-    """The mesh of this name, or any mesh if `name` is None. Creates one if there is none."""
-    meshes = _active_meshes(settings, name)
-    if not meshes:
-        if name is None:
-            # Someone who runs the command again after an eviction expects the old mesh, not a new one.
-            _check_not_evicted(settings)
-        created = create_mesh(partial(settings.ask, timeout=JOIN_MESH.timeout_seconds), name or _DEFAULT_MESH)
-        return {"did": "made", **created}
-    mesh = meshes[0]
-    reference = {"name": mesh.get("name"), "id": mesh.get("id")}
-    return {"mesh": reference, "address": mesh.get("address"), "interface": mesh.get("interface"), "already": True}
-
-
-def _check_not_evicted(settings: CliSettings) -> None:
-    """Raise `LocalError` if this node was evicted from a mesh."""
-    if reason := eviction_message(settings):
-        hint = "ask an admin for a code, or create a mesh of your own with `smeg-cli up --mesh NAME`"
-        raise LocalError("evicted", reason, hint)
-
-
-def _active_meshes(settings: CliSettings, name: str | None) -> list[MeshRow]:
-    """The meshes of this name, or all. Waits until the first of them is active, because the daemon may be starting."""
-    for _ in poll_for(_TIMEOUT):
-        rows = [row for row in settings.ask(LIST_MESHES({})).get("meshes", []) if name in (None, row.get("name"))]
-        if not rows or rows[0].get("state") == "active":
-            break
-    return rows
-
-
 def _other_empty_meshes(settings: CliSettings, joined: str) -> list[str]:
     """The ids of other meshes in which this node is the only member. `up` creates such a mesh if it is run without a
     code by mistake."""
@@ -227,7 +143,9 @@ def _name_conflict(settings: CliSettings) -> str:
     return next((f"{note['message']}: {note['hint']}" for note in notes if note.get("code") == "name-shared"), "")
 
 
-def _ping_members(settings: CliSettings, mesh: str, others_exist: bool) -> tuple[list[str], list[str]]:
+def _ping_members(
+    settings: CliSettings, mesh: str, others_exist: bool, deadline: float | None
+) -> tuple[list[str], list[str]]:
     """Ping some members. Returns the names of those that answer, and of those that do not.
 
     With `others_exist`, this also waits while the daemon does not know any other member yet.
@@ -235,7 +153,7 @@ def _ping_members(settings: CliSettings, mesh: str, others_exist: bool) -> tuple
     reached: list[str] = []
     timeout = _FIRST_PING_TIMEOUT
     others_deadline = math.inf
-    for _ in poll_for(_TIMEOUT):
+    for _ in poll_for(_TIMEOUT if deadline is None else max(deadline - time.monotonic(), _OTHERS_TIMEOUT)):
         others = _other_members(settings, mesh)
         if not others and not others_exist:
             return [], []
@@ -255,10 +173,13 @@ def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
     try:
         code = new_code(settings.ask, {"mesh": mesh}, settings.socket)
     except LocalError as error:
-        closed = closed_ports(settings.ask) if _has_public_address() else []
-        return {"next": "", "note": "" if error.problem.code == "not-an-admin" else str(error), "closed": closed}
+        return _without_code(settings, "" if error.problem.code == "not-an-admin" else str(error))
     closed = closed_ports(settings.ask, (code.inner or code.endpoint).port)
     return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": closed}
+
+
+def _without_code(settings: CliSettings, note: str = "") -> dict[str, Any]:
+    return {"next": "", "note": note, "closed": closed_ports(settings.ask) if _has_public_address() else []}
 
 
 def _has_public_address() -> bool:
@@ -280,7 +201,7 @@ def _user_needing_sudo() -> str:
     return "" if user == "root" or is_listed(user, VIEWERS) else user
 
 
-def _show_result(result: Mapping[str, Any]) -> None:
+def _show_result(result: Mapping[str, Any], invites: bool) -> None:
     mesh = str(result["mesh"]["name"])
     headline = "This machine is in" if result.get("already") else _HEADLINES[result["did"]]
     click.echo(clean(f"{headline} the mesh {mesh}. Its address is {result.get('address')}"))
@@ -288,6 +209,7 @@ def _show_result(result: Mapping[str, Any]) -> None:
         click.echo(clean(f"{', '.join(result['reached'])} answered."))
     if result["silent"]:
         report("silent", f"{', '.join(result['silent'])} did not answer; run `smeg-cli doctor` to find out why")
+    report_other_tags(mesh, result.get("other_tags"))
     if result["namesake"]:
         report("hint", result["namesake"])
     for hint in result["name_hints"]:
@@ -315,6 +237,6 @@ def _show_result(result: Mapping[str, Any]) -> None:
         click.echo("To join an existing mesh instead, run the command that `up` prints on a member.")
     if result["note"]:
         report("hint", result["note"])
-    elif not result["next"]:
+    elif invites and not result["next"]:
         click.echo(f"To add another machine, run `{with_sudo('smeg-cli invite --code')}` on an admin's machine.")
         click.echo("`smeg-cli admin list` shows the admins.")

@@ -71,6 +71,8 @@ class ChoosingExit(ExitOptions):
     use: bool
     node: NotRequired[str]
     """The id of the only exit to use. If it is empty, all exits share the traffic."""
+    name: NotRequired[str]
+    """The name of that exit, to compare it with the key `exitUse`."""
 
 
 EXIT_USE = Command(

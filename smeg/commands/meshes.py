@@ -5,6 +5,11 @@ from typing import NotRequired, TypedDict
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, InMesh, MeshName, NodeName, NodeText, Nothing, ProblemRow
 
+NOT_JOINED = "not-joined"
+"""The code of the problem while a node tries to join by its configured token."""
+STAYS_OUT = "stays-out"
+"""The code of the problem if it must not, because it has left or was evicted."""
+
 
 class MeshRow(MeshName):
     interface: str
@@ -23,6 +28,8 @@ class MeshRow(MeshName):
     """The id of the leader."""
     leader_name: str
     epoch: int
+    rules_trial_until: int | None
+    """If rules are on trial: when the former ones come back, in seconds since 1970."""
     state: str
 
 
@@ -40,11 +47,21 @@ class Founding(TypedDict):
     name: str
 
 
+class OtherTags(TypedDict):
+    node: str
+    """The id of this node."""
+    member: list[str]
+    """The tags that it has, and keeps."""
+    token: list[str]
+
+
 class MadeMesh(Changed):
     mesh: MeshName
     address: str
     interface: str
     already: NotRequired[bool]
+    other_tags: NotRequired[OtherTags]
+    """Set if this node is a member already, and the token would have given it other tags."""
 
 
 NEW_MESH = Command(

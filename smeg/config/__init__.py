@@ -8,5 +8,6 @@ A user changes `mtu` and `gossipPort`, and runs `smeg-cli reload`:
 3. `reloading.py` compares the new `Config` with the running one. `mtu` applies at once. `gossipPort` is marked with
    `restart`, so it keeps its value, and the command says so.
 
-`keys.py` says how to add a key. Rules and scenarios are read with the same `yaml_reader.py`.
+`variables.py` then puts the environment's values on top. `keys.py` says how to add a key.
+Rules and scenarios are read with the same `yaml_reader.py`.
 """

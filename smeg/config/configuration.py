@@ -13,14 +13,16 @@ from pathlib import Path
 from typing import Any
 
 from smeg.config.keys import KEYS, FileConfig, Key
+from smeg.config.offers import ANY_EXIT, NO_EXIT
 from smeg.config.reading import read
 from smeg.config.values import PublicEndpoint
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError
 from smeg.folders import control_socket, default_folders
-from smeg.model.exits import ExitSwitch
+from smeg.model.exits import WHICHEVER, ExitSwitch
 from smeg.model.hooks import Hook, HookPolicy, Hooks
 from smeg.model.load_sharing import DEFAULT
+from smeg.model.mesh_settings import of_mesh
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
 from smeg.model.shared_here import SharedHere
 
@@ -34,10 +36,10 @@ class Config(FileConfig):
     meshes: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """The settings for single meshes: by the name or id of the mesh, and then by field."""
     exit: ExitSwitch = field(default_factory=ExitSwitch)
-    """The switch of `smeg-cli exit`. It is not in the configuration file, and overrides `accept_defaults` and
-    `advertise_defaults`."""
+    """The switch of `smeg-cli exit`. It overrides `accept_defaults` and `advertise_defaults`. `exit_in_force`
+    combines it with the other keys."""
     shared: SharedHere = field(default_factory=SharedHere)
-    """The networks of `smeg-cli share`. They are not in the configuration file, and come in addition to `advertise`."""
+    """The networks of `smeg-cli share`. They come in addition to `advertise`; `shared_in_force` adds `share`."""
     token: Secret | None = field(default=None, repr=False)
     """The text in `SMEG_TOKEN`. It takes precedence over `token_file`."""
 
@@ -62,6 +64,34 @@ class Config(FileConfig):
         return ("127.0.0.1", 0) if self.is_client else (self.gossip_address, self.gossip_port)
 
     @property
+    def is_exit_turned_off(self) -> bool:
+        """Whether `smeg-cli exit off` overrides `exit_use`."""
+        return self.exit_use not in ("", NO_EXIT) and self.exit.turned_off in (self.exit_use, WHICHEVER)
+
+    @property
+    def exit_in_force(self) -> ExitSwitch:
+        """The keys take precedence over what the commands have set, except over `exit off`."""
+        offer = self.exit.offer if self.exit_offer is None else self.exit_offer
+        if not self.exit_use:
+            return replace(self.exit, offer=offer, turned_off="")
+        if self.exit_use == NO_EXIT or self.is_exit_turned_off:
+            return ExitSwitch(use=False, offer=offer)
+        node = "" if self.exit_use == ANY_EXIT else self.exit_use
+        return ExitSwitch(True, node, self.exit_or_direct, offer, self.exit_local_names, self.exit.paused_until)
+
+    @property
+    def shared_in_force(self) -> SharedHere:
+        """The key takes precedence for its networks. Raises `LocalError` if there are too many in all."""
+        shared = self.shared
+        for each in self.share:
+            shared = shared.shared(each.request(self.name))
+        return shared
+
+    def for_mesh(self, mesh: str, name: str) -> Config:
+        """The configuration with the settings of the mesh that has this id and name."""
+        return replace(self, **of_mesh(self.meshes, mesh, name) or {})
+
+    @property
     def hooks(self) -> HookPolicy:
         """The commands to run when interfaces come and go, in general and for each mesh."""
         return HookPolicy(
@@ -71,11 +101,12 @@ class Config(FileConfig):
     @property
     def routes(self) -> RoutePolicy:
         """The settings for routes, in general and for each mesh."""
-        is_exit = self.advertise_defaults if self.exit.offer is None else self.exit.offer
-        behind = {*self.advertise, *self.shared.ipv6, *([DEFAULT] if is_exit else [])}
+        switch, shared = self.exit_in_force, self.shared_in_force
+        is_exit = self.advertise_defaults if switch.offer is None else switch.offer
+        behind = {*self.advertise, *shared.ipv6, *([DEFAULT] if is_exit else [])}
         meshes = {mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
         shard_bits = self.shards.bit_length() - 1
-        both_ways = self.shared.both_ways
+        both_ways = shared.both_ways
         return RoutePolicy(
             frozenset(behind),
             self.weight,
@@ -83,14 +114,14 @@ class Config(FileConfig):
             bool(self.exit_probe),
             _mesh_policy(self),
             meshes,
-            ipv4=bool(self.exit.use or self.exit.offer or self.shared.ipv4_for_all),
-            shares=tuple(replace(each, both_ways=each.network in both_ways) for each in self.shared.ipv4),
-            ipv4_for_all=self.shared.ipv4_for_all,
-            paused_until=self.exit.paused_until,
+            ipv4=bool(switch.use or switch.offer or shared.ipv4_for_all),
+            shares=tuple(replace(each, both_ways=each.network in both_ways) for each in shared.ipv4),
+            ipv4_for_all=shared.ipv4_for_all,
+            paused_until=switch.paused_until,
             both_ways=both_ways,
-            chains_exits=self.exit.use_now is True,
-            or_direct=self.exit.or_direct,
-            local_names=self.exit.local_names,
+            chains_exits=switch.use_now is True,
+            or_direct=switch.or_direct,
+            local_names=switch.local_names,
             awaits_host=self.has_interfaces,
         )
 
@@ -108,8 +139,9 @@ def _hooks(config: Config) -> Hooks:
 def _mesh_policy(config: Config) -> MeshPolicy:
     imports = PrefixFilter(config.import_routes)
     exports = PrefixFilter(config.export_routes)
-    uses_exit = config.accept_defaults if config.exit.use_now is None else config.exit.use_now
-    return MeshPolicy(config.advertise_routes, uses_exit, imports, exports, config.exit.node if config.exit.use else "")
+    switch = config.exit_in_force
+    uses_exit = config.accept_defaults if switch.use_now is None else switch.use_now
+    return MeshPolicy(config.advertise_routes, uses_exit, imports, exports, switch.node if switch.use else "")
 
 
 def defaults(hostname: str, root: bool, environ: Mapping[str, str]) -> Config:

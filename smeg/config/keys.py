@@ -2,8 +2,8 @@
 
 To add a key:
 
-1. Add a field to `FileConfig`. The reader, the environment variable, `smeg-cli config init` and `smeg-cli reload` follow
-   from the field. Set `restart=True` if a reload cannot apply it.
+1. Add a field to `FileConfig`. The reader, the environment variable, `smeg-cli config init` and `smeg-cli reload`
+   follow from the field. Set `restart=True` if a reload cannot apply it.
 2. Pass `config.<field>` to the code that needs it: in `actors/factory.py` for an actor of a mesh, or in
    `actors/daemon.py` for an actor of the daemon. A reload replaces an actor of `_optional_actors` there when one of its
    arguments has changed.
@@ -16,9 +16,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields, replace
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from pathlib import Path
-from typing import Annotated, Literal, get_args
+from typing import Annotated, Any, Literal, get_args
 
 from smeg import notation
+from smeg.config import offers
 from smeg.config.values import (
     MAX_SOCKET_PATH,
     Check,
@@ -46,9 +47,11 @@ from smeg.config.values import (
     zone,
 )
 from smeg.dns_labels import LABEL_RULE as NAME_WORDS
+from smeg.documents.profile import MAX_SERVICES, Service
 from smeg.model.hooks import MAX_COMMANDS, Command
 from smeg.model.load_sharing import MAX_WEIGHT
 from smeg.model.route_policy import PrefixRule
+from smeg.model.shares import MAX_SHARES
 from smeg.notation import duration_text, size
 
 MAX_TEXT = 64 * 1024
@@ -71,6 +74,10 @@ class ValueType:
     """The type and range, in words."""
     check: Check
     unit: str = ""
+    check_mapping: Callable[[offers.Options], object] | None = None
+    """The check for a value that is written as a mapping. None if it cannot be."""
+    check_together: Callable[[list[Any]], None] = lambda values: None
+    """The check for the values of a list as a whole."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -258,8 +265,35 @@ class FileConfig:
         f"Advertise what is behind this node only while one of these accepts TCP; at most {MAX_TARGETS}.",
         max_values=MAX_TARGETS)] = ()
 
+    # The settings of `share` and `exit`.
+
+    share: Annotated[tuple[offers.ConfiguredShare, ...], Key(
+        ValueType("a network, or a mapping of network, as, site, translate and bothWays; or a list of them",
+                  offers.share, "", offers.share_with_options, offers.different_networks),
+        f"Networks to share, as by `smeg-cli share`; at most {MAX_SHARES}. The node's token must allow them.",
+        max_values=MAX_SHARES)] = ()
+    exit_offer: Annotated[bool | None, Key(
+        ValueType("true or false", offers.optional_truth),
+        "Whether this node is an exit, as by `smeg-cli exit offer`. Its token must allow it.", default="none")] = None
+    exit_use: Annotated[str, Key(
+        ValueType("the name or id of an exit, any, or off", offers.exit_choice),
+        "The exit for this host's internet traffic, as by `smeg-cli exit use`. Without it, that traffic is blocked.",
+        default="none")] = ""
+    exit_or_direct: Annotated[bool, Key(
+        _BOOLEAN, "With exitUse: whether traffic leaves directly while there is no exit.")] = False
+    exit_local_names: Annotated[bool, Key(
+        _BOOLEAN, "With exitUse: whether queries to the local network's DNS server leave directly.")] = False
+
     # Names.
 
+    alias: Annotated[str, Key(
+        ValueType(f"a name: {NAME_WORDS}", offers.optional_label),
+        "A second name of this node, as by `smeg-cli put-alias`.", default="none", each_mesh=True)] = ""
+    services: Annotated[tuple[Service, ...], Key(
+        ValueType("NAME:PORT, NAME:PORT/udp, or a mapping of name, port, protocol and text; or a list of them",
+                  offers.service, "", offers.service_with_options, offers.fitting_services),
+        f"Services to announce, as by `smeg-cli set-service`; at most {MAX_SERVICES}.",
+        max_values=MAX_SERVICES, each_mesh=True)] = ()
     dns_address: Annotated[tuple[IPv4Address | IPv6Address, ...], Key(
         ValueType("a loopback or unique local IP address, or a list of them", private_address),
         f"Where this node answers DNS queries; at most {MAX_TARGETS}. ::1 serves this host.",
@@ -343,13 +377,13 @@ NO_LONGER_USED: Mapping[str, str] = {
 
 OF_OTHER_PROGRAMS: Mapping[str, str] = {
     "acceptroutes": "importRoutes",
-    "advertiseexitnode": "advertiseDefaults",
+    "advertiseexitnode": "exitOffer",
     "advertiseroutes": "advertise",
     "allowedips": "advertise",
     "authkey": "tokenFile",
     "dns": "dnsAddress",
     "endpoint": "publicEndpoint",
-    "exitnode": "acceptDefaults to use an exit, or advertiseDefaults to be one",
+    "exitnode": "exitUse to use an exit, or exitOffer to be one",
     "hostname": "name",
     "listenport": "wireguardPort",
     "persistentkeepalive": "keepAliveWg",

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
 from typing import Any
 
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from smeg.config.keys import FOR_ONE_MESH, KEYS, MAX_MESHES, MAX_TEXT, MESHES, NO_LONGER_USED, OF_OTHER_PROGRAMS, Key
+from smeg.config.offers import Options
 from smeg.config.values import label
-from smeg.config.yaml_nodes import is_empty, line_of, shown_key
+from smeg.config.yaml_nodes import is_empty, line_of, scalar, shown_key
 from smeg.config.yaml_reader import YamlReader, read_as_meant
 
 _MAX_SUGGESTIONS = 50
@@ -99,12 +100,29 @@ class ParsedFile(YamlReader):
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if isinstance(node, ScalarNode) and node.value.strip().lower() == "none" and key.may_be_none:
             nodes = []
-        found = [value for item in nodes for value in self._value(item, path, key.type.expected, key.type.check)]
+        found = [value for item in nodes for value in self._item(key, path, item)]
         different = len(set(found))
         if len(found) > key.max_values or different < len(found):
             mistake = f"has {len(found)} values, {different} of them different"
             self.add_mistake(line_of(node), path, mistake, f"at most {key.max_values} different ones")
+        else:
+            try:
+                key.type.check_together(found)
+            except ValueError as error:
+                self.add_mistake(line_of(node), path, str(error), key.type.expected)
         values[key.field] = tuple(found)
+
+    def _item(self, key: Key, path: str, node: Node) -> Iterator[object]:
+        """Like `_value`, for one value of a list."""
+        if key.type.check_mapping is None or not isinstance(node, MappingNode):
+            yield from self._value(node, path, key.type.expected, key.type.check)
+            return
+        entries = self._entries(node, path, key.type.expected)
+        try:
+            options: Options = {name: _texts(name, item) for name, (_, item) in entries.items()}
+            yield key.type.check_mapping(options)
+        except ValueError as error:
+            self.add_mistake(line_of(node), path, str(error), key.type.expected)
 
     def _report_unknown(self, line: int, name: str, value: Node, prefix: str, allowed: _AllowedKeys) -> None:
         if name in NO_LONGER_USED:
@@ -115,6 +133,15 @@ class ParsedFile(YamlReader):
         if self._suggestions_left >= 0 and (suggestion := _suggestion(name, value, allowed)):
             expected = f"a key of the configuration (did you mean {suggestion}?)"
         self.add_mistake(line, prefix + shown_key(name), "is not a key", expected)
+
+
+def _texts(name: str, node: Node) -> str | list[str] | None:
+    """The value of the key `name` in a mapping that is itself a value. Raises `ValueError`."""
+    if isinstance(node, ScalarNode):
+        return scalar(node)
+    if isinstance(node, SequenceNode) and all(isinstance(item, ScalarNode) for item in node.value):
+        return [scalar(item) or "" for item in node.value]
+    raise ValueError(f"is a mapping whose {shown_key(name)} is neither text nor a list of texts")
 
 
 def _suggestion(name: str, value: Node, allowed: _AllowedKeys) -> str:

@@ -25,6 +25,9 @@ def remarks(text: str, source: str, meshes: Mapping[str, str] | None) -> list[st
         found.append((parsed.lines["advertiseDefaults"], f"advertiseDefaults: {EXIT_WARNING}"))
     if parsed.values.get("metered") and parsed.values.get("role") == "peer":
         found.append((parsed.lines["role"], "role: has no effect, because a node with `metered: true` is a client"))
+    for field, name in (("exit_or_direct", "exitOrDirect"), ("exit_local_names", "exitLocalNames")):
+        if parsed.values.get(field) and not parsed.values.get("exit_use"):
+            found.append((parsed.lines[name], f"{name}: has no effect without exitUse"))
     for name in without_mesh(parsed.meshes, meshes) if meshes is not None else ():
         remark = f"{MESHES}.{name}: this node is in no mesh with this name or id{_did_you_mean(name, meshes or {})}"
         found.append((parsed.mesh_lines[name], f"{remark}; the settings will apply if it joins one"))

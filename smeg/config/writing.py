@@ -13,7 +13,9 @@ from typing import Any
 
 from smeg.config.configuration import Config, default_text
 from smeg.config.keys import FOR_ONE_MESH, KEYS, MESHES, Key
+from smeg.config.offers import ConfiguredShare
 from smeg.config.reading import ParsedFile
+from smeg.documents.profile import Service
 
 _WIDTH = 100
 _PLAIN = re.compile(r"[a-z][a-z-]*|/[A-Za-z0-9_./-]+")
@@ -24,6 +26,16 @@ _NOT_TEXT = {"null", "true", "false", "yes", "no", "on", "off", "y", "n"}
 def value_text(value: Any) -> str:
     """A value of a `Config` as YAML on one line."""
     match value:
+        case None:
+            return "none"
+        case ConfiguredShare():
+            return value_text(value.options())
+        case Service():
+            return value_text(value.fields())
+        case dict():
+            return f"{{{', '.join(f'{name}: {value_text(item)}' for name, item in value.items())}}}"
+        case list():
+            return value_text(tuple(value))
         case bool():
             return "true" if value else "false"
         case int():

@@ -14,7 +14,7 @@ from smeg import messages as m
 from smeg.clock import plausible_time
 from smeg.core import Message
 from smeg.documents.keys import Entropy, node_key
-from smeg.documents.records import CertifiedNode
+from smeg.documents.records import RECORD_TERM_SECONDS, CertifiedNode
 from smeg.documents.tokens import MAX_CONTACTS, Token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
@@ -204,6 +204,7 @@ class Mesh(Scheduled):
             writer.resume(on_disk.record)
         elif self._origin is Origin.RESUMED:
             writer.resume_without_record(context.random)
+            _set_first_end(writer, max(context.wall(), on_disk.certified.admitted_at))
         self._publishing.begin(writer, on_disk.annexes, now)
         self._behaviours.renewing.resume(on_disk.annexes)
         self._restored.begin(now)
@@ -230,6 +231,7 @@ class Mesh(Scheduled):
         self._joining = None
         self._saving.stored = replace(self._saving.stored, admission=result.admission, contacts=result.contacts)
         writer = self._new_writer(result.certified)
+        _set_first_end(writer, result.certified.admitted_at)
         if result.earlier_counter:
             # Everything that this node published in its earlier membership is void.
             writer.raise_counter(result.earlier_counter)
@@ -293,3 +295,9 @@ class Mesh(Scheduled):
             return []
         self._progress.enter(State.OVER)
         return [m.MeshStopped(self._context.mesh, problem)]
+
+
+def _set_first_end(writer: OwnRecordWriter, time: int) -> None:
+    """Give the record of an ephemeral member its end. `time` is in seconds since 1970."""
+    if writer.certified.grant.ephemeral:
+        writer.set_upkeep(time + RECORD_TERM_SECONDS)

@@ -1,4 +1,4 @@
-"""The commands by which a user changes this node's profile: its alias, its description and its services.
+"""This node's profile: its alias, its description and its services, as commands and the configuration set them.
 
 The profile is a field of this node's record. So a command signs a new record, and `saving` writes and publishes it.
 Every member then has the profile in its `MembersChanged`, from which `smeg/names/index.py` makes the DNS names.
@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import reduce
 
+from smeg import messages as m
 from smeg.commands.profile import (
     DELETE_SERVICE,
     PUT_ALIAS,
@@ -24,56 +26,151 @@ from smeg.core import Message
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.profile import PROTOCOLS, NodeProfile, read_service
-from smeg.errors import LocalError, Problem
+from smeg.documents.records import Record
+from smeg.errors import LocalError, Problem, set_by_key
 from smeg.local.carrying_out import carries_out
-from smeg.local.context import MeshContext
+from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
+from smeg.model.record_settings import MeshSettings
 from smeg.notation import single_spaced
+from smeg.schedule import Schedule
+
+RETRY_AFTER_SECONDS = 10.0
+"""The wait after the configured profile could not be published, for example because its alias is taken."""
 
 
-@carries_out(PUT_ALIAS)
-def put_alias(context: MeshContext, arguments: NewAlias) -> Change[ChangedCard]:
-    return _change(context, PUT_ALIAS.name, lambda profile: replace(profile, alias=label_or_text(arguments["alias"])))
+class OwnProfile(Behaviour):
+    """The mesh's files keep only what commands have set. The record has the configured values on top of that."""
 
+    def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
+        self._context = context
+        self._settings = settings
+        self._granted_alias = ""
+        """A configured alias that no other member had when it was checked."""
+        self._apply_at: float | None = 0.0
+        self._problem: Problem | None = None
 
-@carries_out(PUT_DESCRIPTION)
-def put_description(context: MeshContext, arguments: NewDescription) -> Change[ChangedCard]:
-    # Replace any kind of whitespace by single spaces, and drop the line break at the end of a file.
-    text = single_spaced(arguments["description"])
-    return _change(context, PUT_DESCRIPTION.name, lambda profile: replace(profile, description=text))
+    # The configuration.
 
+    def resume(self, record: Record | None) -> None:
+        """An alias from before this start is not checked again."""
+        self._granted_alias = record.profile.alias if record is not None else ""
 
-@carries_out(SET_SERVICE)
-def set_service(context: MeshContext, arguments: NewService) -> Change[ChangedCard]:
-    return _change(context, SET_SERVICE.name, lambda profile: profile.with_service(read_service(arguments["service"])))
+    def for_first_record(self) -> NodeProfile:
+        try:
+            return self._with_configured(self._context.saving.stored.profile)
+        except ValueError:
+            # `act` reports this.
+            return self._context.saving.stored.profile
 
+    def _with_configured(self, profile: NodeProfile) -> NodeProfile:
+        """Raises `ValueError` if that is too much for a profile."""
+        if alias := self._settings.alias:
+            profile = replace(profile, alias=alias if alias == self._granted_alias else "")
+        return reduce(NodeProfile.with_service, self._settings.services, profile)
 
-@carries_out(DELETE_SERVICE)
-def delete_service(context: MeshContext, arguments: DeletingService) -> Change[ChangedCard]:
-    name, protocol = arguments["name"], arguments.get("protocol")
-    return _change(context, DELETE_SERVICE.name, lambda profile: _without(profile, name, protocol))
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.SelfConfigured):
+            self._settings, self._apply_at = message.settings, now
 
-
-def _change(context: MeshContext, command: str, revised: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedCard]:
-    publishing, stored = context.publishing, context.saving.stored
-    try:
-        profile = revised(stored.profile)
-    except ValueError as error:
-        raise LocalError("bad-argument", str(error), f"see `smeg-cli {command} --help`") from error
-    answer: ChangedCard = {**profile.json(), "changed": profile != stored.profile}
-    if not answer["changed"]:
-        return Change(answer=answer)
-    if profile.alias and profile.alias != stored.profile.alias:
-        _check_alias_is_free(context.directory, profile.alias)
-
-    def failed(problem: Problem, now: float) -> list[Message]:
-        publishing.writer.revert_profile(stored.profile)
+    def act(self, schedule: Schedule) -> list[Message]:
+        context = self._context
+        if context.saving.is_writing_files or context.directory.is_catching_up or not schedule.is_due(self._apply_at):
+            return []
+        self._problem = self._apply()
+        self._apply_at = None if self._problem is None else schedule.now + RETRY_AFTER_SECONDS
         return []
 
-    publishing.writer.set_profile(profile)
-    files = replace(stored, profile=profile)
-    return Change(files=files, documents=(publishing.sign_record(),), answer=answer, on_failed=failed)
+    def _apply(self) -> Problem | None:
+        """Put as much of the configuration into the next record as possible. Returns why something is missing."""
+        context, alias = self._context, self._settings.alias
+        failure = None
+        if alias != self._granted_alias:
+            try:
+                self._granted_alias = ""
+                if alias:
+                    _check_alias_is_free(context.directory, alias)
+                self._granted_alias = alias
+            except LocalError as error:
+                failure = error.problem
+        try:
+            profile = self._with_configured(context.saving.stored.profile)
+            if profile != context.publishing.writer.wanted.profile:
+                context.publishing.writer.set_profile(profile)
+        except ValueError as error:
+            failure = Problem("record-full", str(error), "announce fewer services")
+        except LocalError as error:
+            failure = error.problem
+        if failure is None:
+            return None
+        mesh = context.directory.mesh_name
+        return replace(
+            failure, message=f"the configured alias or services are not in force in {mesh}: {failure.message}"
+        )
+
+    def problems(self) -> list[Problem]:
+        return [] if self._problem is None else [self._problem]
+
+    # The commands.
+
+    @carries_out(PUT_ALIAS)
+    def put_alias(self, arguments: NewAlias) -> Change[ChangedCard]:
+        alias = label_or_text(arguments["alias"])
+        if not self._settings.alias:
+            return self._change(PUT_ALIAS.name, lambda profile: replace(profile, alias=alias))
+        if alias != self._settings.alias or alias != self._granted_alias:
+            raise set_by_key("alias", "the alias of this node")
+        return self._change(PUT_ALIAS.name, lambda profile: profile)
+
+    @carries_out(PUT_DESCRIPTION)
+    def put_description(self, arguments: NewDescription) -> Change[ChangedCard]:
+        # Replace any kind of whitespace by single spaces, and drop the line break at the end of a file.
+        text = single_spaced(arguments["description"])
+        return self._change(PUT_DESCRIPTION.name, lambda profile: replace(profile, description=text))
+
+    @carries_out(SET_SERVICE)
+    def set_service(self, arguments: NewService) -> Change[ChangedCard]:
+        def revised(profile: NodeProfile) -> NodeProfile:
+            service = read_service(arguments["service"])
+            if service in self._settings.services:
+                return profile
+            self._check_not_configured(service.name, service.protocol)
+            return profile.with_service(service)
+
+        return self._change(SET_SERVICE.name, revised)
+
+    @carries_out(DELETE_SERVICE)
+    def delete_service(self, arguments: DeletingService) -> Change[ChangedCard]:
+        name, protocol = arguments["name"], arguments.get("protocol")
+        self._check_not_configured(name.lower(), protocol)
+        return self._change(DELETE_SERVICE.name, lambda profile: _without(profile, name, protocol))
+
+    def _check_not_configured(self, name: str, protocol: str | None) -> None:
+        if any(each.name == name and protocol in (None, each.protocol) for each in self._settings.services):
+            raise set_by_key("services", f"the service {name}")
+
+    def _change(self, command: str, revised: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedCard]:
+        publishing, stored = self._context.publishing, self._context.saving.stored
+        try:
+            profile = revised(stored.profile)
+            published = self._with_configured(profile)
+        except ValueError as error:
+            raise LocalError("bad-argument", str(error), f"see `smeg-cli {command} --help`") from error
+        answer: ChangedCard = {**published.json(), "changed": profile != stored.profile}
+        if not answer["changed"]:
+            return Change(answer=answer)
+        if profile.alias and profile.alias != stored.profile.alias:
+            _check_alias_is_free(self._context.directory, profile.alias)
+        before = publishing.writer.wanted.profile
+
+        def failed(problem: Problem, now: float) -> list[Message]:
+            publishing.writer.revert_profile(before)
+            return []
+
+        publishing.writer.set_profile(published)
+        files = replace(stored, profile=profile)
+        return Change(files=files, documents=(publishing.sign_record(),), answer=answer, on_failed=failed)
 
 
 def _check_alias_is_free(directory: MemberDirectory, alias: str) -> None:

@@ -13,12 +13,12 @@ from smeg.commands.catalogue import find
 from smeg.commands.meshes import JOIN_MESH, TEST_PORTS
 from smeg.core import Message
 from smeg.errors import LocalError
-from smeg.local import admins, evicting, invitations, ipv4_setting, profile_commands
+from smeg.local import admins, evicting, invitations, ipv4_setting
 from smeg.local.behaviours import Behaviours
 from smeg.local.carrying_out import FUNCTIONS
 from smeg.local.joining import join_again
 
-TOPICS = (admins, evicting, invitations, ipv4_setting, profile_commands)
+TOPICS = (admins, evicting, invitations, ipv4_setting)
 """The modules with such functions that no behaviour imports."""
 MAX_WAITING = 256
 """Requests that wait while the mesh's files are being written."""

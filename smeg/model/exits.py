@@ -14,6 +14,10 @@ ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
 NO_ANSWER = "exit-no-answer"
 """The code of the problem that an exit does not work."""
+TURNED_OFF = "exit-turned-off"
+"""The code of the note that `exit off` has overridden the configuration."""
+WHICHEVER = "*"
+"""Stands for the value of `exitUse` that the next daemon finds. A command cannot see that daemon's environment."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +36,8 @@ class ExitSwitch:
     """Whether queries to the DNS servers of the local network leave directly."""
     paused_until: int = 0
     """The end of `exit off --for`, in seconds since 1970. The daemon sets it to 0 when that time has come."""
+    turned_off: str = ""
+    """The value of the key `exitUse` that `exit off` has overridden, or `WHICHEVER`. Another value is not."""
 
     @property
     def use_now(self) -> bool | None:

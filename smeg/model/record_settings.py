@@ -7,6 +7,7 @@ from enum import StrEnum
 
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint
+from smeg.documents.profile import Service
 from smeg.documents.records import OwnRecord
 from smeg.model.role_reasons import CHOSEN, METERED
 
@@ -39,6 +40,10 @@ class MeshSettings:
     """In seconds; only clients use it."""
     provisional: bool = False
     """Whether `gossip` is a guess. Then the endpoints in an earlier record take precedence."""
+    alias: str = ""
+    """Empty if a command may set it."""
+    services: tuple[Service, ...] = ()
+    """Commands may add others."""
 
     def own_record(self, allowed: Role, port: int) -> OwnRecord:
         """The record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard

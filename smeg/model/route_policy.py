@@ -12,7 +12,7 @@ from ipaddress import IPv4Network, IPv6Network
 
 from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.mesh_settings import of_mesh
+from smeg.model.mesh_settings import SHORT_ID, of_mesh
 from smeg.model.shares import Share
 
 
@@ -52,11 +52,19 @@ class MeshPolicy:
     imports: PrefixFilter = PrefixFilter()
     exports: PrefixFilter = PrefixFilter()
     exit: str = ""
-    """The id of the only node whose default route is used. Empty for any."""
+    """The only node whose default route is used: see `names_exit`. Empty for any."""
 
-    def accepts_exit(self, node: str) -> bool:
-        """Whether this node is set to use the exit with this id."""
-        return self.accept_defaults and self.exit in ("", node)
+    def accepts_exit(self, node: str, name: str = "") -> bool:
+        """Whether this node is set to use the exit with this id and name."""
+        return self.accept_defaults and (not self.exit or names_exit(self.exit, node, name))
+
+
+def names_exit(text: str, node: str, name: str) -> bool:
+    """Whether a text is this name, this id, or the beginning of the id that `smeg-cli members` shows."""
+    if len(text) == len(node):
+        # A member must not take the place of an exit by using its id as a name.
+        return text == node
+    return text == name or (len(text) >= SHORT_ID and node.startswith(text))
 
 
 @dataclass(frozen=True, slots=True)

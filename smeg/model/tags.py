@@ -89,9 +89,14 @@ def merged_tags(member: Member, settings: Mapping[str, Standing]) -> Merged:
     own = settings.get(of_member(member.key))
     if own is not None and (found := merge(own.rivals, entrance)) is not None:
         return found
-    invited = settings.get(of_invitation(entrance)) if entrance is not None else None
+    return Merged.of_invitation(NONE if entrance is None else tags_of_invitation(entrance, settings))
+
+
+def tags_of_invitation(invite: bytes, settings: Mapping[str, Standing]) -> frozenset[str]:
+    """`invite` is the hash of the invitation."""
+    invited = settings.get(of_invitation(invite))
     setting = invited.setting if invited is not None else None
-    return Merged.of_invitation((read_tags(setting.value, None) if setting is not None else None) or NONE)
+    return (read_tags(setting.value, None) if setting is not None else None) or NONE
 
 
 def tag_documents(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:

@@ -70,9 +70,9 @@ def own_chain(own: NodeKey, policy: RoutePolicy, meshes: Mapping[str, RoutedMesh
     """The exits through which this node passes on the traffic that it gets as an exit."""
     if not policy.is_chained_exit:
         return ExitChain()
-    named = policy.general.exit
-    if not named:
+    if not policy.general.exit:
         return ExitChain(is_open=True)
+    named = max((mesh.received.named_exit for mesh in meshes.values()), default="") or policy.general.exit
     known = (each for mesh in sorted(meshes) for each in meshes[mesh].received.chains.items())
     return chain_through(
         node_id(own), named, next((chain for key, chain in known if node_id(key) == named), ExitChain())

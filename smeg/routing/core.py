@@ -246,8 +246,9 @@ class RoutingTable(Scheduled):
         self._table.join(mesh, routed.position, routed.policy.bridge)
         routed.update_static_clients(self._wall())
         routed.update_ipv4(reached(self._policy.shares, self._reached.lost), self._policy.ipv4, self._wall(), now)
-        routed.received.find_loops(routed.policy, self._policy.is_chained_exit)
-        changed = routed.received.update(routed.policy, self._overlays, self._grant, self._wall(), now)
+        policy = routed.received.with_exit_id(routed.policy)
+        routed.received.find_loops(policy, self._policy.is_chained_exit)
+        changed = routed.received.update(policy, self._overlays, self._grant, self._wall(), now)
         for node, advertisements in changed.items():
             self._table.receive(mesh, node, advertisements)
             if routed.own_table is not None:

@@ -12,6 +12,7 @@ Only nodes that advertise something are checked, so a change among thousands of 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from ipaddress import IPv6Network
 
 from smeg.documents.addresses import node_id
@@ -25,8 +26,8 @@ from smeg.model.annex_table import authors, labelled
 from smeg.model.exit_chains import ExitChain
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
-from smeg.model.route_policy import MeshPolicy
-from smeg.routing.advertisement_labels import is_for_routes
+from smeg.model.route_policy import MeshPolicy, names_exit
+from smeg.routing.advertisement_labels import advertised, is_for_routes
 from smeg.routing.member_advertisements import MemberAdvertisements, OwnGrant
 
 AFTER_START = 3.0
@@ -54,6 +55,8 @@ class ReceivedAdvertisements:
         """The chains of the other exits that use exits. Empty unless this node is such an exit, too."""
         self.looping: frozenset[NodeKey] = frozenset()
         """The exits that this node is set to use, but that would lead back to it."""
+        self.named_exit = ""
+        """The id of the exit that the policy names. Empty if it names none, or none was found."""
         self._verified: dict[NodeKey, MemberAdvertisements] = {}
         self._valid: dict[NodeKey, Advertisements] = {}
         self._returned: dict[NodeKey, float] = {}
@@ -66,6 +69,29 @@ class ReceivedAdvertisements:
         self._returned = {node: at for node, at in self._returned.items() if node not in pruned and at > now}
         self._returned |= {node: now + AFTER_RETURN for node in self.pruned - pruned if node in self._verified}
         self.pruned = pruned
+
+    def with_exit_id(self, policy: MeshPolicy) -> MeshPolicy:
+        """The policy with the id of the exit that it names, if there is one. Of several with one name, a living one is
+        chosen."""
+        self.named_exit = ""
+        if not policy.exit:
+            return policy
+        self._scan()
+        # An exit that withholds its route because of a loop still has its chain.
+        nodes = self._advertising.union(labelled(self.annexes, exit_chains.LABEL)) - {self._own}
+        exits = [each for each in map(self.members.get, nodes) if each is not None and each.certified.grant.exit]
+        named = [each.key for each in exits if names_exit(policy.exit, node_id(each.key), each.record.name)]
+        if named:
+            best = min(
+                named, key=lambda node: (node in self.pruned, DEFAULT not in advertised(self.annexes[node]), node)
+            )
+            self.named_exit = node_id(best)
+        return replace(policy, exit=self.named_exit or policy.exit)
+
+    def _scan(self) -> None:
+        if self.annexes is not self._scanned:
+            self._scanned = self.annexes
+            self._advertising = authors(self.annexes, is_for_routes)
 
     def find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
         """Update `chains` and `looping`. The next `update` leaves these exits out."""
@@ -87,9 +113,7 @@ class ReceivedAdvertisements:
         meshes."""
         changed: dict[NodeKey, Advertisements] = {}
         self._returned = {node: at for node, at in self._returned.items() if at > now}
-        if self.annexes is not self._scanned:
-            self._scanned = self.annexes
-            self._advertising = authors(self.annexes, is_for_routes)
+        self._scan()
         for node in sorted(self._advertising | self._verified.keys()):
             advertisements = self._advertisements(node, policy, overlays, own_grant, wall, now)
             before = self._valid.get(node, {})

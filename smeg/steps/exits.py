@@ -10,6 +10,7 @@ from smeg.commands.exits import (
     EXIT_USE,
     EXITS,
     Advertiser,
+    ChoosingExit,
     ExitList,
     ExitRow,
     ExitTest,
@@ -56,8 +57,8 @@ def use_exit(
     if known.get("offers"):
         hint = "name an exit that does not lead back here, or run `smeg-cli exit offer --stop` first"
         refuse_loop(known, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
-    only = chosen[0]["node"] if node else ""
-    saved = ask(EXIT_USE({"use": True, "node": only, "or_direct": or_direct, "local_names": local_names}))
+    choice: ChoosingExit = {"use": True, "node": "", "or_direct": or_direct, "local_names": local_names}
+    saved = ask(EXIT_USE({**choice, "node": chosen[0]["node"], "name": chosen[0]["name"]} if node else choice))
     test = _wait_until_it_works(ask, seconds)
     return {
         "exits": sorted({row["name"] for row in chosen}),

@@ -28,8 +28,10 @@ from smeg import messages as m
 from smeg.cli.main import main
 from smeg.config.configuration import KEYS, Config, defaults, parse
 from smeg.config.reloading import compare
+from smeg.documents.keys import Secret, node_key
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
+from smeg.model.stored import StoredMesh
 from tests.builders import QUICK
 from tests.config.test_config import ALL
 from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh
@@ -99,7 +101,8 @@ def test_an_optional_actor_is_replaced_if_one_of_its_keys_changes(line: str, rep
 def test_the_role_for_the_record_follows_from_the_keys(text: str, role: str) -> None:
     host = VirtualRuntime(1).host("node")
     factory = ActorFactory(host, production(parse(text, "node.yaml", BASE), host))
-    assert factory.self_configured("home").settings.role == role
+    stored = StoredMesh("a" * 32, "home", node_key(key := Secret(bytes(32))), "smeg-home", 0, key, ())
+    assert factory.self_configured(stored).settings.role == role
 
 
 def test_the_docs_list_the_keys_that_need_a_restart() -> None:

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from scenarios.real.hosts import World
+from smeg.errors import LocalError
 from tests.nodes import Node, make_world, wait_for, wait_for_value
 
 TOKEN_FILE = "/run/home/token"
@@ -115,3 +116,54 @@ def test_programs_that_the_daemon_starts_do_not_get_the_token(world: World, admi
     wait_for("it is a member", lambda: meshes(node) == ["fleet"], 30)
     wait_for("both have run", lambda: (folder / "hook").exists() and (folder / "child").exists(), 10)
     assert token not in (folder / "hook").read_text() + (folder / "child").read_text() + node.log()
+
+
+@pytest.mark.long
+def test_alias_and_services_follow_the_file_and_commands_leave_them_alone(world: World, admin: Node) -> None:
+    node = Node(world.host("web"), "dry-run", tokenFile=TOKEN_FILE, alias="shop", services="http:80")
+    (node.host.folder / "token").write_text(invite(admin))
+
+    def card() -> object:
+        row = admin.members("fleet").get("web", {})
+        return row.get("alias"), [(each["name"], each["port"]) for each in row.get("services", [])]
+
+    node.start()
+    wait_for_value("the admin sees them", card, ("shop", [("http", 80)]), 10)
+    for words in (("put-alias", "mall"), ("delete-service", "http"), ("set-service", "http", "--port", "81")):
+        with pytest.raises(LocalError, match="in the configuration of smeg-node"):
+            node.ask_in_process(*words)
+    assert node.ask_in_process("put-alias", "shop")["changed"] is False
+    node.ask_in_process("set-service", "ssh", "--port", "22")
+
+    node.reconfigure(meshes={"fleet": {"alias": "admin", "services": {"name": "http", "port": 8080, "text": "a=b"}}})
+    wait_for_value("it takes nobody's name", card, ("", [("http", 8080), ("ssh", 22)]), 10)
+    assert node.problems() == ["alias-taken"]
+    node.reconfigure(meshes=None, alias=None, services=None)
+    wait_for_value("only what the command has set stays", card, ("", [("ssh", 22)]), 10)
+    await_member(node)
+
+
+@pytest.mark.long
+def test_files_alone_set_up_an_exit_by_its_name_and_a_shared_network(world: World, admin: Node) -> None:
+    token = admin.call("invite", mesh="fleet", uses=3, exit=True, prefixes=["198.51.100.0/24"])["token"]
+    paris, rome = (Node(world.host(name), "dry-run", exitOffer=True) for name in ("paris", "rome"))
+    user = Node(world.host("user"), "dry-run", exitUse="paris", share="198.51.100.0/24")
+    for node in (user, paris, rome):
+        node.start("env", f"SMEG_TOKEN={token}")
+
+    def used() -> dict[str, bool]:
+        return {row["name"]: row["used"] for row in user.call("exits")["exits"]}
+
+    wait_for_value("it uses that exit only", used, {"paris": True, "rome": False}, 20)
+    wait_for("it shares", lambda: [row["site"] for row in admin.call("shares")["shares"]] == ["user"], 10)
+    with pytest.raises(LocalError, match="set by exitUse"):
+        user.ask_in_process("exit", "use", "rome")
+    user.ask_in_process("exit", "off")
+    restart(user)
+    wait_for_value("it stays off", used, {"paris": False, "rome": False}, 20)
+    assert "exit-turned-off" in [note["code"] for note in user.call("status")["notes"]]
+    user.reconfigure(exitUse="rome", share=None)
+    wait_for_value("it follows the file", used, {"paris": False, "rome": True}, 20)
+    wait_for("it shares no more", lambda: not admin.call("shares")["shares"], 10)
+    user.reconfigure(exitUse="paris")
+    wait_for_value("that `exit off` is forgotten", used, {"paris": True, "rome": False}, 20)

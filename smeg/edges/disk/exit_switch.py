@@ -41,5 +41,6 @@ def _parse(fields: object) -> ExitSwitch:
         }:
             until = later.get("paused_until")
             paused_until = until if isinstance(until, int) else 0
-            return ExitSwitch(use, node, direct, offer, later.get("local_names") is True, paused_until)
+            local_names, turned_off = later.get("local_names") is True, str(later.get("turned_off", ""))
+            return ExitSwitch(use, node, direct, offer, local_names, paused_until, turned_off)
     raise ValueError("exit.json lacks a field, or one has the wrong type")

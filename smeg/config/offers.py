@@ -1,0 +1,154 @@
+"""The values of `share`, `services` and `exitUse`, which say in the file what commands can set, too.
+
+An entry of `share` or `services` is a short text, or a mapping with the options of its command. Like those of
+`values.py`, the checks raise `ValueError`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from ipaddress import IPv4Network, IPv6Network
+from typing import NamedTuple, TypeVar
+
+from smeg import notation
+from smeg.commands.shares import NewShare
+from smeg.config.values import label, normalised_text, truth, whole
+from smeg.documents.profile import NodeProfile, Service
+from smeg.errors import LocalError
+from smeg.model.shared_here import SharedHere, read_network
+from smeg.notation import short_repr
+
+Options = Mapping[str, str | list[str] | None]
+"""A mapping as the user wrote it."""
+ANY_EXIT = "any"
+NO_EXIT = "off"
+_SERVICE = re.compile(r"(?P<name>[^:/ ]+) ?: ?(?P<port>[^:/ ]+)(/(?P<protocol>[a-z]+))?")
+_T = TypeVar("_T")
+
+
+class ConfiguredShare(NamedTuple):
+    network: IPv4Network | IPv6Network
+    also_as: str = ""
+    site: str = ""
+    """Empty for the name of this node."""
+    translate: bool = True
+    both_ways: bool = False
+
+    def request(self, node_name: str) -> NewShare:
+        """The arguments of the command that does the same."""
+        return {
+            "network": str(self.network),
+            "site": self.site or node_name,
+            "translated": self.translate,
+            "range": self.also_as,
+            "both_ways": self.both_ways,
+        }
+
+    def options(self) -> dict[str, object]:
+        """The entry as a mapping, without defaults."""
+        given = {"network": str(self.network), "as": self.also_as, "site": self.site, "bothWays": self.both_ways}
+        return {name: value for name, value in given.items() if value} | (
+            {} if self.translate else {"translate": False}
+        )
+
+
+def share(value: str | None) -> ConfiguredShare:
+    return _shareable(ConfiguredShare(_network(value)))
+
+
+def share_with_options(options: Options) -> ConfiguredShare:
+    _check_names(options, ["network"], ["as", "site", "translate", "bothWays"])
+    found = ConfiguredShare(
+        _required(options, "network", _network),
+        _optional(options, "as", lambda value: str(_network(value)), ""),
+        _optional(options, "site", label, ""),
+        _optional(options, "translate", truth, True),
+        _optional(options, "bothWays", truth, False),
+    )
+    return _shareable(found)
+
+
+def _network(value: str | None) -> IPv4Network | IPv6Network:
+    try:
+        return read_network(normalised_text(value))
+    except LocalError:
+        raise ValueError(f"is {short_repr(value)}") from None
+
+
+def _shareable(found: ConfiguredShare) -> ConfiguredShare:
+    try:
+        SharedHere().shared(found.request("node"))
+    except LocalError as error:
+        raise ValueError(error.problem.message) from None
+    return found
+
+
+def different_networks(shares: list[ConfiguredShare]) -> None:
+    networks = [each.network for each in shares]
+    if twice := [each for each in networks if networks.count(each) > 1]:
+        raise ValueError(f"has {twice[0]} twice")
+
+
+def service(value: str | None) -> Service:
+    found = _SERVICE.fullmatch(normalised_text(value).lower())
+    if found is None:
+        raise ValueError(f"is {short_repr(value)}")
+    return service_with_options({name: text for name, text in found.groupdict().items() if text})
+
+
+def service_with_options(options: Options) -> Service:
+    _check_names(options, ["name", "port"], ["protocol", "text"])
+    texts = options.get("text") or []
+    return Service(
+        _required(options, "name", normalised_text).lower(),
+        _required(options, "port", whole(1, 65535)),
+        _optional(options, "protocol", normalised_text, "tcp").lower(),
+        (texts,) if isinstance(texts, str) else tuple(texts),
+    )
+
+
+def fitting_services(services: list[Service]) -> None:
+    keys = [each.name_and_protocol for each in services]
+    if twice := [each for each in keys if keys.count(each) > 1]:
+        raise ValueError(f"has {'/'.join(twice[0])} twice")
+    NodeProfile(services=tuple(sorted(services, key=lambda each: each.name_and_protocol)))
+
+
+def optional_label(value: str | None) -> str:
+    """Empty means none."""
+    return "" if value in ("", "none") else label(value)
+
+
+def optional_truth(value: str | None) -> bool | None:
+    return None if value in ("", "none") else truth(value)
+
+
+def exit_choice(value: str | None) -> str:
+    """`ANY_EXIT`, `NO_EXIT`, or the name or id of a member. Empty means that the key is not set."""
+    text = optional_label(value)
+    try:
+        return ANY_EXIT if notation.read_boolean(text) else NO_EXIT
+    except ValueError:
+        return text
+
+
+def _check_names(options: Options, required: list[str], optional: list[str]) -> None:
+    if unknown := [name for name in options if name not in (*required, *optional)]:
+        raise ValueError(f"is a mapping with {short_repr(unknown[0])} (its keys are {', '.join(required + optional)})")
+    if missing := [name for name in required if name not in options]:
+        raise ValueError(f"is a mapping without {missing[0]}")
+
+
+def _required(options: Options, name: str, check: Callable[[str | None], _T]) -> _T:
+    value = options[name]
+    if isinstance(value, list):
+        raise ValueError(f"{name} is a list")
+    try:
+        return check(value)
+    except ValueError as error:
+        raise ValueError(f"{name} {error}") from None
+
+
+def _optional(options: Options, name: str, check: Callable[[str | None], _T], default: _T) -> _T:
+    return _required(options, name, check) if name in options else default
