@@ -12,8 +12,9 @@ import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from functools import partial
-from itertools import pairwise
+from itertools import chain, pairwise
 from statistics import mean, median
 
 from scenarios.real.hosts import Host, World
@@ -24,8 +25,8 @@ from tests.measuring.release import compared, released
 from tests.released.programs import Environment
 
 FEWEST_HOSTS = 5
-SETTLE_SECONDS = 40.0
-"""A mesh is calm after half a minute without changes."""
+SETTLE_SECONDS = 75.0
+"""Tunnels that were used are still watched closely for up to a minute."""
 TRIALS = 5
 PAUSE_SECONDS = 0.5
 GRACE_SECONDS = 11.0
@@ -55,6 +56,9 @@ class Mesh:
         self._peers.append(host)
         self._program.address(host)
         return seconds
+
+    def close(self) -> None:
+        self._program.world.close()
 
     def total(self, of_host: Callable[[Host], float]) -> float:
         return sum(map(of_host, self._peers))
@@ -96,18 +100,23 @@ class Mesh:
 
 
 def measure(count: int) -> Iterator[tuple[str, str]]:
-    with released() as release:
-        for hosts in sorted({min(FEWEST_HOSTS, count), count}):
-            with World() as one, World() as other:
-                for figure, value in _compare((Mesh(one, hosts, None), Mesh(other, hosts, release)), hosts):
-                    yield f"{hosts} hosts: {figure}", value
+    with released() as release, ExitStack() as worlds:
+        pairs = {
+            hosts: [Mesh(worlds.enter_context(World()), hosts, version) for version in (None, release)]
+            for hosts in (count, min(FEWEST_HOSTS, count))
+        }
+        with ThreadPoolExecutor() as threads:
+            list(threads.map(Mesh.form, chain(*pairs.values())))
+            time.sleep(SETTLE_SECONDS)
+            at_rest = list(threads.map(_idle, pairs.values(), pairs))
+        for (hosts, meshes), figures in zip(pairs.items(), at_rest, strict=True):
+            for figure, value in chain(figures, _joins_and_failures(meshes)):
+                yield f"{hosts} hosts: {figure}", value
+            for mesh in meshes:
+                mesh.close()
 
 
-def _compare(meshes: Sequence[Mesh], hosts: int) -> Iterator[tuple[str, str]]:
-    with ThreadPoolExecutor() as threads:
-        list(threads.map(Mesh.form, meshes))
-    time.sleep(SETTLE_SECONDS)
-    yield from _idle(meshes, hosts)
+def _joins_and_failures(meshes: Sequence[Mesh]) -> Iterator[tuple[str, str]]:
     today, before = map(median, _in_turn(meshes, Mesh.join))
     yield "one more host starts, joins, and pings all", compared(today, before, "{:.2f} s")
     for mesh in meshes:
@@ -129,7 +138,7 @@ def _in_turn(meshes: Sequence[Mesh], trial: Callable[[Mesh], object]) -> list[li
     return results
 
 
-def _idle(meshes: Sequence[Mesh], hosts: int) -> Iterator[tuple[str, str]]:
+def _idle(meshes: Sequence[Mesh], hosts: int) -> list[tuple[str, str]]:
     counters: dict[tuple[str, str], Callable[[Mesh, Host], float]] = {
         ("processor time of an idle host", "{:.3%} of a core"): lambda _, host: beside.host_processor_seconds(host),
         ("wake-ups of an idle daemon", "{:.1f} a second"): lambda mesh, host: wake_ups(mesh.pid(host)),
@@ -139,10 +148,10 @@ def _idle(meshes: Sequence[Mesh], hosts: int) -> Iterator[tuple[str, str]]:
     def read() -> list[list[float]]:
         return [[mesh.total(partial(counter, mesh)) for mesh in meshes] for counter in counters.values()]
 
-    first = read()
+    first, figures = read(), []
     time.sleep(beside.IDLE)
     for (figure, form), starts, ends in zip(counters, first, read(), strict=True):
         today, before = ((end - start) / beside.IDLE / hosts for start, end in zip(starts, ends, strict=True))
-        yield figure, compared(today, before, form)
+        figures.append((figure, compared(today, before, form)))
     today, before = (mesh.total(lambda host, mesh=mesh: resident_mib(mesh.pid(host))) / hosts for mesh in meshes)
-    yield "memory of the daemon", compared(today, before, "{:.1f} MiB")
+    return [*figures, ("memory of the daemon", compared(today, before, "{:.1f} MiB"))]
