@@ -63,7 +63,9 @@ class Daemon:
 
     def start(self, processes: ExitStack) -> None:
         """Start the daemon, and wait until it answers. It is killed at the end of `processes`."""
-        process = processes.enter_context(subprocess.Popen([self._program, "--config", self._config]))
+        # With a PYTHONPATH, the program of a release might import today's code.
+        variables = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+        process = processes.enter_context(subprocess.Popen([self._program, "--config", self._config], env=variables))
         processes.callback(process.kill)
         self.pid = process.pid
         until(self._answers, f"{self.name} answers")
