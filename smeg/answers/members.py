@@ -7,9 +7,11 @@ from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Network
 from typing import Literal
 
+from smeg.answers.exits import offers_exit
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
-from smeg.commands.members import DeviceRow, MemberRights, MemberRow, MemberState, OtherAddresses, Traffic
+from smeg.answers.shares import ipv6_shares
+from smeg.commands.members import DeviceRow, MemberRights, MemberRow, MemberState, Offers, OtherAddresses, Traffic
 from smeg.commands.meshes import MeshRow
 from smeg.commands.values import NodeName
 from smeg.documents.addresses import node_id, overlay_address
@@ -19,8 +21,9 @@ from smeg.documents.records import Member
 from smeg.model.device import PeerStats
 from smeg.model.ipv4 import plain
 from smeg.model.role_reasons import role_reason
-from smeg.model.shares import member_addresses
+from smeg.model.shares import Share, member_addresses, shares
 from smeg.model.tags import tags_of_members
+from smeg.model.versions import version_of
 
 
 def mesh_row(view: MeshView, own: NodeKey) -> MeshRow:
@@ -40,6 +43,7 @@ def mesh_row(view: MeshView, own: NodeKey) -> MeshRow:
         "leader": node_id(leader) if leader is not None else None,
         "leader_name": view.display_name(leader) if leader is not None else "",
         "epoch": view.epoch,
+        "rules_trial_until": view.rules_trial_until or None,
         "state": view.state,
     }
 
@@ -49,6 +53,7 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
     paths = PathReport(view, own, now, wall)
     tags = tags_of_members(view.table, view.admin_documents) if view.authority is not None else {}
     ipv4 = member_addresses(view.ipv4, view.table, view.member_annexes) if view.annexes is not None else {}
+    ipv4_shares = shares(view.table, view.member_annexes)
 
     def row(member: Member, state: MemberState) -> MemberRow:
         key, certified = member.key, member.certified
@@ -61,6 +66,9 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
             "role": member.role.value,
             "role_reason": _role_reason(view, member, own),
             "state": state,
+            "condition": paths.condition(key) if state == "alive" else state,
+            "dead_since": view.dead_since.get(key) if state == "pruned" else None,
+            "version": version_of(member.record),
             "leader": key == view.leader,
             "self": key == own,
             "wireguard": wireguard_text(certified.wireguard),
@@ -73,6 +81,7 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
             "rights": _rights(certified.grant),
             **_traffic(view.handshakes.get(certified.wireguard)),
             **paths.fields(key),
+            **_offers(view, key, ipv4_shares.get(key, ())),
             "tags": sorted(tags.get(key, ())),
             **_other_addresses(view, member, ipv4.get(key), wall),
         }
@@ -82,17 +91,23 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
 
 def static_client_rows(view: MeshView, own: NodeKey, wall: int) -> list[DeviceRow]:
     """The static clients, which run no daemon."""
+    clients = view.static_clients(wall)
+    if not clients:
+        return []
+    paths = PathReport(view, own)
     return [
         {
             "name": client.name,
             "address": str(address),
-            "state": _static_client_state(view, own, peer, client.wireguard),
+            "state": (state := _static_client_state(view, own, peer, client.wireguard)),
+            "condition": "unreachable" if paths.condition(peer) == "unreachable" else state,
             "via": view.display_name(peer),
+            "peer": node_id(peer),
             "wireguard": wireguard_text(client.wireguard),
             "expires": client.expires,
             **_traffic(view.handshakes.get(client.wireguard)),
         }
-        for address, (peer, client) in view.static_clients(wall).items()
+        for address, (peer, client) in clients.items()
     ]
 
 
@@ -104,6 +119,13 @@ def _static_client_state(
     if state != "alive" or (handshake is not None and handshake.age is not None):
         return state
     return "never-connected" if peer == own else "unknown"
+
+
+def _offers(view: MeshView, key: NodeKey, ipv4_shares: Collection[Share]) -> Offers:
+    if key not in view.table or key not in view.member_annexes:
+        return {"exit": False, "shares": []}
+    networks = [*(share.network for share in ipv4_shares), *ipv6_shares(view, key)]
+    return {"exit": offers_exit(view, key), "shares": list(map(str, networks))}
 
 
 def _rights(grant: Grant) -> MemberRights:

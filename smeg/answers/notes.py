@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 
+from smeg import __version__
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
 from smeg.answers.problems import cut_off
@@ -16,7 +17,12 @@ from smeg.membership.name_conflicts import name_keepers
 from smeg.messages import KeysOnlyHere
 from smeg.messages.paths import NoKeyReason
 from smeg.model.load_sharing import DEFAULT
+from smeg.model.members import keeps_the_past
 from smeg.model.route_policy import RoutePolicy
+from smeg.model.versions import is_older
+
+CLIENT_SILENT_SECONDS = 3.0
+"""How long a client may be silent without a note. It tries its next relay after about 10 s, and the count restarts."""
 
 
 def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, policy: RoutePolicy) -> list[Problem]:
@@ -31,7 +37,39 @@ def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, po
         notes += _alone(view, node)
         notes += _absent_members(view)
         notes += shared_name(view, node)
+        notes += _rules_on_trial(view)
+        notes += _past_is_kept(view)
+        notes += _older_versions(view)
     return notes
+
+
+def unreached_members(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
+    """A note about living members that packets do not reach: clients, and peers behind relays. A peer whose own tunnel
+    is silent is a problem instead (`path_problems`)."""
+    silent = {key for key, each in view.silent_tunnels.items() if now - each.since >= CLIENT_SILENT_SECONDS}
+    if not (silent | view.silent_through_relay) - view.pruned:
+        return []
+    paths, is_peer = PathReport(view, node, now), view.table.rings.is_peer
+    unreached = [
+        key
+        for key, path in paths.all().items()
+        if key in view.silent_through_relay or (path.next_hop in silent and not is_peer(key))
+        if paths.condition(key) == "unreachable"
+    ]
+    if not unreached:
+        return []
+    alive = "they are alive" if len(unreached) > 1 else "it is alive"
+    message = f"packets do not reach {_names(view, unreached)} in {view.name}, although {alive}"
+    first = min(map(view.display_name, unreached))
+    return [Problem("not-reached", message, f"run `smeg-cli why {first}` here, and `smeg-cli doctor` there")]
+
+
+def _rules_on_trial(view: MeshView) -> list[Problem]:
+    if not (seconds := view.rules_trial_until):
+        return []
+    until = datetime.fromtimestamp(seconds, UTC)
+    message = f"the rules of {view.name} are on trial: the former ones come back at {until:%Y-%m-%d %H:%M:%S} UTC"
+    return [Problem("rules-on-trial", message, "to keep them, run `smeg-cli rules confirm` on an admin's machine")]
 
 
 def _keys_without_backup(views: Collection[MeshView], keys: KeysOnlyHere) -> Iterator[Problem]:
@@ -103,15 +141,38 @@ def shared_name(view: MeshView, node: NodeKey) -> list[Problem]:
     return [Problem("name-shared", message, "give this one another name with `smeg-cli up --name NAME`")]
 
 
+def _past_is_kept(view: MeshView) -> list[Problem]:
+    """A note if the documents of ephemeral members pile up because of an older release."""
+    members = view.members.with_hidden if view.members is not None else view.table
+    credentials = view.authority.credentials.values() if view.authority is not None else ()
+    if not members.with_older_release or not any(each.grant.ephemeral for each in credentials):
+        return []
+    older = first_few(member.record.name for member in members.values() if keeps_the_past(member))
+    message = (
+        f"{view.name} keeps the documents of all its former ephemeral members, because of an older release on {older}"
+    )
+    return [Problem("past-is-kept", message, "upgrade smeg-node there, or remove dead members with `smeg-cli forget`")]
+
+
+def _older_versions(view: MeshView) -> list[Problem]:
+    """A note about living members that run an older version than this node."""
+    older = [key for key, member in view.table.table.items() if is_older(member.record) and key not in view.pruned]
+    if not older:
+        return []
+    run = "run" if len(older) > 1 else "runs"
+    message = f"{_names(view, older)} in {view.name} {run} an older version of smegmesh than {__version__}"
+    return [Problem("older-version", message, "upgrade smeg-node there; `smeg-cli members` shows the versions")]
+
+
 def _absent_members(view: MeshView) -> list[Problem]:
     """Notes about members that are not alive. If no other member is, `_alone` reports that."""
-    if view.members is None or len(view.pruned) >= len(view.table) - 1:
+    if view.members is None or len(view.shown_pruned) >= len(view.table) - 1:
         return []
     quarantined = [member.record.name for member in view.quarantined]
     found = []
-    if view.pruned:
+    if pruned := view.shown_pruned:
         hint = "start and connect the machines that should run, and evict those that are gone permanently"
-        found.append(Problem("not-alive", f"no answer from {_names(view, view.pruned)} in {view.name}", hint))
+        found.append(Problem("not-alive", f"no answer from {_names(view, pruned)} in {view.name}", hint))
     if view.down:
         message = f"smeg-node does not run on {_names(view, view.down)} in {view.name}"
         found.append(Problem("not-alive", message, "start it there with `smeg-cli up`"))

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_history import Path
-from smeg.commands.members import PathFields, PathKind
+from smeg.commands.members import Condition, PathFields, PathKind
 from smeg.commands.routes import AttemptRow
 from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.core import Message
@@ -57,8 +57,15 @@ class PathReport:
         if next_hop is None or next_hop in view.silent_tunnels:
             return Path("none", next_hop)
         if next_hop != member:
-            return Path("relay", next_hop)
+            return Path("none" if member in view.silent_through_relay else "relay", next_hop)
         return Path("tcp" if member in self._over_tcp else "direct", member)
+
+    def condition(self, member: NodeKey) -> Condition:
+        """The state of a member, but `unreachable` if it is alive and there is no path to it."""
+        state = self._view.state_of(member)
+        # A node that is no member itself has no paths at all, and a problem that says so.
+        is_cut_off = state == "alive" and self._hops is not None and self.path(member).kind == "none"
+        return "unreachable" if is_cut_off else state
 
     def reason(self, member: NodeKey, path: Path) -> str:
         """Why this path to a member is not direct. Empty if it is."""
@@ -70,8 +77,11 @@ class PathReport:
                 return "only small packets get through by UDP"
             case "tcp":
                 return "no packet gets through by UDP"
-            case "none" if path.next_hop is not None:
+            case "none" if path.next_hop is not None and path.next_hop in view.silent_tunnels:
                 return self._why_silent(path.next_hop)
+            case "none" if path.next_hop is not None:
+                name, relay = view.display_name(member), view.display_name(path.next_hop)
+                return f"WireGuard gets no answer from {name} through its relay {relay}"
             case "none" if member in view.pruned:
                 return pruned_reason(view, member)
             case "none":

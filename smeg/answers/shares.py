@@ -75,15 +75,20 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
                 "both_ways": share.both_ways,
                 "declined": key != own and not imports.passes(share.network),
             }
-        for prefix in networks_behind(key, annexes[key]):
-            if may_advertise(view.table[key].certified.grant, prefix):
-                yield {
-                    "network": str(prefix),
-                    **member,
-                    "range": "",
-                    "site": "",
-                    "translated": False,
-                    "used": (prefix, key) in used,
-                    "both_ways": key == own and prefix in policy.both_ways,
-                    "declined": key != own and not imports.passes(prefix),
-                }
+        for prefix in ipv6_shares(view, key):
+            yield {
+                "network": str(prefix),
+                **member,
+                "range": "",
+                "site": "",
+                "translated": False,
+                "used": (prefix, key) in used,
+                "both_ways": key == own and prefix in policy.both_ways,
+                "declined": key != own and not imports.passes(prefix),
+            }
+
+
+def ipv6_shares(view: MeshView, key: NodeKey) -> list[IPv6Network]:
+    """The IPv6 networks that a member shares, as far as its certificate allows them. The member has annexes."""
+    grant = view.table[key].certified.grant
+    return [prefix for prefix in networks_behind(key, view.member_annexes[key]) if may_advertise(grant, prefix)]

@@ -5,8 +5,10 @@ The OpenAPI description lists these notations, too.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from ipaddress import ip_address
 from types import GenericAlias, UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin
@@ -19,6 +21,7 @@ from smeg import notation
 from smeg.commands.checking import objection
 from smeg.commands.values import Notation, Value
 from smeg.config.values import granted_prefix, label, normalised_text, tag
+from smeg.dns_labels import LABEL_RULE
 from smeg.documents.pasted_tokens import bare_token
 from smeg.documents.profile import MAX_DESCRIPTION_BYTES, MAX_TEXT, MAX_TEXTS
 from smeg.errors import LocalError
@@ -31,6 +34,7 @@ from smeg.steps.ipv4 import NO_IPV4
 from smeg.steps.joining import MAX_TOKEN
 
 MAX_PREFIXES = 64
+_SERVICE = "^[A-Za-z0-9]+(-[A-Za-z0-9]+)*$"
 _BLANK = "[ \\t\\r\\n]*"
 
 
@@ -79,8 +83,23 @@ def _network(text: str) -> str:
         raise ValueError(error.problem.message) from None
 
 
+def _name(text: str, read: Callable[[str], str] = label) -> str:
+    """Reads a name with `read`, and adds the rule for names to its error."""
+    try:
+        return read(text)
+    except ValueError as error:
+        sent = notation.short_repr(text)
+        raise ValueError(str(error).replace(f"is {sent}", f"{sent} is not {LABEL_RULE}", 1)) from None
+
+
+def _service(text: str) -> str:
+    if not re.fullmatch(_SERVICE, text):
+        raise ValueError("should have only letters and digits, with single hyphens between them")
+    return text
+
+
 def _alias(text: str) -> str:
-    return label(text) if text.strip() else ""
+    return _name(text) if text.strip() else ""
 
 
 def _range(text: str) -> str:
@@ -99,7 +118,7 @@ WHOLE = FromText(notation.whole_number, "[0-9]{1,9}")
 SECONDS = FromText(notation.seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.DURATION_PATTERN}")
 DURATION = FromText(_whole_seconds, f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
 """Whole seconds."""
-Label = Annotated[str, FromText(label)]
+Label = Annotated[str, FromText(_name)]
 """A name in any script, as a DNS label."""
 Alias = Annotated[str, FromText(_alias)]
 """A label, or an empty string."""
@@ -116,9 +135,11 @@ _NOTATIONS: Mapping[Notation, Any] = {
     "label": Label,
     "alias": Alias,
     "description": Annotated[str, Field(max_length=MAX_DESCRIPTION_BYTES)],
-    "service": Annotated[str, Field(min_length=1, max_length=15, pattern="^[A-Za-z0-9]+(-[A-Za-z0-9]+)*$")],
+    "service": Annotated[
+        str, Field(min_length=1, max_length=15, json_schema_extra={"pattern": _SERVICE}), AfterValidator(_service)
+    ],
     "texts": Annotated[list[Annotated[str, Field(max_length=MAX_TEXT)]], Field(max_length=MAX_TEXTS)],
-    "tags": Annotated[list[Annotated[str, FromText(tag)]], Field(max_length=MAX_TAGS)],
+    "tags": Annotated[list[Annotated[str, FromText(partial(_name, read=tag))]], Field(max_length=MAX_TAGS)],
     "prefixes": Annotated[list[Annotated[str, AfterValidator(_prefix)]], Field(max_length=MAX_PREFIXES)],
     "network": Annotated[str, AfterValidator(_network)],
     "range": Annotated[str, AfterValidator(_range)],

@@ -94,9 +94,12 @@ def _describe(mistake: Any) -> str:
             return f"{inner[0] if inner else place} is missing"
         case "extra_forbidden":
             return f"{short_repr(inner[0])} is not known"
+        case "too_long" if inner:
+            return f"{inner[0]}: {len(mistake['input'])} are too many; at most {mistake['ctx']['max_length']} fit"
     if not inner or inner[0] in _SECRETS:
         return f"{inner[0] if inner else place}: {reason}"
     # pydantic begins with the kind of the value, as in "Input should be", and the parsers with a verb or the value.
     reason, sent = re.sub("^(Input|String|List) (?=should)", "", reason), short_repr(mistake["input"])
+    reason = reason.replace(f"is {sent}, which ", f"{sent} ")
     lacks_value = re.match("(should|is|has) ", reason) and sent not in reason
     return f"{inner[0]}: {sent} {reason}" if lacks_value else f"{inner[0]}: {reason}"

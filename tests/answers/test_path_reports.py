@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from prometheus_client.parser import text_string_to_metric_families
@@ -265,3 +266,26 @@ def test_a_node_that_has_just_started_blames_no_firewall_for_a_missing_handshake
     fed.feed(m.FirstContact(HOME.id))
     assert reason(9) == f"this node has just started, and waits for the first handshake with {one.label}"
     assert reason(10).endswith("WireGuard gets no answer: is its UDP port 51820 open?")
+
+
+@pytest.mark.parametrize("is_relayed", [False, True])
+def test_a_client_that_packets_do_not_reach_is_unreachable_and_gets_a_note(is_relayed: bool) -> None:
+    other_peer, client = OTHERS[:2]
+    fed, name = FedDashboard(*OTHERS[1:]), client.label
+
+    def seen() -> tuple[list[str], list[str]]:
+        rows, status = fed.dashboard.members("home", None, WALL, NOW)["members"], fed.dashboard.status(None, NOW)
+        assert status["healthy"]
+        unreachable = [row["name"] for row in rows if (row["state"], row["condition"]) == ("alive", "unreachable")]
+        return unreachable, [note["message"] for note in status["notes"] if note["code"] == "not-reached"]
+
+    silent = {client.key: m.Silence(NOW - 20, ())}
+    fed.change(dead=frozenset() if is_relayed else frozenset({other_peer.key}), silent=silent)
+    fed.feed(m.PeerStatsRead(HOME.id, {}))
+    if is_relayed:
+        assert (fed.paths()[name], seen()) == ("relay", ([], []))
+        fed.feed(m.TunnelsSeen(HOME.id, silent, silent_through_relay=frozenset(silent)))
+    assert seen() == ([name], [f"packets do not reach {name} in home, although it is alive"])
+    assert not fed.why(name)["reached"]
+    fed.change()
+    assert seen() == ([], [])

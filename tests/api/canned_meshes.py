@@ -124,7 +124,7 @@ def twenty() -> Meshes:
     own: Row = {"own": True, "alias": "gate", "description": "the office's own machine", "handshake_age": None}
     made.add("europe", "paris-1", **own, services=[{"name": "http", "port": 80, "protocol": "tcp", "text": []}])
     for name in ("porto-1", "turin-1", "oslo-1", "leeds-1", "malmo-1"):
-        made.add("europe", name, leader=name == "oslo-1")
+        made.add("europe", name, leader=name == "oslo-1", exit=name == "malmo-1")
     made.add("europe", "izmir-1", "daemon-down")
     made.add("europe", "cairo-1", "pruned")
     for name, relay in (("laptop-ada", "porto-1"), ("laptop-bo", "porto-1"), ("phone-ada", "turin-1")):

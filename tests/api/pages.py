@@ -15,12 +15,14 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def opened(browser: Browser, api: Service, animated: bool = False, refused: Collection[int] = ()) -> Iterator[Page]:
+def opened(
+    browser: Browser, api: Service, animated: bool = False, refused: Collection[int] = (), width: int = 1100
+) -> Iterator[Page]:
     """Opens the page with the token, and waits until it is live. Errors in the page and requests to other sites fail
     the test, except responses with the HTTP statuses in `refused`. Animations are off by default, because they keep
     a processor busy."""
     context = browser.new_context(
-        viewport={"width": 1100, "height": 700}, reduced_motion="no-preference" if animated else "reduce"
+        viewport={"width": width, "height": 700}, reduced_motion="no-preference" if animated else "reduce"
     )
     context.set_default_timeout(1000 * GENEROUS)
     page = context.new_page()
@@ -31,7 +33,7 @@ def opened(browser: Browser, api: Service, animated: bool = False, refused: Coll
         "request", lambda request: None if request.url.startswith((api.url, "data:")) else errors.append(request.url)
     )
     page.goto(f"{api.url}/#token={api.token}")
-    page.wait_for_selector("#live.good")
+    page.wait_for_selector("#live.good", state="attached")
     yield page
     context.close()
     assert [error for error in errors if not any(f"status of {status} " in error for status in refused)] == []
@@ -52,9 +54,13 @@ def wait_for_message(page: Page, words: str) -> None:
     page.locator("#toasts").get_by_text(words, exact=True).wait_for()
 
 
-def open_rules(page: Page) -> None:
+def open_menu(page: Page, item: str) -> None:
     page.get_by_role("button", name="More…").click()
-    page.get_by_role("button", name="Rules Who may").click()
+    page.locator("dialog").get_by_role("button", name=item).click()
+
+
+def open_rules(page: Page) -> None:
+    open_menu(page, "Rules Who may")
     rules_text(page).wait_for()
 
 

@@ -289,12 +289,12 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         page.keyboard.press("Escape")
         page.locator("#detail").get_by_role("button", name="remove").click()
         page.get_by_role("button", name="Remove", exact=True).click()
-        wait_for("the phone is removed", lambda: "statics" not in ada.ask("members", mesh="paris"), 10)
+        wait_for("the phone is removed", lambda: not ada.ask("members", mesh="paris")["statics"], 10)
 
         cy.does("export", "paris", "--static", "tablet", "--output", str(tmp_path / "tablet.conf"))
         page.locator("#detail").get_by_role("button", name="evict", exact=True).click()
         page.locator("dialog").get_by_role("button", name="Evict", exact=True).click()
-        wait_for("it is evicted", lambda: "statics" not in cy.ask("members", mesh="paris"), 10)
+        wait_for("it is evicted", lambda: not cy.ask("members", mesh="paris")["statics"], 10)
 
         row(page, "ada").click()
         page.get_by_role("button", name="Alias, description").click()

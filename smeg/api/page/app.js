@@ -4,6 +4,7 @@
 //   graph.js               the picture; layout.js positions the nodes, and painting.js and labels.js draw them
 //   table.js               the table of members, with its columns
 //   overview.js, detail.js the side panel, without and with a selected node
+//   paths.js               the path between two nodes
 //   frame.js, attention.js tabs, filters and the legend; problems and notes
 //
 // Buttons open dialogs (dialog.js), which call the API (client.js). They are in dialogs.js, invitations.js, members.js,
@@ -18,16 +19,16 @@ import { exits } from "./exits.js";
 import * as frame from "./frame.js";
 import { Graph } from "./graph.js";
 import * as invitations from "./invitations.js";
-import { lookUp, table as answerTable } from "./lookups.js";
+import { lookUp } from "./lookups.js";
 import * as members from "./members.js";
 import { showOverview } from "./overview.js";
+import { describePath } from "./paths.js";
 import * as profile from "./profile.js";
 import { rules } from "./rules.js";
 import { shares } from "./shares.js";
-import { STATES } from "./signs.js";
 import { NARROW, Table } from "./table.js";
-import { byId, count, errorText, h, sleep } from "./words.js";
-import { World, pathBetween } from "./world.js";
+import { byId, errorText, h, sleep } from "./words.js";
+import { World } from "./world.js";
 
 const REFRESH_INTERVAL = 5000; // milliseconds between two refreshes
 const RECONNECT_DELAY = 2000; // milliseconds until the event stream is opened again
@@ -100,7 +101,7 @@ async function followEvents() {
 
 function show() {
   frame.showTabs(world, view.mesh, selectMesh);
-  showAttention(world.status, showAbsent);
+  showAttention(world.status, { showStates, showRules });
   byId("invite").disabled = !world.meshes.length;
   frame.showChips(world, view.mesh, table.states, toggleState);
   graph.show(world, view.mesh);
@@ -123,10 +124,13 @@ function selectMesh(mesh) {
   show();
 }
 
-function showAbsent() {
-  table.states = new Set(Object.keys(STATES).filter((state) => state !== "alive"));
-  refilter();
+function showStates(states) {
+  table.states = new Set(states);
+  byId("search").value = table.filter = "";
+  selectMesh(null);
 }
+
+const showRules = (mesh) => toastOnError(rules(client, mesh));
 
 function toggleState(state) {
   if (!table.states.delete(state)) table.states.add(state);
@@ -142,15 +146,12 @@ function refilter() {
 function showMatches() {
   graph.matching = table.matching;
   graph.draw();
-  const all = table.lines.length;
-  byId("shown").textContent = table.matching
-    ? `${count(table.shown.length)} of ${count(all)} shown`
-    : `${count(all)} ${all === 1 ? "member" : "members"}`;
+  byId("shown").textContent = table.summary;
 }
 
 function showSidePanel() {
-  if (!world.nodes.has(view.chosen)) return showOverview(byId("detail"), world, view.mesh, { choose, remove: removeDevice });
-  showDetail(byId("detail"), world, view.chosen, { actions });
+  if (world.nodes.has(view.chosen)) showDetail(byId("detail"), world, view.chosen, { actions });
+  else showOverview(byId("detail"), world, view.mesh, { choose, remove: removeDevice });
 }
 
 function actions(node) {
@@ -164,19 +165,18 @@ function actions(node) {
       dialog("New key…", profile.rotateKey),
     ];
   const mesh = world.meshesOf(node)[0];
+  const tests = [button("Path from here", () => showPath(world.self?.id, node.id)), button("Ping", () => ping(node))];
+  if (node.marks.has("phone"))
+    return [...tests, button(node.first.isOwn ? "Remove…" : "Evict…", () => removeDevice(node.first), "danger")];
   return [
-    button("Path from here", () => showPath(world.self?.id, node.id)),
-    button("Ping", () => ping(node)),
+    ...tests,
     dialog("Rights…", members.rights),
     button("Make admin…", () => toastOnError(members.admins(client, world, mesh, changed, node.id))),
     dialog("Evict…", members.evict, "danger"),
   ];
 }
 
-function removeDevice(device, own) {
-  if (own) members.removeDevice(client, device, changed);
-  else members.evictDevice(client, device, changed);
-}
+const removeDevice = (row) => (row.isOwn ? members.removeDevice : members.evictDevice)(client, row, changed);
 
 // Shows the error of an action that has no dialog.
 const toastOnError = (work) => work.catch((error) => toast(errorText(error)));
@@ -202,45 +202,14 @@ function clearPath() {
   graph.draw();
 }
 
-// For a path from this node, the daemon knows each step. Other paths are worked out from the members and their peers.
 async function showPath(from, to) {
   if (!from || from === to) return;
-  let ids = pathBetween(world, from, to);
-  let steps = [];
-  let attempts = [];
-  let summary = "worked out from the members that this node knows";
-  if (from === world.self?.id) {
-    try {
-      const found = await client.get(`/why?destination=${encodeURIComponent(world.nodes.get(to).first.address)}`);
-      steps = found.steps;
-      summary = found.reached ? "from the interfaces of this node" : found.problem;
-      attempts = found.endpoints ?? [];
-      if (!found.reached) ids = null;
-    } catch (error) {
-      summary = error.message;
-    }
-  }
+  const { ids, parts } = await describePath(client, world, from, to).catch((error) => ({ parts: [errorText(error)] }));
   graph.highlightedPath = ids ?? [];
   graph.draw();
-  const names = (ids ?? [from, to]).map((id) => world.nodes.get(id).name);
-  const list = steps.length
-    ? h(
-        "ol",
-        {},
-        steps.map((step) => h("li", {}, h("b", {}, step.to), h("small", {}, step.rule))),
-      )
-    : null;
-  const panel = byId("path");
-  panel.replaceChildren(
-    ...[
-      h("b", {}, ids ? names.join(" → ") : `No path from ${names[0]} to ${names.at(-1)}`),
-      h("small", {}, summary),
-      list,
-      attempts.length && !ids ? answerTable(attempts, ["endpoint", "by", "result"]) : null,
-      h("button", { class: "icon", type: "button", "aria-label": "Close", onclick: clearPath }, "×"),
-    ].filter(Boolean),
-  );
-  panel.hidden = false;
+  const close = h("button", { class: "icon", type: "button", "aria-label": "Close", onclick: clearPath }, "×");
+  byId("path").replaceChildren(...parts, close);
+  byId("path").hidden = false;
 }
 
 async function ping(node) {
@@ -286,7 +255,7 @@ function showMenu() {
   const meshItems = [
     ["Add a phone", "Or another device that has WireGuard but not smeg-node.", addPhone],
     ["Admins", "Who can invite and evict.", () => toastOnError(members.admins(client, world, one, changed))],
-    ["Rules", "Who may reach whom.", () => toastOnError(rules(client, one))],
+    ["Rules", "Who may reach whom.", () => showRules(one)],
     ["Exits", "Reach the internet through another member.", () => toastOnError(exits(client, changed))],
     ["Shared networks", "Reach an office through another member.", () => toastOnError(shares(client, changed))],
     ["Tokens", "Machines can still join with them.", () => toastOnError(invitations.tokens(client, one, changed))],

@@ -1,7 +1,7 @@
 // The details of one node: its names and keys, the path to it, its traffic and its events. Also the list of all events.
 
 import { readable } from "./names.js";
-import { STATES, glyph, kindOf } from "./signs.js";
+import { glyph, kindOf, meaningOf } from "./signs.js";
 import { age, bytes, clock, h, path } from "./words.js";
 
 const HISTORY = 12; // the most events of one node that are shown
@@ -14,7 +14,7 @@ export function showDetail(container, world, id, { actions }) {
   container.dataset.node = id;
   const elapsed = (Date.now() - world.fetched) / 1000;
   const marks = [...node.marks].map((mark) =>
-    h("span", { class: `mark ${mark}` }, { self: "this node", behind: "routes elsewhere" }[mark] ?? mark),
+    h("span", { class: `mark ${mark}` }, mark === "self" ? "this node" : mark),
   );
   const parts = [
     h(
@@ -25,7 +25,7 @@ export function showDetail(container, world, id, { actions }) {
         "div",
         {},
         h("h2", {}, node.name),
-        h("p", {}, h("span", { class: `state ${node.state}` }, node.state), " ", STATES[node.state]),
+        h("p", {}, h("span", { class: `state ${node.state}` }, node.state), " ", meaningOf(node)),
       ),
     ),
     unreachedReason(node),
@@ -41,30 +41,39 @@ export function showDetail(container, world, id, { actions }) {
   if (focused >= 0) container.querySelectorAll("button")[focused]?.focus();
 }
 
+const isUnreached = (row) => row.path === "none" || row.condition === "unreachable";
+
 // Why this node does not reach the selected one.
 function unreachedReason(node) {
-  const row = [...node.rows.values()].find((one) => one.path === "none");
+  const row = [...node.rows.values()].find(isUnreached);
   return row ? h("p", { class: "trouble" }, h("b", {}, "Not reached: "), row.reason) : null;
 }
 
+// Only the peer of a phone sees its handshakes and its traffic.
+const hasTunnel = (row) => (row.role === "phone" ? row.isOwn : !row.self);
+
 function inMesh(world, node, mesh, row, elapsed) {
-  const handshake =
-    row.handshake_age === null ? (row.self ? null : "none yet") : `${age(row.handshake_age + elapsed)} ago`;
+  const isPhone = row.role === "phone";
+  const handshake = row.handshake_age === null ? "none yet" : `${age(row.handshake_age + elapsed)} ago`;
   const fields = [
     ["Address", row.address, true],
+    ["IPv4 address", row.ipv4, true],
+    ["Shares", row.shares.join("\n"), true],
     ["Also called", row.alias],
     ["Path", path(row)],
-    ["Because", row.path === "none" ? null : row.reason],
+    ["Because", isUnreached(row) ? null : row.reason],
     ["Tried", row.tried?.join("\n"), true],
+    ["Dead for", row.dead_since && age(Date.now() / 1000 - row.dead_since)],
     ["Role", row.role],
-    ["Tags", readable(row.tags?.join(", ") ?? "")],
-    ["Relay", row.via.map((one) => one.name).join(", ")],
+    ["Version", row.version],
+    ["Tags", readable(row.tags.join(", "))],
+    ["Relay", isPhone ? null : row.via.map((one) => one.name).join(", ")],
     ["Next relay", row.warm?.name],
     ["Endpoints", row.endpoints.join("\n"), true],
-    ["Last handshake", handshake],
-    ["Received, sent", row.self ? null : `${bytes(row.received)}, ${bytes(row.sent)}`],
+    ["Last handshake", hasTunnel(row) && handshake],
+    ["Received, sent", hasTunnel(row) && `${bytes(row.received)}, ${bytes(row.sent)}`],
     ["Services", row.services.map((one) => `${one.name} ${one.protocol}/${one.port}`).join("\n")],
-    ["Node id", row.node, true],
+    ["Node id", isPhone ? null : row.node, true],
     ["WireGuard key", row.wireguard, true],
   ];
   const lines = fields
@@ -98,7 +107,7 @@ function copyButton(text) {
 
 // A chart of the traffic since the page was opened: received above the line, sent below.
 function traffic(world, node) {
-  if (node.marks.has("self")) return null;
+  if (!hasTunnel(node.first)) return null;
   const received = world.rates(node.id, "received");
   const sent = world.rates(node.id, "sent");
   const canvas = h("canvas", {

@@ -2,9 +2,6 @@
 
 import { byId, commands, h } from "./words.js";
 
-// The pattern of names, which may be in any script.
-export const LABEL = "[\\p{L}\\p{N}]([\\p{L}\\p{M}\\p{N}\\-]*[\\p{L}\\p{M}\\p{N}])?";
-
 export const dialogElement = () => byId("dialog");
 
 export function close() {
@@ -38,6 +35,7 @@ export function open(title, fields, button, done, dangerous = false, { beside = 
     const values = Object.fromEntries(new FormData(form, pressed));
     pressed.disabled = true;
     errorBox.hidden = true;
+    for (const input of form.elements) input.ariaInvalid = null;
     try {
       await done(values, form);
     } catch (error) {
@@ -48,15 +46,34 @@ export function open(title, fields, button, done, dangerous = false, { beside = 
       if (document.activeElement === document.body) pressed.focus();
     }
   });
+  // The browser itself refuses some values, and then an earlier error would mislead.
+  form.addEventListener("invalid", () => (errorBox.hidden = true), true);
   dialogElement().replaceChildren(form);
   if (!dialogElement().open) dialogElement().showModal();
   form.querySelector("input, textarea:not([readonly]), select")?.focus();
 }
 
-function showError({ message, hint }) {
+function showError({ code, message, hint }) {
   const errorBox = dialogElement().querySelector("[role=alert]");
-  errorBox.replaceChildren(...commands(message), hint ? h("small", {}, commands(hint)) : "");
+  // The API begins with its name for the field, and its hint is for programmers.
+  const isBadValue = code === "bad-request";
+  const text = isBadValue ? withLabels(message) : message;
+  errorBox.replaceChildren(...commands(text), hint && !isBadValue ? h("small", {}, commands(hint)) : "");
   errorBox.hidden = false;
+  errorBox.scrollIntoView({ block: "nearest" });
+}
+
+// Replaces the API's names of fields with the labels in the form, and marks these fields. A form without such a field,
+// such as "Look up", shows only what is wrong.
+function withLabels(message) {
+  const { elements } = dialogElement().querySelector("form");
+  return message.replace(/(^|; )([a-z_]+): /g, (all, before, name) => {
+    const input = elements.namedItem(name);
+    const label = input?.closest(".field")?.firstChild.textContent;
+    if (!label) return before && all;
+    input.ariaInvalid = "true";
+    return `${before}${label}: `;
+  });
 }
 
 // A button that sends a request instead of the form. Then it closes the dialog and calls `done`, or shows the error.
@@ -74,7 +91,7 @@ export function requestButton(label, request, done, kind = null) {
 }
 
 export const field = (label, input, note) =>
-  h("label", { class: "field" }, h("span", {}, label), input, note ? h("small", {}, note) : null);
+  h("label", { class: "field" }, h("span", {}, label), input, note ? h("small", {}, commands(note)) : null);
 export const choice = (name, options, first) =>
   h(
     "select",

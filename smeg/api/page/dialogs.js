@@ -1,6 +1,6 @@
 // The dialogs about whole meshes, and those about this page.
 
-import { meshField, close, field, LABEL, open, dialogElement } from "./dialog.js";
+import { meshField, close, field, open, dialogElement } from "./dialog.js";
 import { warnOfLosses } from "./members.js";
 import { h } from "./words.js";
 
@@ -13,7 +13,7 @@ export function makeMesh(client, changed) {
       h("p", {}, "This node becomes its first member and gets its admin key."),
       field(
         "Name",
-        h("input", { name: "name", required: true, maxlength: 63, pattern: LABEL }),
+        h("input", { name: "name", required: true, maxlength: 63 }),
         "Letters, digits and hyphens.",
       ),
     ],

@@ -5,7 +5,7 @@ import { KINDS, STATES, glyph, kindOf } from "./signs.js";
 import { byId, count, h } from "./words.js";
 
 export function showTabs(world, mesh, choose) {
-  const all = world.meshes.length > 1 ? [{ id: null, name: "All", members: world.nodes.size }] : [];
+  const all = world.meshes.length > 1 ? [{ id: null, name: "All", members: world.members.length }] : [];
   const tabs = [...all, ...world.meshes].map((one) => {
     const chosen = one.id === mesh || (!mesh && world.meshes.length === 1);
     const attributes = { role: "tab", type: "button", "aria-selected": String(chosen), onclick: () => choose(one.id) };
@@ -24,7 +24,7 @@ export function showChips(world, mesh, pressed, toggle) {
   const found = new Map(Object.keys(STATES).map((state) => [state, 0]));
   for (const node of world.nodes.values()) {
     for (const [id, row] of node.rows) {
-      if (!mesh || id === mesh) found.set(row.state, found.get(row.state) + 1);
+      if (!mesh || id === mesh) found.set(row.condition, found.get(row.condition) + 1);
     }
   }
   const chip = ([state, number]) => {
@@ -32,7 +32,7 @@ export function showChips(world, mesh, pressed, toggle) {
     const attributes = {
       type: "button",
       class: "chip",
-      title: STATES[state],
+      title: STATES[state] + (state === "unknown" ? "; or a phone behind another peer" : ""),
       "aria-pressed": on,
       onclick: () => toggle(state),
     };
@@ -66,9 +66,11 @@ export function showTip(node, at) {
   tip.hidden = !node;
   if (!node) return;
   const name = h("b", {}, node.name);
-  tip.replaceChildren(name, ` ${node.state}`, h("div", { class: "mono" }, node.first.address));
-  tip.style.left = `${Math.min(at.x + 14, byId("graph").clientWidth - 300)}px`;
-  tip.style.top = `${at.y + 14}px`;
+  const { address, ipv4, shares } = node.first;
+  const lines = [address, ipv4, ...shares.map((network) => `shares ${network}`)].filter(Boolean);
+  tip.replaceChildren(name, ` ${node.state}`, ...lines.map((line) => h("div", { class: "mono" }, line)));
+  tip.style.left = `${Math.max(0, Math.min(at.x + 14, byId("graph").clientWidth - tip.offsetWidth))}px`;
+  tip.style.top = `${Math.min(at.y + 14, byId("picture").clientHeight - tip.offsetHeight)}px`;
 }
 
 // Explains the signs that are in the picture.

@@ -14,6 +14,7 @@ export class Graph {
     this.onhover = onhover;
     this.camera = { x: 0, y: 0, scale: 1 };
     this.movedByUser = false; // whether the user has moved or zoomed the picture
+    this.height = 0; // in pixels, when the picture was last visible
     this.nodes = [];
     this.hubs = []; // the circles of the meshes
     this.positions = new Map();
@@ -42,22 +43,21 @@ export class Graph {
         .map((node) => {
           const row = node.rows.get(mesh.id);
           const bridge = [...node.rows.keys()].filter((id) => shown.has(id)).length > 1;
-          return { id: node.id, client: row.role === "client", relay: row.via[0]?.node, bridge };
+          return { id: node.id, client: row.role !== "peer", relay: row.via[0]?.node, bridge };
         }),
     }));
     const distantMeshes = world.distantMeshes.filter(
       (distant) => shown.has(distant.from) || !world.meshes.some((m) => m.id === distant.from),
     );
     const otherTab = only !== this.only;
-    const before = this.signature;
     this.only = only;
-    this.signature = `${drawn.map((mesh) => mesh.id + mesh.members.length)} ${distantMeshes.length}`;
     const { positions, hubs } = layout(drawn, meshes.length ? distantMeshes : []);
     Object.assign(this, { nodes, positions, hubs, world, shown });
     this.kinds = new Map(nodes.map((node) => [node.id, kindOf(node)]));
     this.dense = nodes.length > 150;
     this.radius = this.dense ? 6 : 8.5;
-    if (otherTab || (this.signature !== before && !this.movedByUser)) this.fit();
+    // A circle also grows without a new member, for example when a client takes another relay.
+    if (otherTab || !this.movedByUser) this.fit();
     this.draw();
   }
 
@@ -72,7 +72,7 @@ export class Graph {
     const [left, top] = [0, 1].map((side) => Math.min(...edges.map((edge) => edge[side])));
     const [right, bottom] = [2, 3].map((side) => Math.max(...edges.map((edge) => edge[side])));
     const width = this.canvas.clientWidth - 48;
-    const height = this.canvas.clientHeight - 20;
+    const height = this.canvas.clientHeight - 28;
     const scale = Math.min(1.5, width / (right - left), height / (bottom - top));
     this.camera = { x: (left + right) / 2, y: (top + bottom) / 2, scale: Math.max(scale, 0.02) };
     this.movedByUser = false;
@@ -135,6 +135,10 @@ export class Graph {
 
   #resize() {
     const ratio = devicePixelRatio || 1;
+    const { clientHeight } = this.canvas;
+    // When a banner takes some of the room, the part that the user has chosen stays in sight.
+    if (clientHeight && this.height) this.camera.scale *= clientHeight / this.height;
+    this.height = clientHeight || this.height;
     this.canvas.width = Math.round(this.canvas.clientWidth * ratio);
     this.canvas.height = Math.round(this.canvas.clientHeight * ratio);
     if (!this.movedByUser) this.fit();
@@ -160,7 +164,7 @@ export class Graph {
 
   radiusOf(node) {
     const grown = node.marks.has("self") || node.marks.has("leader") || node.marks.has("bridge") ? 1.35 : 1;
-    const sized = this.radius * grown * (node.first.role === "client" ? 0.74 : 1);
+    const sized = this.radius * grown * (node.first.role === "peer" ? 1 : 0.74);
     if (!this.dense) return sized;
     // When zoomed out, every node is still a visible dot, and those that are not alive are larger.
     const min = (node.state === "alive" ? 1.5 : 3.1) * this.pixel;

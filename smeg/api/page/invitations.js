@@ -1,6 +1,6 @@
 // Invites machines by a short code or a token, adds phones, and lists tokens.
 
-import { choice, meshField, field, LABEL, open, requestButton, secret } from "./dialog.js";
+import { choice, meshField, field, open, requestButton, secret } from "./dialog.js";
 import { table } from "./lookups.js";
 import { commands, h, splitWords } from "./words.js";
 
@@ -86,7 +86,7 @@ export function addDevice(client, meshes, first, changed) {
     meshes.length > 1 ? meshField(meshes, first) : null,
     field(
       "Device name",
-      h("input", { name: "name", required: true, maxlength: 63, pattern: LABEL, placeholder: "phone" }),
+      h("input", { name: "name", required: true, maxlength: 63, placeholder: "phone" }),
     ),
     field(
       "Valid for",

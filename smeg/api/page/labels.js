@@ -21,7 +21,7 @@ export function drawLabels(graph) {
     (node.marks.has("self") ? 5 : 0) +
     (node.marks.has("leader") ? 4 : 0) +
     (node.marks.has("bridge") ? 3 : 0) +
-    (node.marks.has("exit") ? 2 : 0) +
+    (node.marks.has("exit") || node.marks.has("sharing") ? 2 : 0) +
     (node.state === "alive" ? 0 : 1);
   const shown = graph.nodes
     .map((node) => ({ node, weight: priority(node) }))
@@ -40,6 +40,19 @@ export function drawLabels(graph) {
     context.font = `${weight >= 4 ? 600 : 400} 12px ${font}`;
     writeBeside(graph, occupied, node.name, at, distance, colour, weight >= 5);
   }
+  context.font = `11px ${font}`;
+  for (const { node } of shown) writeAddresses(graph, occupied, node);
+}
+
+// Writes the networks that a node shares and its IPv4 address beside it, if the names have left room.
+function writeAddresses(graph, occupied, node) {
+  const { shares, ipv4 } = node.first;
+  const point = graph.positions.get(node.id);
+  if (!point || (graph.matching && !graph.matching.has(node.id))) return;
+  const networks = shares.length > 1 ? `${shares[0]} +${shares.length - 1}` : shares[0];
+  const distance = graph.radiusOf(node) * graph.camera.scale + 6;
+  for (const text of [networks, ipv4].filter(Boolean))
+    writeBeside(graph, occupied, text, graph.screen(point), distance, graph.colour("dim"), false);
 }
 
 // Writes a name below, above, right or left of a node, wherever there is room.
@@ -65,7 +78,8 @@ function box(graph, node) {
   if (!point) return null;
   const at = graph.screen(point);
   const half = graph.radiusOf(node) * graph.camera.scale;
-  return [at.x - half, at.y - half * (node.marks.has("leader") ? 3 : 1), at.x + half, at.y + half];
+  const star = node.marks.has("leader") ? 1.4 * half : 0;
+  return [at.x - half - star, at.y - half - star, at.x + half, at.y + half];
 }
 
 function isVisible(graph, node) {

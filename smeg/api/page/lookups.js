@@ -17,7 +17,8 @@ const QUESTIONS = {
     "Do the rules allow a connection?",
     (mesh, input) => {
       const [source, destination, port = ""] = input.split(/[\s,]+/).map(encode);
-      return `/allowed?source=${source}&destination=${destination ?? ""}&port=${port}`;
+      if (!destination) throw new Error("Name two members: the one that connects, and the one that it connects to.");
+      return `/allowed?source=${source}&destination=${destination}&port=${port}`;
     },
     "From, to and port, such as: laptop web-1 443",
   ],
@@ -47,7 +48,7 @@ export function lookUp(client, meshes, first) {
     const [, , label] = QUESTIONS[pick.value];
     inputField.hidden = !label;
     inputField.firstChild.textContent = label ?? "";
-    inputField.querySelector("textarea").rows = pick.value === "check" ? 8 : 1;
+    Object.assign(inputField.querySelector("textarea"), { rows: pick.value === "check" ? 8 : 1, required: !!label });
     result.replaceChildren();
   };
   pick.addEventListener("change", adapt);
@@ -102,8 +103,8 @@ export function table(rows, columns = null, action = null) {
         h(
           "tr",
           {},
-          names.map((name) => h("td", {}, cell(name, row[name]))),
-          action ? h("td", {}, action(row)) : null,
+          names.map((name) => h("td", { "data-heading": heading(name) }, cell(name, row[name]) || null)),
+          action ? h("td", { class: "action" }, action(row)) : null,
         ),
       ),
     ),

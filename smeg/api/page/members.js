@@ -23,7 +23,7 @@ export function removeDevice(client, device, changed) {
 export function evictDevice(client, device, changed) {
   open(
     `Evict ${device.name}?`,
-    [h("p", {}, `It loses its connection through ${device.via} within seconds. Its key can never be used again.`)],
+    [h("p", {}, `It loses its connection through ${device.via[0].name} within seconds. Its key can never be used again.`)],
     "Evict",
     async () => {
       await client.request("POST", `/meshes/${device.mesh}/evictions`, { node: device.address });
@@ -102,7 +102,7 @@ async function followEviction(client, mesh, name, tunnels, changed) {
 export async function admins(client, world, mesh, changed, chosen = null) {
   const { admins: rows, root } = await client.get(`/meshes/${mesh.id}/admins`);
   const known = new Set(rows.map((row) => row.node));
-  const others = [...world.nodes.values()].filter((node) => node.rows.has(mesh.id) && !known.has(node.id));
+  const others = world.members.filter((node) => node.rows.has(mesh.id) && !known.has(node.id));
   const remove = (row) =>
     h(
       "button",

@@ -1,7 +1,7 @@
 // An overview of the meshes, shown while no node is chosen: the states of members, the leader, services and devices.
 
 import { STATES } from "./signs.js";
-import { age, collator, count, h } from "./words.js";
+import { age, collator, count, h, plural } from "./words.js";
 
 const SERVICES = 12;
 
@@ -12,7 +12,7 @@ export function showOverview(container, world, only, { choose, remove }) {
   container.replaceChildren(
     ...meshes.map((mesh) => card(world, mesh, choose)),
     ...services(world, new Set(meshes.map((mesh) => mesh.id)), choose),
-    ...devices(world, new Set(meshes.map((mesh) => mesh.id)), remove),
+    ...devices(world, new Set(meshes.map((mesh) => mesh.id)), choose, remove),
     h(
       "p",
       { class: "hint" },
@@ -24,8 +24,8 @@ export function showOverview(container, world, only, { choose, remove }) {
 }
 
 function card(world, mesh, choose) {
-  const rows = [...world.nodes.values()].map((node) => node.rows.get(mesh.id)).filter(Boolean);
-  const tally = Object.keys(STATES).map((state) => [state, rows.filter((row) => row.state === state).length]);
+  const rows = world.members.map((node) => node.rows.get(mesh.id)).filter(Boolean);
+  const tally = Object.keys(STATES).map((state) => [state, rows.filter((row) => row.condition === state).length]);
   const clients = rows.filter((row) => row.role === "client").length;
   const leader = world.nodes.get(mesh.leader);
   const fields = [
@@ -90,25 +90,22 @@ function services(world, meshes, choose) {
 }
 
 // The devices without smeg-node. Those behind this node can be removed here. Others have to be evicted by an admin.
-function devices(world, meshes, remove) {
-  const found = world.devices.filter((device) => meshes.has(device.mesh));
+function devices(world, meshes, choose, remove) {
+  const found = [...world.nodes.values()].filter((node) => node.marks.has("phone") && meshes.has(node.first.mesh));
   if (!found.length) return [];
-  const rows = found.map((device) => {
-    const own = device.via === world.self?.name;
-    const seen =
-      device.handshake_age === null ? ", never connected" : `, last handshake ${age(device.handshake_age)} ago`;
+  const rows = found.map((node) => {
+    const { isOwn, via, handshake_age: handshake } = node.first;
+    const seen = handshake === null ? ", never connected" : `, last handshake ${age(handshake)} ago`;
     return h(
       "li",
       {},
-      h("b", {}, device.name),
-      ` behind ${device.via}${own ? seen : ""} `,
-      h("button", { class: "plain", type: "button", onclick: () => remove(device, own) }, own ? "remove" : "evict"),
+      link(node, choose),
+      ` behind ${via[0].name}${isOwn ? seen : ""} `,
+      h("button", { class: "plain", type: "button", onclick: () => remove(node.first) }, isOwn ? "remove" : "evict"),
     );
   });
   return [h("h3", {}, "Devices without smeg-node"), h("ul", { class: "services" }, rows)];
 }
-
-const plural = (number, what) => `${count(number)} ${what}${number === 1 ? "" : "s"}`;
 
 const link = (node, choose) =>
   h("button", { class: "plain", type: "button", onclick: () => choose(node.id) }, node.name);

@@ -155,16 +155,16 @@ function drawRing(graph, point, radius, colour, width) {
   context.stroke();
 }
 
-// Draws the leader's star above its node.
+// Draws the leader's star beside its node. A client may be right above it.
 function drawStar(graph, point, radius) {
   const { context } = graph;
   const size = Math.max(radius * 0.85, 6.5 * graph.pixel);
-  const y = point.y - radius - size * 1.25;
+  const [x, y] = [point.x - radius - size * 0.7, point.y - radius - size * 0.3];
   context.beginPath();
   for (let corner = 0; corner < 10; corner++) {
     const angle = -Math.PI / 2 + (corner * Math.PI) / 5;
     const length = corner % 2 ? size * 0.45 : size;
-    context.lineTo(point.x + length * Math.cos(angle), y + length * Math.sin(angle));
+    context.lineTo(x + length * Math.cos(angle), y + length * Math.sin(angle));
   }
   context.closePath();
   context.fillStyle = graph.colour("leader");

@@ -1,8 +1,11 @@
 // The dialogs that change this node: its alias and description, its services, and its WireGuard key.
 
-import { choice, close, field, LABEL, meshField, open, requestButton } from "./dialog.js";
+import { choice, close, field, meshField, open, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
 import { h } from "./words.js";
+
+// The name of a service becomes a part of a path, where "/" or "#" would mean something else.
+const SERVICE = { pattern: "[A-Za-z0-9\\-]+", title: "Letters, digits and hyphens" };
 
 export function editAlias(client, world, node, changed) {
   const meshes = world.meshesOf(node);
@@ -10,7 +13,7 @@ export function editAlias(client, world, node, changed) {
     meshes.length > 1 ? meshField(meshes) : null,
     field(
       "Alias",
-      h("input", { name: "alias", value: node.first.alias, maxlength: 63, pattern: LABEL, placeholder: node.name }),
+      h("input", { name: "alias", value: node.first.alias, maxlength: 63, placeholder: node.name }),
       "A second name. Leave it empty to remove it.",
     ),
     field("Description", h("input", { name: "description", value: node.first.description, maxlength: 256 })),
@@ -38,7 +41,7 @@ export function editServices(client, world, node, changed) {
       table(node.rows.get(mesh.id).services, ["name", "protocol", "port", "text"], withdraw(mesh.id)),
     ),
     meshes.length > 1 ? meshField(meshes) : null,
-    field("Name", h("input", { name: "name", required: true, maxlength: 15, placeholder: "http" })),
+    field("Name", h("input", { name: "name", required: true, maxlength: 15, placeholder: "http", ...SERVICE })),
     field("Port", h("input", { name: "port", type: "number", min: 1, max: 65535, required: true })),
     field(
       "Protocol",

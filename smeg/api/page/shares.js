@@ -1,6 +1,6 @@
 // Lists the networks that members share, and shares those of this host.
 
-import { close, field, LABEL, open, requestButton } from "./dialog.js";
+import { close, field, open, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
 import { h } from "./words.js";
 
@@ -12,11 +12,16 @@ export async function shares(client, changed) {
       () => client.request(method, path),
       () => changed(message),
     );
-  const ipv4Button = ({ name, id, ipv4_for_all: all }) => {
-    const path = `/meshes/${id}/ipv4`;
-    const on = () => button(`Give all members of ${name} IPv4 addresses`, "PUT", path, "All members get IPv4 addresses");
-    const off = () => button(`Take back the IPv4 addresses of ${name}`, "DELETE", path, "The IPv4 addresses were taken back");
-    return h("p", {}, all ? off() : on());
+  const ipv4Button = (mesh) => {
+    const { name, id, ipv4_for_all: all } = mesh;
+    const onclick = () => takeIpv4Back(client, mesh, changed);
+    return h(
+      "p",
+      {},
+      all
+        ? h("button", { type: "button", onclick }, `Take back the IPv4 addresses of ${name}…`)
+        : button(`Give all members of ${name} IPv4 addresses`, "PUT", `/meshes/${id}/ipv4`, "All members get IPv4 addresses"),
+    );
   };
   const stopButton = ({ network, state }) =>
     state === "self"
@@ -38,23 +43,40 @@ export async function shares(client, changed) {
       field("Share a network of this host", h("input", networkInput)),
       field(
         "Other addresses",
-        h("input", { name: "range", placeholder: "10.201.0.0/24", autocomplete: "off" }),
+        h("input", { name: "as", placeholder: "10.201.0.0/24", autocomplete: "off" }),
         "A second range for the same machines. You need it only if another site uses the same network.",
       ),
       field(
         "Site",
-        h("input", { name: "site", pattern: LABEL, autocomplete: "off" }),
+        h("input", { name: "site", autocomplete: "off" }),
         "A name for the location. Machines that share the same network at the same site take over from each other.",
       ),
       h("label", { class: "check" }, bothWays, "Let machines there begin connections to members"),
     ],
     "Share",
-    async ({ network, range, site }) => {
+    async ({ network, as: range, site }) => {
       const body = { network, as: range || null, site: site || null, both_ways: bothWays.checked };
       const { problems, router_routes: routes } = await client.request("PUT", "/shares", body);
       const needed = routes.map(({ to, via }) => `. Its router needs the route ${to} via ${via || "this host"}`);
       close();
       changed(problems.length ? `Saved, but ${problems[0].message}` : `The members can reach ${network}${needed.join("")}`);
     },
+  );
+}
+
+function takeIpv4Back(client, { name, id, ipv4_network: network }, changed) {
+  open(
+    `Take back the IPv4 addresses of ${name}?`,
+    [
+      h("p", {}, `All members lose their addresses in ${network}, and connections that use them break.`),
+      h("p", { class: "hint" }, "They keep them as long as a member shares an IPv4 network or asks for IPv4."),
+    ],
+    "Take them back",
+    async () => {
+      await client.request("DELETE", `/meshes/${id}/ipv4`);
+      close();
+      changed("The IPv4 addresses were taken back");
+    },
+    true,
   );
 }

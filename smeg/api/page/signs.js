@@ -2,18 +2,28 @@
 
 export const STATES = {
   alive: "works as expected",
+  unreachable: "smeg-node runs there, but packets from this node do not arrive",
   "daemon-down": "smeg-node is not running there, but its host is up",
   pruned: "does not answer, so it gets no traffic",
   quarantined: "gets no traffic until an admin decides",
   unknown: "this node has heard from no member since its start",
+  "never-connected": "has not connected yet",
 };
 
-export const KINDS = ["peer", "client", "bridge", "exit"];
+// A phone has the state of its peer, unless that is alive.
+const PHONE_STATES = {
+  alive: "has connected",
+  unknown: "only its peer knows whether it has connected",
+  "never-connected": STATES["never-connected"],
+};
+
+export const meaningOf = (node) =>
+  node.marks.has("phone") ? (PHONE_STATES[node.state] ?? "this is the state of its peer") : STATES[node.state];
+
+export const KINDS = ["peer", "client", "phone", "bridge", "exit", "sharing"];
 
 export function kindOf(node) {
-  if (node.marks.has("bridge")) return "bridge";
-  if (node.marks.has("exit") || node.marks.has("behind")) return "exit";
-  return node.first.role;
+  return ["bridge", "exit", "sharing"].find((mark) => node.marks.has(mark)) ?? node.first.role;
 }
 
 // Adds the outline of a node of this kind to a path.
@@ -25,11 +35,23 @@ export function outline(path, kind, x, y, radius) {
       return polygon(path, x, y, radius * 1.4, 3, -Math.PI / 2);
     case "client":
       return polygon(path, x, y, radius * 1.1, 4, 0);
+    case "sharing":
+      return polygon(path, x, y, radius * 1.3, 4, Math.PI / 4);
+    case "phone":
+      return rectangle(path, x, y, radius * 0.68, radius * 1.1);
     default:
       path.moveTo(x + radius, y);
       path.arc(x, y, radius, 0, 2 * Math.PI);
       path.closePath();
   }
+}
+
+function rectangle(path, x, y, halfWidth, halfHeight) {
+  path.moveTo(x - halfWidth, y - halfHeight);
+  path.lineTo(x + halfWidth, y - halfHeight);
+  path.lineTo(x + halfWidth, y + halfHeight);
+  path.lineTo(x - halfWidth, y + halfHeight);
+  path.closePath();
 }
 
 function polygon(path, x, y, radius, corners, first) {
@@ -42,7 +64,8 @@ function polygon(path, x, y, radius, corners, first) {
   path.closePath();
 }
 
-// Adds the mark of a state: a horizontal bar for daemon-down, a cross for pruned, a vertical bar for quarantined.
+// Adds the mark of a state: a horizontal bar for daemon-down, a cross for pruned, a vertical bar for quarantined, a
+// stroke through the whole sign for unreachable, and a dot for never-connected.
 export function inner(path, state, x, y, radius) {
   const r = radius * 0.5;
   if (state === "pruned") {
@@ -56,6 +79,12 @@ export function inner(path, state, x, y, radius) {
   } else if (state === "daemon-down") {
     path.moveTo(x - r, y);
     path.lineTo(x + r, y);
+  } else if (state === "unreachable") {
+    path.moveTo(x - 2.4 * r, y + 2.4 * r);
+    path.lineTo(x + 2.4 * r, y - 2.4 * r);
+  } else if (state === "never-connected") {
+    path.moveTo(x, y - r / 3);
+    path.lineTo(x, y + r / 3);
   }
 }
 

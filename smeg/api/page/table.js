@@ -2,7 +2,8 @@
 
 import { comparable, readable } from "./names.js";
 import { glyph, kindOf } from "./signs.js";
-import { age, bytes, collator, h, path } from "./words.js";
+import { age, bytes, collator, count, h, path, plural } from "./words.js";
+import { marksOf } from "./world.js";
 
 const HEIGHTS = { wide: 30, narrow: 50 }; // pixels of a row; on a narrow screen it has two lines
 export const NARROW = matchMedia("(max-width: 900px)");
@@ -16,13 +17,15 @@ export const COLUMNS = [
   {
     name: "state",
     title: "State",
-    ...text("state"),
-    cell: (line) => [glyph(kindOf(line.node), line.row.state), h("span", {}, line.row.state)],
+    ...text("condition"),
+    cell: (line) => [glyph(kindOf(line.node), line.row.condition), h("span", {}, line.row.condition)],
   },
   { name: "name", title: "Name", ...text("name"), cell: nameCell },
+  { name: "ipv4", title: "IPv4", ...text("ipv4"), mono: true },
+  { name: "shares", title: "Shares", value: (line) => line.row.shares.join(", "), compare: collator.compare, mono: true },
+  { name: "path", title: "Path", value: (line) => path(line.row), compare: collator.compare },
   { name: "address", title: "Address", ...text("address"), mono: true },
   { name: "mesh", title: "Mesh", value: (line) => line.mesh.name, compare: collator.compare },
-  { name: "path", title: "Path", value: (line) => path(line.row), compare: collator.compare },
   { name: "role", title: "Role", ...text("role") },
   {
     name: "endpoint",
@@ -44,9 +47,8 @@ export const COLUMNS = [
 ];
 
 function nameCell(line) {
-  const marks = ["self", "leader", "bridge", "exit"].filter((mark) =>
-    mark === "leader" ? line.row.leader : line.node.marks.has(mark),
-  );
+  // Shared networks have a column.
+  const marks = line.marks.filter((mark) => mark !== "sharing");
   return [
     line.row.name,
     line.row.alias ? h("small", { title: "its alias" }, line.row.alias) : null,
@@ -92,25 +94,38 @@ export class Table {
           row.alias,
           row.node,
           row.address,
+          row.ipv4,
+          ...row.shares,
           row.description,
           row.wireguard,
           meshes.get(id).name,
           ...row.endpoints,
           ...row.services.map((service) => service.name),
-          ...(row.tags ?? []),
+          ...row.tags,
         ];
-        this.lines.push({ node, row, mesh: meshes.get(id), words: searchable(words.join("\n")) });
+        const marks = [...marksOf(row), ...(node.marks.has("bridge") ? ["bridge"] : [])];
+        this.lines.push({ node, row, marks, mesh: meshes.get(id), words: searchable(words.join("\n")) });
       }
     }
-    this.container.classList.toggle("one-mesh", Boolean(only) || meshes.size < 2);
+    const { classList } = this.container;
+    classList.toggle("one-mesh", Boolean(only) || meshes.size < 2);
+    classList.toggle("no-ipv4", !this.lines.some((line) => line.row.ipv4));
+    classList.toggle("no-shares", !this.lines.some((line) => line.row.shares.length));
     this.arrange();
+  }
+
+  // Says how many lines there are.
+  get summary() {
+    if (this.matching) return `${count(this.shown.length)} of ${count(this.lines.length)} shown`;
+    const phones = this.lines.filter((line) => line.row.role === "phone").length;
+    return plural(this.lines.length - phones, "member") + (phones ? `, ${plural(phones, "phone")}` : "");
   }
 
   // Filters and sorts the lines. `matching` gets the ids of their nodes, or null for all.
   arrange() {
     const filters = this.filter.toLowerCase().split(/\s+/).filter(Boolean).map(filterFor);
     const found = this.lines.filter(
-      (line) => (!this.states.size || this.states.has(line.row.state)) && filters.every((one) => one(line)),
+      (line) => (!this.states.size || this.states.has(line.row.condition)) && filters.every((one) => one(line)),
     );
     const { column, down } = this.sort;
     const keyed = found.map((line) => [column.value(line), line]);
@@ -188,6 +203,7 @@ export class Table {
         {
           class: `cell ${column.name}${column.mono ? " mono" : ""}${column.number ? " number" : ""}`,
           role: "gridcell",
+          title: column.name === "shares" ? value : null,
         },
         inside,
       );
@@ -195,7 +211,7 @@ export class Table {
     const chosen = line.node.id === this.chosen;
     const element = h(
       "div",
-      { class: `row ${line.row.state}`, role: "row", "aria-rowindex": index + 2, "aria-selected": String(chosen) },
+      { class: `row ${line.row.condition}`, role: "row", "aria-rowindex": index + 2, "aria-selected": String(chosen) },
       cells,
     );
     element.addEventListener("click", (event) => this.onchoose(line.node.id, event.shiftKey));
@@ -220,8 +236,9 @@ const searchable = (text) => (text.includes("xn--") ? `${text}\n${readable(text)
 // Turns a word of the filter into a test for a line.
 function filterFor(word) {
   const [, field, value] = word.match(/^(state|role|mesh|is|tag):(.+)$/) ?? [];
-  if (field === "is") return (line) => line.node.marks.has(value);
-  if (field === "tag") return (line) => line.row.tags?.map(comparable).includes(comparable(value));
+  if (field === "is") return (line) => line.marks.includes(value);
+  if (field === "state") return (line) => line.row.condition.startsWith(value);
+  if (field === "tag") return (line) => line.row.tags.map(comparable).includes(comparable(value));
   if (field === "mesh") return (line) => comparable(line.mesh.name).startsWith(comparable(value));
   if (field) return (line) => line.row[field].startsWith(value);
   return (line) => line.words.includes(word);

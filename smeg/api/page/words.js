@@ -24,6 +24,7 @@ export function age(seconds) {
 
 // The path to a member, with its round-trip time and packet loss.
 export function path(row) {
+  if (row.role === "phone") return `behind ${row.via[0].name}`;
   if (row.self || !row.path) return "";
   const words = [row.path === "relay" ? `relay ${row.relay}` : row.path];
   if (row.round_trip_ms != null) words.push(`${Number(row.round_trip_ms.toPrecision(3))} ms`);
@@ -40,6 +41,8 @@ export const splitWords = (text) => text.split(/[\s,]+/).filter(Boolean);
 export const sleep = (milliseconds) => new Promise((done) => setTimeout(done, milliseconds));
 
 export const count = (number) => number.toLocaleString("en");
+
+export const plural = (number, what) => `${count(number)} ${what}${number === 1 ? "" : "s"}`;
 
 export const clock = (seconds) => new Date(seconds * 1000).toLocaleTimeString("en-GB");
 

@@ -1,59 +1,87 @@
 // The state of the meshes, combined from the answers of the API. A node that is in several meshes appears once.
+//
+// The facts about a member, such as its `condition` and whether it is an `exit`, are fields of its row: see `MemberRow`
+// in smeg/commands/members.py. Add a new fact there, so that scripts get it, too.
 
 const MAX_SAMPLES = 180; // samples of traffic that are kept for each node
 const MAX_EVENTS = 400;
+
+// The daemon may be of an earlier release, which lacks some fields.
+const memberRow = (row) => ({ condition: row.state, tags: [], shares: [], ...row });
+
+// A device without smeg-node gets the fields of a member, so that the table and the picture can show both.
+function deviceRow(device, mesh, members) {
+  const peer = members.find((row) => (device.peer ? row.node === device.peer : row.name === device.via));
+  return memberRow({
+    ...device,
+    mesh,
+    node: device.wireguard,
+    role: "phone",
+    via: [{ node: peer?.node, name: device.via }],
+    isOwn: Boolean(peer?.self),
+    reason: peer?.path === "none" ? peer.reason : null,
+    endpoints: [],
+    services: [],
+  });
+}
+
+// The marks that a row has, in the order in which they are shown. `is:` searches for them.
+export const marksOf = (row) =>
+  Object.entries({
+    self: row.self,
+    leader: row.leader,
+    exit: row.exit,
+    sharing: row.shares.length,
+    phone: row.role === "phone",
+  }).flatMap(([mark, has]) => (has ? [mark] : []));
 
 export class World {
   constructor() {
     this.status = null;
     this.meshes = [];
-    this.nodes = new Map(); // by node id: {id, name, state, marks, rows by mesh id, first: the first of these rows}
-    this.devices = []; // devices without smeg-node, each behind a peer
+    // Members by node id, and phones by key: {id, name, state, marks, rows by mesh id, first: the first of these rows}
+    this.nodes = new Map();
+    this.members = []; // the nodes without the phones
     this.distantMeshes = []; // meshes that this node is not in: {name, from, bridges: [node id or name]}
     this.events = []; // newest first
     this.traffic = new Map(); // by node id: {at: [], received: [], sent: []}
     this.fetched = 0; // the time of the last update, in milliseconds since 1970
   }
 
-  // `members` has one answer of the API for each mesh, in the order of `meshes`.
-  update(status, meshes, members, routes, now) {
+  // `lists` has one answer of the API for each mesh, in the order of `meshes`.
+  update(status, meshes, lists, routes, now) {
     this.status = status;
     this.meshes = meshes;
     this.fetched = now;
     const nodes = new Map();
     meshes.forEach((mesh, index) => {
-      for (const row of members[index].members) {
+      const { members, statics = [] } = lists[index];
+      for (const row of [...members.map(memberRow), ...statics.map((one) => deviceRow(one, mesh.id, members))]) {
         const node = nodes.get(row.node) ?? { id: row.node, name: row.name, rows: new Map(), marks: new Set() };
         node.rows.set(mesh.id, row);
-        if (row.self) node.marks.add("self");
-        if (row.leader) node.marks.add("leader");
+        for (const mark of marksOf(row)) node.marks.add(mark);
         nodes.set(row.node, node);
       }
     });
     for (const node of nodes.values()) {
       if (node.rows.size > 1) node.marks.add("bridge");
       node.first = node.rows.values().next().value;
-      node.state = bestState([...node.rows.values()].map((row) => row.state));
+      const conditions = [...node.rows.values()].map((row) => row.condition);
+      node.state = BEST_FIRST.find((one) => conditions.includes(one)) ?? conditions[0];
     }
     this.nodes = nodes;
-    this.devices = meshes.flatMap((mesh, index) =>
-      (members[index].statics ?? []).map((row) => ({ ...row, mesh: mesh.id })),
-    );
+    this.members = [...nodes.values()].filter((node) => !node.marks.has("phone"));
     this.distantMeshes = this.#findDistantMeshes(routes);
     for (const node of nodes.values()) this.#sample(node, now);
   }
 
-  // Marks the nodes that lead out of their mesh, and returns the meshes beyond them.
+  // Marks the bridges to meshes that this node is not in, and returns these meshes.
   #findDistantMeshes(routes) {
     const ids = new Map(this.meshes.map((mesh) => [mesh.name, mesh.id]));
     const found = new Map();
     for (const route of routes) {
       if (!route.node || (route.state !== "chosen" && route.state !== "standby")) continue;
-      const node = this.nodes.get(route.node);
-      if (route.path.length > 1) node?.marks.add("bridge");
-      if (route.bridges.length >= route.path.length && route.bridges.length === 1) {
-        node?.marks.add(route.prefix === "::/0" ? "exit" : "behind");
-      }
+      if (route.path.length > 1) this.nodes.get(route.node)?.marks.add("bridge");
       for (let step = 1; step < route.path.length; step++) {
         const name = route.path[step];
         if (ids.has(name)) continue;
@@ -104,47 +132,6 @@ export class World {
   }
 }
 
-const WORST_TO_BEST = ["quarantined", "pruned", "unknown", "daemon-down", "alive"];
-
-// The state of a node in several meshes is the best one, as in `smeg-cli get-graph`.
-function bestState(states) {
-  return WORST_TO_BEST.findLast((state) => states.includes(state)) ?? "alive";
-}
-
-// The path with the fewest tunnels. Peers of a mesh reach each other, and clients the peers in their `via`.
-export function pathBetween(world, from, to) {
-  const before = new Map([[from, null]]);
-  const queue = [from];
-  while (queue.length) {
-    const at = queue.shift();
-    if (at === to) break;
-    for (const next of neighbours(world, at, to)) {
-      if (!before.has(next)) {
-        before.set(next, at);
-        queue.push(next);
-      }
-    }
-  }
-  if (!before.has(to)) return null;
-  const path = [];
-  for (let at = to; at !== null; at = before.get(at)) path.unshift(at);
-  return path;
-}
-
-function neighbours(world, id, to) {
-  const node = world.nodes.get(id);
-  const found = [];
-  for (const [mesh, row] of node.rows) {
-    if (row.role === "client") {
-      found.push(...row.via.map((one) => one.node));
-      continue;
-    }
-    for (const other of world.nodes.values()) {
-      const otherRow = other.rows.get(mesh);
-      if (!otherRow || otherRow.state === "pruned" || otherRow.state === "quarantined") continue;
-      const reached = otherRow.role === "peer" || otherRow.via.some((one) => one.node === id);
-      if (reached && (other.id === to || other.rows.size > 1 || otherRow.role === "peer")) found.push(other.id);
-    }
-  }
-  return found.filter((other) => world.nodes.has(other));
-}
+// A node in several meshes is drawn in the best of its states, as in `smeg-cli get-graph`. But if it is unreachable in
+// one of them, that is shown.
+const BEST_FIRST = ["unreachable", "alive", "daemon-down", "unknown", "pruned", "quarantined"];

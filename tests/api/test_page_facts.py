@@ -1,0 +1,179 @@
+"""The web page shows what real daemons say about members: who is unreachable, what they offer, and rules on trial."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+
+from scenarios.real.hosts import World
+from tests import nodes
+from tests.api.api_service import Service, api_service
+from tests.api.pages import open_menu, opened, press, row, until, wait_for_message
+from tests.loopback import Daemon, daemon_factory, form_mesh
+from tests.nodes import wait_for, wait_for_value
+
+if TYPE_CHECKING:
+    from playwright.sync_api import Browser, Page
+
+pytestmark = [pytest.mark.slow, pytest.mark.long]
+
+Home = tuple[Daemon, Daemon, Service]
+PHONE_WIDTH = 360
+OFFICE, OFFICE6 = "192.168.1.0/24", "2001:db8:1::/48"
+ONLY_GOSSIP = """table inet only_gossip {
+  chain input { type filter hook input priority 0; udp sport != 51800 udp dport != 51800 drop; }
+}
+"""
+"""Also drops the packets on loopback by which WireGuard would use TCP."""
+
+
+@pytest.fixture
+def home(tmp_path: Path) -> Iterator[Home]:
+    """The admin ada and the member cy, and the API of ada."""
+    with daemon_factory() as make:
+        ada, cy = make(tmp_path / "ada"), make(tmp_path / "cy")
+        ada.start()
+        cy.start()
+        form_mesh("home", ada, cy)
+        with api_service(ada.socket) as api:
+            yield ada, cy, api
+
+
+def finds(page: Page, words: str, *names: str) -> None:
+    page.locator("#search").fill(words)
+    cells = "[...document.querySelectorAll('.rows .cell.name')].map((cell) => cell.firstChild.textContent)"
+    wait_for_value(f"{words} finds them", lambda: page.evaluate(cells), list(names), 10)
+
+
+def test_a_client_that_packets_do_not_reach_has_a_sign_and_a_banner(browser: Browser, world: World) -> None:
+    gate = nodes.Node(world.host("gate"), world.wireguard())
+    laptop = nodes.Node(world.host("laptop"), world.wireguard(), role="client")
+    nodes.start_mesh([gate, laptop], "home")
+    address = laptop.address("home")
+    wait_for("it answers", lambda: gate.pings(address), 20)
+
+    def is_noted() -> bool:
+        gate.pings(address)
+        return "not-reached" in [note["code"] for note in gate.call("status")["notes"]]
+
+    laptop.host.run(["nft", "-f", "-"], input=ONLY_GOSSIP)
+    wait_for("status notes it", is_noted, 30)
+    with api_service(nodes.control_socket(gate.host)) as api, opened(browser, api) as page:
+        page.locator("#attention").get_by_text("packets do not reach laptop in home").wait_for()
+        page.get_by_role("button", name="Show them").click()
+        page.locator("#shown").get_by_text("1 of 2 shown").wait_for()
+        row(page, "laptop").locator(".sign.unreachable").click()
+        page.locator("#detail").get_by_text("Not reached").wait_for()
+        assert "works as expected" not in page.locator("#detail").inner_text()
+        page.locator("#legend").get_by_text("unreachable").wait_for()
+
+        laptop.host.run(["nft", "delete", "table", "inet", "only_gossip"])
+        wait_for("the note is gone", lambda: not is_noted(), 30)
+        page.locator("#detail").get_by_text("works as expected").wait_for()
+        page.get_by_role("button", name="Show them").wait_for(state="detached")
+
+
+def test_exits_addresses_shares_and_phones_are_shown_and_found(browser: Browser, home: Home, tmp_path: Path) -> None:
+    ada, cy, api = home
+    ada.does("grant", "cy", "--exit", "--prefix", OFFICE, "--prefix", OFFICE6)
+    wait_for("cy may be an exit", lambda: cy.members("home")["cy"]["rights"]["exit"], 20)
+    assert not ada.members("home")["cy"]["exit"]
+    cy.does("exit", "offer")
+    cy.does("share", OFFICE)
+    cy.does("share", OFFICE6)
+    cy.does("export", "home", "--static", "tablet", "--output", str(tmp_path / "tablet.conf"))
+    wait_for_value("ada knows", lambda: ada.members("home")["cy"]["shares"], [OFFICE, OFFICE6], 20)
+    wait_for("cy has IPv4", lambda: "ipv4" in ada.members("home")["cy"], 20)
+    ipv4 = ada.members("home")["cy"]["ipv4"]
+    with opened(browser, api) as page:
+        page.locator("#shown").get_by_text("2 members, 1 phone").wait_for()
+        assert all(text in row(page, "cy").inner_text() for text in ("exit", ipv4, OFFICE))
+        assert {"exit", "phone"} <= set(page.locator("#legend span").all_inner_texts())
+        for words in ("is:exit", "is:sharing", f"{ipv4} cy", "192.168.1.", OFFICE6):
+            finds(page, "is:phone", "tablet")
+            finds(page, words, "cy")
+        finds(page, "tabl", "tablet")
+        row(page, "tablet").click()
+        page.get_by_role("button", name="Path from here").click()
+        page.locator("#path").get_by_text("ada → cy → tablet").wait_for()
+        page.get_by_role("button", name="Evict…").click()
+        press(page, "Evict")
+        wait_for_message(page, "tablet was evicted")
+
+        # No route leads to a node's own exit.
+        ada.does("exit", "offer")
+        cy.does("exit", "offer", "--stop")
+        finds(page, "is:exit", "ada")
+
+
+def test_rules_on_trial_have_a_banner_that_leads_to_them(browser: Browser, home: Home) -> None:
+    ada, cy, api = home
+    ada.does("rules", "apply", "-", "--confirm", "10m", input="allow: [{from: all}]\n")
+    wait_for("every member notes it", lambda: "rules-on-trial" in str(cy.ask("status")["notes"]), 20)
+    with opened(browser, api) as page:
+        banner = page.locator("#banners").get_by_text("the rules of home are on trial")
+        banner.wait_for()
+        page.get_by_role("button", name="Keep or undo…").click()
+        press(page, "Keep")
+        banner.wait_for(state="detached")
+
+
+def test_ipv4_is_taken_back_only_after_a_question(browser: Browser, home: Home) -> None:
+    ada, _, api = home
+    ada.does("ipv4", "home", "on")
+    has_ipv4 = lambda: ada.ask("shares")["meshes"][0]["ipv4_for_all"]  # noqa: E731
+    wait_for("all have IPv4", has_ipv4, 20)
+    with opened(browser, api) as page:
+        for answer in ("Cancel", "Take them back"):
+            open_menu(page, "Shared networks")
+            press(page, "Take back the IPv4 addresses of home…")
+            page.get_by_text("connections that use them break").wait_for()
+            assert has_ipv4()
+            press(page, answer)
+        wait_for("they are taken back", lambda: not has_ipv4(), 20)
+
+
+@pytest.mark.parametrize("width", [PHONE_WIDTH, 620])
+def test_on_a_narrow_screen_the_button_of_a_row_is_in_sight(browser: Browser, home: Home, width: int) -> None:
+    ada, _, api = home
+    ada.does("share", OFFICE, "--site", "thelongnameofanofficesomewhereintheoutskirtsofalargetown")
+    wait_for("it is shared", lambda: ada.ask("shares")["shares"], 20)
+    with opened(browser, api, width=width) as page:
+        assert page.evaluate("document.documentElement.scrollWidth") <= width
+        open_menu(page, "Shared networks")
+        button = page.get_by_role("button", name="Stop sharing").bounding_box()
+        dialog = page.locator("dialog").bounding_box()
+        assert dialog["x"] < button["x"] < button["x"] + button["width"] < dialog["x"] + dialog["width"]
+        press(page, "Stop sharing")
+        wait_for_message(page, f"{OFFICE} is not shared")
+
+
+def test_a_bad_value_is_named_by_its_label_and_shown_as_typed(browser: Browser, home: Home) -> None:
+    _, _, api = home
+
+    def refused(page: Page, label: str, value: str, button: str) -> str:
+        page.get_by_label(label).fill(value)
+        press(page, button)
+        until(page, "document.querySelector('dialog [aria-invalid=true]') !== null")
+        assert page.locator("[aria-invalid=true]").input_value() == value
+        return page.get_by_role("alert").inner_text()
+
+    with opened(browser, api, refused=[422]) as page:
+        open_menu(page, "Shared networks")
+        page.get_by_label("Share a network").fill(OFFICE)
+        assert refused(page, "Other addresses", "<b>x</b>", "Share") == "Other addresses: '<b>x</b>' is no network"
+        press(page, "Cancel")
+        row(page, "cy").click()
+        page.get_by_role("button", name="Rights…").click()
+        message = refused(page, "Tags", "web my_db", "Change")
+        assert message.startswith("Tags: 'my_db' is not 1 to 63 letters")
+        assert message.endswith("(did you mean my-db?)")
+        press(page, "Cancel")
+
+        row(page, "ada").click()
+        page.get_by_role("button", name="Services…").click()
+        page.get_by_label("Name").fill("a#b")
+        assert page.locator("dialog [name=name]:invalid").count() == 1
