@@ -21,6 +21,7 @@ from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
 from smeg.paths.ml_kem import INSTALLED, MlKem
 from smeg.tunnels.underlay import Underlay
+from smeg.wire import VERSION
 
 MakeEdge = Callable[[Keys], Actor]
 """Makes an actor that touches the outside world."""
@@ -57,6 +58,8 @@ class ActorEnvironment:
     """Seconds between two polls of WireGuard. 0 for a backend without handshakes."""
     fast_detection: bool = True
     """Whether members watch each other by heartbeats. This is only off in simulations, and then for all nodes."""
+    protocol: int = VERSION
+    """The version of gossip that this node's records name. Only simulations of older releases set another."""
     routed: Callable[[], Collection[IPv4Network]] = tuple
     """Returns the IPv4 networks that this host reaches, and that a new mesh therefore avoids."""
     ml_kem: MlKem | None = INSTALLED

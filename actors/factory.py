@@ -171,7 +171,16 @@ class ActorFactory:
         if role is RoleSetting.AUTO and config.routes.forwards_for_others:
             # A client forwards nothing, but this node is configured to forward packets.
             role = RoleSetting.PEER
-        return MeshSettings(config.name, role, gossip, config.keep_alive_wg, provisional, here.alias, here.services)
+        return MeshSettings(
+            config.name,
+            role,
+            gossip,
+            config.keep_alive_wg,
+            provisional,
+            here.alias,
+            here.services,
+            self.environment.protocol,
+        )
 
     def _gossip_ports(self) -> tuple[int, ...]:
         """The gossip port of this node, and the default port, on which most other members listen."""

@@ -73,6 +73,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.LinkRestored: (ActorKind.DEVICE,),
     m.DigestChanged: (ActorKind.HEARTBEAT, ActorKind.CONTROL),
     m.RoleReason: (ActorKind.CONTROL,),
+    m.RecordUpkeep: (ActorKind.MESH,),
     m.DateChanged: (ActorKind.MESH,),
     m.DigestDiffers: (ActorKind.MEMBERSHIP,),
     m.StaticClientsServed: (ActorKind.DEVICE, ActorKind.HOST),

@@ -36,7 +36,8 @@ from smeg.documents.removes import AdminDocument, Leave, NodeEviction, Remove, c
 from smeg.documents.signing import Document
 from smeg.documents.verifier import Verifier
 from smeg.membership.admission import Admission
-from smeg.membership.ledger import Ledger, LedgerChanges
+from smeg.membership.ledger import Ledger
+from smeg.membership.ledger_changes import LedgerChanges
 from smeg.model.members import Members
 from smeg.wire import END_TO_END_SINCE
 

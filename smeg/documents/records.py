@@ -9,15 +9,18 @@ default, because older releases do not write it. `smeg/local/record.py` fills in
 
 from __future__ import annotations
 
+import re
+import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv6Address, IPv6Network
 
+from smeg import __version__
 from smeg.documents.addresses import MAX_COLLISION
-from smeg.documents.certificates import FormerKey, Grant, Role
+from smeg.documents.certificates import MAX_TIME, FormerKey, Grant, Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_dialable, parse_endpoint
-from smeg.documents.keys import NodeKey, Secret
-from smeg.documents.presence_reports import presence_report_in
+from smeg.documents.keys import NodeKey, Secret, from_base64
+from smeg.documents.presence_reports import DAY, presence_report_in
 from smeg.documents.profile import BLANK, NodeProfile, read_profile
 from smeg.documents.signing import Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import RemoteError
@@ -39,7 +42,10 @@ MAX_PARTS = 16
 """Lists of confirmed members that an admin keeps, and documents of one admin change."""
 PREFIX_BYTES = 8
 """Bytes of a node's key that stand for it in a list that an admin signs."""
+RECORD_TERM_SECONDS = DAY
+"""From the admission of an ephemeral member, or from a renewal of its record, until `Record.ends`."""
 NOBODY = NodeKey(b"")
+_PROGRAM_VERSION = re.compile(r"[0-9][0-9a-z.+-]{0,31}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +84,12 @@ class Record:
     relays: bool = True
     """Whether the node can pass on encrypted packets between other members. It needs the capability NET_RAW for
     that."""
+    ends: int = 0
+    """For an ephemeral member: some time after this, its documents are dropped. In seconds since 1970; 0 for never."""
+    tally: bytes = b""
+    """The uses of ephemeral invitations, packed: see `tallies.py`. Only a few peers have one."""
+    version: str = ""
+    """The version of smegmesh. Empty in records of releases 1 to 3: see `smeg/model/versions.py`."""
 
     @property
     def mesh(self) -> str:
@@ -124,6 +136,10 @@ class CertifiedNode:
     """If an admin has renewed the certificate: the peer that let the node in."""
     former: FormerKey | None = None
     """The former WireGuard key, if the node has replaced it."""
+    admitted_at: int = 0
+    """The time of the countersignature, or else the serial number. In seconds since 1970."""
+    sponsor: NodeKey = NOBODY
+    """The nearest countersigner in its chain that is not ephemeral, as far as the certificates tell."""
 
     @property
     def role(self) -> Role:
@@ -215,6 +231,9 @@ class OwnRecord:
     earlier_holders: tuple[NodeKey, ...] = ()
     presence_report: bytes = b""
     relays: bool = True
+    ends: int = 0
+    tally: bytes = b""
+    version: str = __version__
 
 
 def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed: Secret, node: NodeKey) -> Document:
@@ -240,13 +259,19 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
     if not own.relays:
         fields["relays"] = 0
     fields.update(own.profile.fields())
-    if own.presence_report:
-        document = seal(Kind.RECORD, mesh, {**own.extra, **fields, "attendance": encode(own.presence_report)}, seed)
-        if len(document.raw) <= MAX_RECORD_BYTES:
+    if own.ends:
+        fields["ends"] = own.ends
+    # These are left out if they do not fit, the last one first. A record that is filled to its limit has to stay valid.
+    optional = {
+        name: encode(each) for name, each in (("tally", own.tally), ("attendance", own.presence_report)) if each
+    }
+    if own.version:
+        optional["version"] = own.version
+    while True:
+        document = seal(Kind.RECORD, mesh, {**own.extra, **fields, **optional}, seed)
+        if len(document.raw) <= MAX_RECORD_BYTES or not optional:
             return document
-        # If the report does not fit, it is left out. A record that an older version has filled to its limit has to
-        # stay valid.
-    return seal(Kind.RECORD, mesh, {**own.extra, **fields}, seed)
+        optional.popitem()
 
 
 def read_record(document: Document, fields: Fields | None = None) -> Record:
@@ -272,7 +297,28 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         earlier_holders=fields.node_keys("namesakes", MAX_NAMESAKES),
         presence_report=presence_report_in(fields.unchecked("attendance")),
         relays=fields.integer("relays", 0, 1, default=1) == 1,
+        ends=_end(fields.unchecked("ends")),
+        tally=_tally(fields.unchecked("tally")),
+        version=_version(fields.unchecked("version")),
     )
+
+
+def _end(value: object) -> int:
+    """0 if it is malformed: older releases accept such a record, and members must agree."""
+    return value if type(value) is int and 0 <= value <= MAX_TIME else 0
+
+
+def _tally(value: object) -> bytes:
+    """Empty if it is malformed, for the same reason."""
+    try:
+        return from_base64(value) if isinstance(value, str) else b""
+    except ValueError:
+        return b""
+
+
+def _version(value: object) -> str:
+    """Empty if it is malformed, for the same reason."""
+    return sys.intern(value) if isinstance(value, str) and _PROGRAM_VERSION.fullmatch(value) else ""
 
 
 def _profile(fields: Fields) -> NodeProfile:

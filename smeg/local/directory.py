@@ -24,6 +24,7 @@ from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Member
 from smeg.documents.removes import AdminDocument
+from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
 from smeg.membership.presence import is_time_limited
@@ -62,6 +63,7 @@ class MemberDirectory:
         self.settings_clock = NO_CLOCK
         self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
         self._credentials: Mapping[bytes, CertifiedNode] = {}
+        self._tallies: tuple[Tally, ...] = ()
 
     def update(self, message: Message) -> None:
         match message:
@@ -75,7 +77,7 @@ class MemberDirectory:
                 self.issuers = message.issuers
                 self.admins = message.admins
                 self.admin_documents = message.admin_documents
-                self._credentials = message.credentials
+                self._credentials, self._tallies = message.credentials, message.tallies
                 self.settings_clock = message.clock
             case m.AnnexesChanged():
                 self.annexes = message.annexes
@@ -95,12 +97,20 @@ class MemberDirectory:
         return standing_of(name, self.admin_documents.values(), self.settings_clock)
 
     def users_by_invite(self) -> dict[bytes, set[NodeKey]]:
-        """For each invitation, all nodes that have ever joined with it, whether they are still in the mesh or not."""
+        """For each invitation, all nodes that have joined with it, unless they were ephemeral and are dropped."""
         found: defaultdict[bytes, set[NodeKey]] = defaultdict(set)
         for certified in self._credentials.values():
             if certified.joined_with is not None:
                 found[certified.joined_with].add(certified.node)
         return found
+
+    def uses(self) -> dict[bytes, int]:
+        """For each invitation, how many nodes have ever joined with it."""
+        users, counted = self.users_by_invite(), uses_by_invite(self._credentials.values(), self._tallies)
+        return {
+            key: counted[key[:INVITE_PREFIX_BYTES]] if issuer.grant.ephemeral else len(users.get(key, ()))
+            for key, issuer in self.issuers.items()
+        }
 
     def is_alone(self) -> bool:
         """Whether no other member is known."""

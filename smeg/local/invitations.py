@@ -66,11 +66,11 @@ def invite(context: MeshContext, arguments: Inviting) -> Change[NewToken]:
 def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
     """Answer with all known tokens, the oldest first."""
     directory = context.directory
-    users, all_users, invites = _current_users(directory), directory.users_by_invite(), _invites(directory)
+    users, uses, invites = _current_users(directory), directory.uses(), _invites(directory)
     cancelled = _cancelled(directory)
     rows: list[TokenRow] = []
     for key, invitation in invites.items():
-        used = len(all_users.get(key, ()))
+        used = uses[key]
         if key in cancelled or not _is_by_current_admin(directory, invitation):
             state: TokenState = "cancelled"
         elif used >= invitation.uses:

@@ -88,7 +88,7 @@ class MembershipAlarms(Behaviour):
 
     @property
     def removed(self) -> bool:
-        return self._verdict is Verdict.REMOVED
+        return self._verdict in (Verdict.REMOVED, Verdict.ENDED)
 
     def check_member(self) -> None:
         """Raise `LocalError` if this node is no longer a full member. It has to leave before it can use a new token."""
@@ -100,6 +100,9 @@ class MembershipAlarms(Behaviour):
         """Why this node was removed. None if it has left by itself."""
         if self.has_left:
             return None
+        if self._verdict is Verdict.ENDED:
+            message = f"this node was an ephemeral member of {self._name}, and was away for too long"
+            return Problem("membership-ended", message, "join again with a token; with `tokenFile` that is automatic")
         hint = "ask an admin of the mesh for a new token if this was a mistake"
         return Problem("evicted", f"an admin evicted this node from {self._name}", hint)
 

@@ -101,6 +101,8 @@ class Publishing:
             case m.MembersChanged() if self._writer is not None:
                 if self._writer.adapt_to_members(message.members):
                     self._second_daemon.note_conflict(now)
+            case m.RecordUpkeep() if self._writer is not None:
+                self._writer.set_upkeep(message.ends, message.tally)
             case m.AdvertisementsChanged():
                 self.annexes.set_advertisements(message)
             case m.AnnexesChanged():

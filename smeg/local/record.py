@@ -48,6 +48,9 @@ def contents_of(record: Record) -> OwnRecord:
         earlier_holders=record.earlier_holders,
         presence_report=record.presence_report,
         relays=record.relays,
+        ends=record.ends,
+        tally=record.tally,
+        version=record.version,
     )
 
 
@@ -92,6 +95,8 @@ class OwnRecordWriter:
             wireguard=record.wireguard,
             collision=record.collision,
             floor=record.floor,
+            ends=record.ends,
+            tally=record.tally,
             via=record.via if self.role is Role.CLIENT else (),
             earlier_holders=record.earlier_holders if record.name == self._wanted.name else (),
         )
@@ -157,6 +162,7 @@ class OwnRecordWriter:
             self.raise_counter(own.record.counter)
             self._written = None
             self._last_foreign_hash = own.record.hash
+            self.set_upkeep(own.record.ends, own.record.tally or None)
         self.raise_floor(own.record.floor)
         if members.at(own.address) != self.certified.node:
             self._wanted = replace(self._wanted, collision=min(own.record.collision + 1, MAX_COLLISION))
@@ -192,6 +198,11 @@ class OwnRecordWriter:
     def set_earlier_holders(self, earlier_holders: tuple[NodeKey, ...]) -> None:
         """Set the members that had the name of this node before it did."""
         self._wanted = replace(self._wanted, earlier_holders=earlier_holders)
+
+    def set_upkeep(self, ends: int, tally: bytes | None = None) -> None:
+        """Set the end of the record, which never goes back, and the tally unless it is None."""
+        wanted = self._wanted
+        self._wanted = replace(wanted, ends=max(wanted.ends, ends), tally=wanted.tally if tally is None else tally)
 
     def set_presence_report(self, report: bytes) -> None:
         self._wanted = replace(self._wanted, presence_report=report)

@@ -9,7 +9,7 @@ countersignatures immediately, so it never gives away one use twice.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import (
@@ -21,9 +21,10 @@ from smeg.documents.certificates import (
     Role,
     new_countersignature,
 )
-from smeg.documents.keys import Secret, possession, verify, x25519_public
+from smeg.documents.keys import NodeKey, Secret, possession, verify, x25519_public
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Remove, SettingPart
+from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
 from smeg.documents.tokens import token_proof_message
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
@@ -67,6 +68,10 @@ class Admission:
         self._identity = identity
         self._curve = curve
         self._wall = wall
+        self.tallies: Collection[Tally] = ()
+        """The uses of ephemeral invitations whose credentials may have been dropped."""
+        self.clock_error = 0
+        """Seconds by which this host's clock is ahead of those of most members."""
         self.credential: bytes | None = None
         """The hash of this node's own credential, once it is a member."""
 
@@ -135,10 +140,17 @@ class Admission:
         if admitted_before is not None:
             return admitted_before
         self._check_token(certificate, invite)
-        signed = new_countersignature(certificate.document, own.credential, self._wall(), self._identity)
+        signed = new_countersignature(certificate.document, own.credential, self._date(invite, own), self._identity)
         countersignature = self._verifier.read(signed.raw)
         assert isinstance(countersignature, Countersignature)
         return self._chain.verify_credential(signed.hash, {**attached, signed.hash: countersignature})
+
+    def _date(self, invite: InviteCertificate, own: CertifiedNode) -> int:
+        """The time for a countersignature. That of an ephemeral member decides how it is counted, and when its first
+        record ends, so it must not depend on this host's clock alone."""
+        if not invite.grant.ephemeral:
+            return self._wall()
+        return max(0, min(self._wall() - self.clock_error, invite.deadline, own.expires - 1))
 
     def _own_certified(self) -> CertifiedNode:
         certified = self._chain.certified(self.credential) if self.credential else None
@@ -184,10 +196,19 @@ class Admission:
             raise RemoteError(
                 "token-revoked", "the admin who created this token is no longer an admin", "ask another admin"
             )
-        if len(self._chain.users(invitation) - {certificate.key}) >= invite.uses:
+        if self._other_users(certificate.key, invite) >= invite.uses:
             raise RemoteError(
                 "token-used", f"this token has no uses left ({invite.uses} of {invite.uses})", _GET_NEW_TOKEN
             )
+
+    def _other_users(self, node: NodeKey, invite: InviteCertificate) -> int:
+        """How many other nodes have used an invitation. A tally cannot say whether it has counted `node`, so it does
+        not keep out a node that is known as a user."""
+        invitation = invite.document.hash
+        users = self._chain.users(invitation)
+        if node in users or not invite.grant.ephemeral:
+            return len(users - {node})
+        return uses_by_invite(self._chain.joined_with(invitation), self.tallies)[invitation[:INVITE_PREFIX_BYTES]]
 
     def _check_earlier_membership(self, certificate: NodeCertificate) -> None:
         eviction = max(self._replica.evictions(certificate.key), key=lambda each: each.serial, default=None)

@@ -201,6 +201,26 @@ class CertificateStore:
         self._countersignatures = self._countersignatures.delete(certified.certificate)
         return [certified.credential, certified.certificate]
 
+    def drop_credentials(self, dropped: Collection[CertifiedNode]) -> list[bytes]:
+        """Drop credentials that are the ancestors of no others. Returns the hashes of the dropped documents. Scans all
+        credentials."""
+        for certified in dropped:
+            self.credentials = self.credentials.delete(certified.credential)
+        certificates = {certified.certificate for certified in dropped if certified.parent is not None}
+        for certificate in certificates:
+            self._countersignatures = self._countersignatures.delete(certificate)
+        others = sorted(
+            (key, each.certificate) for key, each in self.credentials.items() if each.certificate in certificates
+        )
+        self._countersignatures = self._countersignatures.update(
+            {certificate: key for key, certificate in others[::-1]}
+        )
+        hashes = [certified.credential for certified in dropped]
+        hashes += sorted(certificate for certificate in certificates if certificate not in self._countersignatures)
+        for digest in hashes:
+            self._new.pop(digest, None)
+        return hashes
+
     def drop_expired_invites(self, wall: int, revoked: Collection[bytes]) -> list[bytes]:
         """Drop expired invitations that no node has used, and return their hashes."""
         used = {certified.joined_with for certified in self.credentials.values()}

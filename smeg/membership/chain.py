@@ -255,6 +255,8 @@ def _certified_by_admin(certificate: NodeCertificate) -> CertifiedNode:
         original_invite=renewal.invite or None,
         original_countersigner=NodeKey(renewal.host) or None,
         former=renewal.former,
+        admitted_at=certificate.serial,
+        sponsor=NodeKey(renewal.host),
     )
 
 
@@ -273,4 +275,6 @@ def _certified_by_peer(
         invite=invite.document.hash,
         parent=peer,
         raw_certificates=(certificate.document.raw, countersignature.document.raw),
+        admitted_at=countersignature.at,
+        sponsor=peer.sponsor if peer.grant.ephemeral else peer.node,
     )

@@ -4,7 +4,7 @@
 2. `ledger.py` verifies and stores it, and `roster.py` works out who is a member now.
 3. If the document is new, it goes to the Store actor (`Learned`), and to the neighbours on the rings (`rumours.py`). An
    eviction also goes directly to the evicted node.
-4. When the inbox is empty, `_announce` sends the other actors a snapshot of everything that has changed. After an
+4. When the inbox is empty, `announcements.py` sends the other actors a snapshot of all that has changed. After an
    eviction, `MembersChanged` lacks the member: the Device actor then removes its tunnel, and the Gossip actor treats it
    as a stranger. On the evicted node itself, `own_verdict` in that message makes the Mesh actor drop the mesh.
 
@@ -12,6 +12,8 @@ A rumour can get lost, so replicas are also compared: at intervals (`repair_roun
 they differ (`DigestDiffers`). `repair.py` exchanges the differences. A node that is not known as a member may ask to
 join (`admission.py`) or introduce itself (`introductions.py`). A node that knows nobody yet gets all
 documents at once (`first_state.py`).
+
+The documents of ephemeral members that have ended are dropped: `past.py` says which, and `upkeep.py` when.
 
 This core does not decide who is alive, and sends no document that it has not verified.
 """
@@ -30,17 +32,22 @@ from smeg.documents.removes import NodeEviction, Revocation
 from smeg.errors import Problem, RemoteError
 from smeg.membership import history
 from smeg.membership.admission import Admission, refusal_payloads
-from smeg.membership.clocks import Clocks
+from smeg.membership.announcements import Announcements
+from smeg.membership.clocks import Clocks, time_payload
 from smeg.membership.first_state import FirstState, Part, read_numbers, read_part
-from smeg.membership.introductions import MAX_INTRODUCTION_ITEMS, current_records, introduced_member, proof_of_removal
-from smeg.membership.ledger import Ledger, LedgerChanges
+from smeg.membership.introductions import (
+    MAX_INTRODUCTION_ITEMS,
+    current_records,
+    introduced_member,
+    proof_of_end,
+    proof_of_removal,
+)
+from smeg.membership.ledger import Ledger
+from smeg.membership.ledger_changes import LedgerChanges
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.repair_rounds import RepairRounds
 from smeg.membership.rumours import Rumours
-from smeg.membership.settings_watch import SettingsWatch
-from smeg.membership.shown_members import ShownMembers
-from smeg.model.annex_table import AnnexTable
-from smeg.model.members import Members
+from smeg.membership.upkeep import Upkeep
 from smeg.schedule import Schedule, Scheduled
 from smeg.wire import PayloadKind, pack, unpack
 
@@ -81,7 +88,6 @@ class Membership(Scheduled):
         self.ledger = ledger
         self._admission = Admission(ledger.chain, ledger.replica, ledger.roster, ledger.verifier, identity, curve, wall)
         self._clocks = Clocks()
-        self._settings_watch = SettingsWatch(self._clocks, wall)
         self._answer_rates = TokenBuckets(ANSWER_RATE, ANSWER_BURST, None, MAX_ASKERS)
         self._flood_answers = TokenBuckets(1 / FLOOD_ANSWER_INTERVAL, 1.0, None, MAX_ASKERS)
         self._has_others = has_others
@@ -90,19 +96,12 @@ class Membership(Scheduled):
         self._rounds = RepairRounds(own, ledger, random, repair_interval)
         self._offline: frozenset[NodeKey] = frozenset()
         """Members that are thought dead, or whose daemons are down."""
-        self._hidden: frozenset[NodeKey] = frozenset()
-        self._shown = ShownMembers()
         self._day = wall() // DAY
         """In days since 1970, as of the last repair round."""
         self._double_counter: Problem | None = None
         self._alarm_over_at: float | None = None
-        self._replies: list[m.Reply] = []
-        """Answers to commands. They are sent after the snapshots that show the effects of these commands."""
-        self._announced_members = Members()
-        self._announced_basis: object = None
-        """The versions and states from which the last `MembersChanged` was made."""
-        self._announced_annexes = AnnexTable()
-        self._announced_authority = m.AuthorityChanged(mesh, {}, (), {})
+        self._upkeep = Upkeep(own, ledger, self._clocks, wall, random)
+        self._announced = Announcements(own, ledger, self._first_state, self._clocks, wall)
 
     def begin(self, now: float) -> list[Message]:
         """Load the documents from disk. They are verified again, but not passed on."""
@@ -127,12 +126,14 @@ class Membership(Scheduled):
                     self.ledger.refused[error.problem.code] += 1
             case m.Publish():
                 return self._publish(message, now)
-            case m.DigestDiffers(_, member) if member in self._announced_members:
-                return self._send(member, [self.ledger.repair.opening()])
+            case m.DigestDiffers(_, member) if member in self._announced.members:
+                # The member may not believe the horizon, because its clock is behind.
+                time = [time_payload(self._wall())] if self.ledger.past.horizon.before else []
+                return self._send(member, [*time, self.ledger.repair.opening()])
             case m.MayAdmit(_, credential):
                 self._admission.credential = credential
             case m.LivenessChanged():
-                self._offline, self._hidden = message.offline, message.hidden
+                self._offline, self._announced.hidden = message.offline, message.hidden
                 self._rounds.changed_at = now
             case m.DocumentsLost():
                 return [m.Learned(self._mesh, tuple(self.ledger.documents()))]
@@ -147,17 +148,22 @@ class Membership(Scheduled):
         self._first_state.act(schedule)
         if schedule.is_due(self._rumours.due_at):
             out += self._send_rumours(schedule.now)
-        if schedule.is_due(self._rounds.due_at):
-            # The timer of the repairs also serves to poll the wall clock.
+        # The timer of the repairs also serves to poll the wall clock.
+        is_round_due = schedule.is_due(self._rounds.due_at)
+        if (dropped := self._upkeep.follow_horizon(schedule.now, is_round_due)) is not None:
+            out += self._react(dropped, None, schedule.now)
+        if is_round_due:
             out += self._poll_wall_clock()
-            members = self._announced_members
-            out += self._rounds.begin_round(members, self._offline, self._wall(), schedule.now, self._hidden)
+            out += [] if self._first_state.arrival.is_awaited else self._upkeep.poll(self._offline, schedule.now)
+            members = self._announced.members
+            out += self._rounds.begin_round(members, self._offline, self._wall(), schedule.now, self._announced.hidden)
         if schedule.is_due(self._alarm_over_at):
             self._double_counter = self._alarm_over_at = None
         if certificates := self.ledger.chain.pop_new():
             # These come from requests to join. `_react` sends all other documents to the Store actor.
             out.append(m.Learned(self._mesh, tuple(certificates)))
-        return out + self._announce(schedule)
+        self._announced.has_ended = self._upkeep.has_ended
+        return out + self._announced.announce(schedule)
 
     def problems(self) -> list[Problem]:
         return [each for each in (self._double_counter, self._clocks.problem) if each is not None]
@@ -180,9 +186,9 @@ class Membership(Scheduled):
 
     def _publish(self, message: m.Publish, now: float) -> list[Message]:
         if message.answer is not None:
-            self._replies.append(message.answer)
+            self._announced.replies.append(message.answer)
         changes = self.ledger.accept_documents(message.documents, self._wall())
-        if self._have_admins_signed():
+        if self._announced.have_admins_signed():
             documents = self.ledger.replica.admin_documents.values()
             revoked = {document.invite for document in documents if isinstance(document, Revocation)}
             changes.obsolete += self.ledger.chain.drop_expired_invites(self._wall(), revoked)
@@ -193,7 +199,7 @@ class Membership(Scheduled):
         kind, items = unpack(message.payload)
         if message.channel is m.Channel.JOIN:
             if kind in (PayloadKind.JOIN_REQUEST, PayloadKind.CREDENTIAL_REQUEST):
-                return self._answer_joiner(kind, message.curve, items)
+                return self._answer_joiner(kind, message.curve, items, now)
             if kind is PayloadKind.INTRODUCTION and items:
                 return self._answer_introduction(message, items[0], items[1:MAX_INTRODUCTION_ITEMS], now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
@@ -232,7 +238,7 @@ class Membership(Scheduled):
         """These documents are not passed on, because the neighbours have them already."""
         state, sender = self._first_state, message.curve
         # The members so far are certain, and the next ones will be held back.
-        out = self._announce(Schedule(now)) if state.may_mislead(part) and not state.is_misleading else []
+        out = self._announced.announce(Schedule(now)) if state.may_mislead(part) and not state.is_misleading else []
         early = state.pop_early(sender, part) if part is not None else []
         changes = self.ledger.accept_documents([*items, *early], self._wall(), now)
         out += self._react(changes, message.sender, now)
@@ -245,7 +251,11 @@ class Membership(Scheduled):
     def _announce_first_members(self, now: float) -> list[Message]:
         """If a node that was alone waited until thousands of documents are read, it would ask for all of them again in
         the meantime."""
-        return self._announce(Schedule(now)) if len(self._announced_members) < 2 <= len(self._certain_members()) else []
+        return (
+            self._announced.announce(Schedule(now))
+            if len(self._announced.members) < 2 <= len(self._announced.certain_members())
+            else []
+        )
 
     def _react(self, changes: LedgerChanges, sender: NodeKey | None, now: float) -> list[Message]:
         """Raise alarms, request missing certificates, notify evicted nodes, and have the new documents saved."""
@@ -280,11 +290,13 @@ class Membership(Scheduled):
         return self._send_rumours(now) if due_at <= now else []
 
     def _send_rumours(self, now: float) -> list[Message]:
-        return self._rumours.send(self._announced_members.rings.neighbours(self._own, self._offline), now)
+        return self._rumours.send(self._announced.members.rings.neighbours(self._own, self._offline), now)
 
     # Requests of nodes that may not be known as members.
 
-    def _answer_joiner(self, kind: PayloadKind, curve: bytes, items: list[bytes]) -> list[Message]:
+    def _answer_joiner(self, kind: PayloadKind, curve: bytes, items: list[bytes], now: float) -> list[Message]:
+        self._admission.tallies = self.ledger.past.tallies
+        self._admission.clock_error = self._wall() - self._upkeep.likely_time(now)
         try:
             if self._first_state.arrival.is_awaited:
                 # It may not know yet that the token is cancelled or used up.
@@ -302,6 +314,9 @@ class Membership(Scheduled):
         out = self._react(changes, message.sender, now) + self._spread(changes, message.sender, now)
         records = current_records(self.ledger, documents)
         answer = proof_of_removal(self.ledger, records, message.curve, self._wall())
+        if changes.has_ended:
+            proof = [time_payload(self._wall()), *proof_of_end(self.ledger)]
+            answer += proof if self._may_answer(message.curve, proof, now) else []
         member, replica = introduced_member(self.ledger, records, message.curve), self.ledger.replica
         if member is not None and digest != replica.digest.of():
             state = self._first_state.payloads_for(member) if digest == EMPTY else self.ledger.repair.documents(replica)
@@ -321,76 +336,3 @@ class Membership(Scheduled):
     def _send_to_curve(self, curve: bytes, channel: m.Channel, payloads: Iterable[bytes]) -> list[Message]:
         """Send to the holder of a CURVE key, whether it is a member or not."""
         return [m.SendStranger(self._mesh, channel, curve, payload) for payload in payloads]
-
-    # Snapshots for the other actors of this node.
-
-    def _announce(self, schedule: Schedule) -> list[Message]:
-        # The annexes come before the members, because routes are chosen when the members arrive. Otherwise a node would
-        # have no routes at first after a restart.
-        out = self._announce_annexes() + self._announce_authority(schedule) + self._announce_members()
-        out += [*self._announce_digest(), *self._replies]
-        self._replies.clear()
-        return out
-
-    def _announce_annexes(self) -> list[Message]:
-        annexes = self.ledger.replica.annexes
-        if annexes is self._announced_annexes or not (annexes or self._announced_annexes):
-            return []
-        self._announced_annexes = annexes
-        return [m.AnnexesChanged(self._mesh, annexes)]
-
-    def _announce_authority(self, schedule: Schedule) -> list[Message]:
-        chain, last = self.ledger.chain, self._announced_authority
-        clock = self._settings_watch.read(self.ledger.replica.admin_documents, len(self._announced_members), schedule)
-        if not self._have_admins_signed() and chain.credentials is last.credentials and clock == last.clock:
-            return []
-        admins = self.ledger.roster.admins.current()
-        self._announced_authority = m.AuthorityChanged(
-            self._mesh, chain.issuers, admins, self.ledger.replica.admin_documents, chain.credentials, clock
-        )
-        return [self._announced_authority]
-
-    def _have_admins_signed(self) -> bool:
-        """Whether the certificates or other documents of admins have changed since the last announcement."""
-        last = self._announced_authority
-        return (
-            self.ledger.chain.issuers is not last.issuers
-            or self.ledger.replica.admin_documents is not last.admin_documents
-        )
-
-    def _certain_members(self) -> Members:
-        """The members, without those whose removals may still be on their way."""
-        members, announced = self.ledger.roster.members, self._announced_members
-        if not self._first_state.is_misleading:
-            return members
-        certain = {key: members.get(key) for key in (self._own, *self._first_state.senders())}
-        changed = {key: member for key, member in certain.items() if member and key not in announced}
-        return announced.change(changed) if changed else announced
-
-    def _announce_members(self) -> list[Message]:
-        roster, state = self.ledger.roster, self._first_state
-        basis = roster.version, state.arrival, state.is_misleading, state.numbers is None, self._hidden
-        if basis == self._announced_basis:
-            return []
-        self._announced_basis = basis
-        members = self._certain_members()
-        members.prepare()
-        hidden = self._shown.update(members, self._hidden)
-        snapshot = m.MembersChanged(
-            self._mesh,
-            self._shown.members,
-            roster.quarantined,
-            own_verdict=roster.verdict(self._own, self._wall()).value,
-            gone=() if state.is_misleading else (*hidden, *roster.departures(self._announced_members, self._wall())),
-            expired=roster.expired,
-            forgotten=roster.forgotten,
-            arrival=state.arrival,
-            taken_numbers=state.numbers,
-            unabridged=members if self._hidden else None,
-        )
-        self._announced_members = members
-        return [snapshot]
-
-    def _announce_digest(self) -> list[Message]:
-        digest = self.ledger.replica.digest.of()
-        return [m.DigestChanged(self._mesh, digest)] if digest != EMPTY else []

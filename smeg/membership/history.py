@@ -64,6 +64,8 @@ class HistoryEntry:
     detail: str = ""
     version: int = 0
     """Of a setting. It orders the entries of one second."""
+    ephemeral: bool = False
+    """Whether it is dropped together with an ephemeral member."""
 
     @property
     def id(self) -> bytes:
@@ -87,13 +89,14 @@ def _node_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
         admin = ledger.chain.issuers[certified.admin]
         credential = ledger.verifier.read(certified.raw_certificates[-1])
         at = credential.at if isinstance(credential, Countersignature) else certified.serial
-        yield HistoryEntry(at, HistoryEvent.ADMITTED, node, certified.countersigner or admin.key)
+        ephemeral = certified.grant.ephemeral
+        yield HistoryEntry(at, HistoryEvent.ADMITTED, node, certified.countersigner or admin.key, ephemeral=ephemeral)
         renewal = ledger.chain.node_certificate(certified).renewal
         if renewal is not None:
             detail = _describe_grant(certified.grant) + (", new WireGuard key" if renewal.former is not None else "")
             yield HistoryEntry(renewal.at, HistoryEvent.CHANGED, node, admin.key, detail)
-    for node, leave in ledger.replica.leaves.items():
-        yield HistoryEntry(leave.at, HistoryEvent.LEFT, node, node)
+        if (leave := ledger.replica.leaves.get(node)) is not None:
+            yield HistoryEntry(leave.at, HistoryEvent.LEFT, node, node, ephemeral=ephemeral)
 
 
 def _admin_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
@@ -152,10 +155,11 @@ def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
     """The ids of the entries that an admin lists.
 
     `CHANGED` is not listed: nobody can hide it, because the record of the node names the new certificate.
-    `RULES_CHANGED` and `TAGS_CHANGED` are not listed, because older releases do not know them.
+    `RULES_CHANGED` and `TAGS_CHANGED` are not listed, because older releases do not know them. Nor are the entries of
+    ephemeral members, which would be missing once they are dropped.
     """
     unlisted = (HistoryEvent.CHANGED, HistoryEvent.RULES_CHANGED, HistoryEvent.TAGS_CHANGED)
-    return frozenset(entry.id for entry in history if entry.what not in unlisted)
+    return frozenset(entry.id for entry in history if entry.what not in unlisted and not entry.ephemeral)
 
 
 def _signed_lists(ledger: Ledger) -> list[HistoryList]:
@@ -195,7 +199,7 @@ def history_as_json(ledger: Ledger) -> History:
     `listed` is the time of the newest list, or 0."""
     history = entries(ledger)
     lists = _signed_lists(ledger)
-    missing = {entry for each in lists for entry in each.entries} - listed_ids(history)
+    missing = {entry for each in lists for entry in each.entries} - {entry.id for entry in history}
     listed_at = max((each.at for each in lists), default=0)
     records = ledger.replica.records
     admins = [admin for admin in ledger.chain.issuers.values() if isinstance(admin, AdminCertificate)]

@@ -55,6 +55,14 @@ def proof_of_removal(ledger: Ledger, records: Iterable[Record], curve: bytes, wa
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
 
 
+def proof_of_end(ledger: Ledger) -> list[bytes]:
+    """The payloads that show an ephemeral member why it was dropped: a record with the horizon (`past.py`)."""
+    signers = ledger.past.signers(ledger.past.horizon)[:1]
+    records = [ledger.replica.records[node] for node in signers if node in ledger.replica.records]
+    documents = (raw for each in records for raw in (*ledger.chain.ancestry([each.credential]), each.raw))
+    return list(chunks(PayloadKind.DOCUMENTS, documents))
+
+
 def introduced_member(ledger: Ledger, records: Iterable[Record], curve: bytes) -> Member | None:
     """The member that has introduced itself with one of these records. `curve` is the sender's CURVE key."""
     members = (ledger.roster.members.get(record.node) for record in records)

@@ -39,6 +39,8 @@ from smeg.documents.signing import MAX_DOCUMENT
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import Problem, RemoteError
 from smeg.membership.chain import Chain, InviteFlooded, MissingDocuments
+from smeg.membership.ledger_changes import LedgerChanges
+from smeg.membership.past import Past
 from smeg.membership.repair import Repair
 from smeg.membership.replica import Outcome, Replica
 from smeg.membership.roster import Roster
@@ -64,29 +66,6 @@ S = TypeVar("S", bound=Record | Remove | Annex)
 
 
 @dataclass(slots=True)
-class LedgerChanges:
-    """The effects that the documents of one message had on a ledger."""
-
-    changed: dict[NodeKey, list[Record | Remove]] = field(default_factory=dict)
-    """The accepted records and removes, by node. The list is empty if documents about the node were only dropped."""
-    annexes: list[Annex] = field(default_factory=list)
-    """The accepted annexes, oldest first."""
-    certificates: list[bytes] = field(default_factory=list)
-    """The raw certificates that were stored since the last message, issuers first."""
-    newly_certified: set[NodeKey] = field(default_factory=set)
-    """Nodes with a new credential, which the other members may not have yet."""
-    obsolete: list[bytes] = field(default_factory=list)
-    """Hashes of the documents that were replaced or dropped."""
-    incomplete: set[NodeKey] = field(default_factory=set)
-    """Nodes whose certificates are missing. The sender can be asked for them."""
-    waiting: list[bytes] = field(default_factory=list)
-    """Raw documents that were refused with a `RETRYABLE` code."""
-    flooded: set[bytes] = field(default_factory=set)
-    """The invitations that had no room for a credential."""
-    alarms: list[Problem] = field(default_factory=list)
-
-
-@dataclass(slots=True)
 class _Batch:
     """The documents of one message by kind, and their effects so far."""
 
@@ -108,6 +87,7 @@ class Ledger:
         self.chain = Chain(mesh, verifier)
         self.roster = Roster(mesh, self.replica, self.chain)
         self.chain.is_confirmed = self.roster.removals.is_confirmed
+        self.past = Past(self.replica, self.chain, self.roster)
         self.repair = Repair(self.replica, self.chain)
         self.refused: Counter[str] = Counter()
         """The number of refused documents, by error code."""
@@ -124,6 +104,7 @@ class Ledger:
         forked.replica.copy_from(self.replica)
         forked.chain.copy_from(self.chain)
         forked.roster.copy_from(self.roster)
+        forked.past.copy_from(self.past)
         forked._reported_counters = self._reported_counters
         return forked
 
@@ -160,10 +141,28 @@ class Ledger:
             self.chain.drop_excess()
             if dropped := self._drop_displaced_nodes(changes):
                 self.roster.update(dropped, wall)
+        self.past.update(changes.changed)
+        if changes.has_ended:
+            self._drop_unneeded_credentials(changes)
         changes.certificates = self.chain.pop_new()
         changes.obsolete += self.replica.pop_obsolete()
         changes.annexes = [annex for annex in reversed(changes.annexes) if self.replica.has_annex(annex)]
         return changes
+
+    def drop_past(self, own: NodeKey, wall: int) -> LedgerChanges:
+        """Drop the documents that lie behind the horizon (`past.py`), except those of the node `own`."""
+        changes = LedgerChanges(changed={node: [] for node in self.past.ended() if node != own})
+        for node in changes.changed:
+            self.replica.drop_node(node)
+        self.roster.update(changes.changed, wall)
+        self.past.update(changes.changed)
+        self._drop_unneeded_credentials(changes)
+        changes.obsolete += self.replica.pop_obsolete()
+        return changes
+
+    def _drop_unneeded_credentials(self, changes: LedgerChanges) -> None:
+        changes.obsolete += self.chain.drop_credentials(self.past.unneeded_credentials())
+        self.roster.removals.clear_cache()
 
     def _parse(self, documents: Iterable[bytes], received_at: float | None) -> _Batch:
         batch = _Batch(received_at)
@@ -258,6 +257,9 @@ class Ledger:
         certified = self.chain.verify_credential(record.credential, batch.certificates)
         if certified.node != record.node:
             raise RemoteError("wrong-credential", "the record uses the credential of another node")
+        if batch.received_at is not None and self.past.has_ended(record):
+            batch.changes.has_ended = True
+            raise RemoteError("ended", "the record is of an ephemeral member, and has ended long ago")
         outcome = self.replica.add_record(record)
         if limited_at is not None:
             # The author is charged only now. Otherwise others could use up its allowance with forged records.

@@ -119,6 +119,10 @@ class Removals:
             self._orphan_cache = self._orphan_cache.set(ancestor.credential, orphaned)
         return orphaned
 
+    def clear_cache(self) -> None:
+        """Credentials were dropped, and should take no more memory."""
+        self._orphan_cache = Map()
+
     def _is_admission_void(self, certified: CertifiedNode) -> bool:
         """Whether one of these is true:
 

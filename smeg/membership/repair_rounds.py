@@ -66,9 +66,11 @@ class RepairRounds:
             payloads.append(time_payload(wall))
         out: list[Message] = [m.SendMember(ledger.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
         own = ledger.roster.members.get(self._own)
-        if own is not None and (self._random.random() < INTRODUCTION_SHARE or partner in offline):
-            # If the partner has lost its database, or has missed this node's record, it treats this node as a stranger
-            # and ignores the messages above.
+        if own is not None and (
+            self._random.random() < INTRODUCTION_SHARE or partner in offline or 0 < own.record.ends < wall
+        ):
+            # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
+            # a stranger and ignores the messages above.
             certificates = ledger.chain.ancestry([own.record.credential])
             payload = introduction_payload(ledger.replica.digest.of(), certificates, own.record)
             out.append(m.SendMember(ledger.mesh, m.Channel.JOIN, partner, payload))

@@ -50,6 +50,8 @@ class Verdict(Enum):
     """The node's invitation is overdrawn: more nodes have used it than it allows. No admin has confirmed the node."""
     FORGOTTEN = "forgotten"
     """An admin has removed the node because it was dead, and the node has signed no record since."""
+    ENDED = "ended"
+    """The node is ephemeral, and the others have dropped it (`past.py`). Only the node itself comes to this verdict."""
     EXPIRED = "expired"
     """The node's certificate has expired, and no other member has seen it for a year."""
 

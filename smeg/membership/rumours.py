@@ -13,7 +13,8 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record
 from smeg.documents.removes import Remove
-from smeg.membership.ledger import Ledger, LedgerChanges
+from smeg.membership.ledger import Ledger
+from smeg.membership.ledger_changes import LedgerChanges
 from smeg.wire import PayloadKind, chunks
 
 RUMOUR_WINDOW = 0.05

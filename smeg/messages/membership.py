@@ -10,6 +10,7 @@ from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member
 from smeg.documents.removes import AdminDocument
+from smeg.documents.tallies import Tally
 from smeg.messages.people import Reply
 from smeg.model.arrival import Arrival
 from smeg.model.members import Members
@@ -62,6 +63,18 @@ class AuthorityChanged:
     """The certificates that have admitted nodes, by hash. This includes nodes that are gone."""
     clock: SettingsClock = NO_CLOCK
     """With the documents, it decides which version of a setting counts: see `model.standing`."""
+    tallies: tuple[Tally, ...] = ()
+    """With the credentials, they give the uses of invitations: see `documents.tallies`."""
+
+
+@dataclass(frozen=True, slots=True)
+class RecordUpkeep:
+    """Fields that this node's record should have: see `membership.upkeep`."""
+
+    mesh: str
+    ends: int
+    tally: bytes | None
+    """None if it stays as it is."""
 
 
 @dataclass(frozen=True, slots=True)

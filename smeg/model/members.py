@@ -25,7 +25,7 @@ from smeg.documents.records import Member
 from smeg.model.rings import NOBODY, Rings, sorted_differences
 from smeg.model.role_reasons import METERED
 from smeg.model.tracked_map import TrackedMap, changed_keys
-from smeg.wire import CALM_SINCE, END_TO_END_SINCE, FORGETTING_SINCE
+from smeg.wire import CALM_SINCE, END_TO_END_SINCE, EPHEMERAL_SINCE, FORGETTING_SINCE
 
 V = TypeVar("V")
 
@@ -130,6 +130,8 @@ class Members(Mapping[NodeKey, Member]):
         """The number of members whose release does not know calm times (`docs/liveness.md`)."""
         self._without_forgetting = 0
         """The number of members whose release keeps the members that an admin has forgotten."""
+        self._keeping_the_past = 0
+        """The number of members whose release drops no documents of ephemeral members."""
         self._declared_clients: frozenset[NodeKey] = frozenset()
         """The members that may be peers, but say in their records that they are clients."""
         self._clients: frozenset[NodeKey] = frozenset()
@@ -158,6 +160,7 @@ class Members(Mapping[NodeKey, Member]):
         result._release_1 = self._release_1 + _count_difference(old, new, _runs_release_1)
         result._without_calm = self._without_calm + _count_difference(old, new, _lacks_calm)
         result._without_forgetting = self._without_forgetting + _count_difference(old, new, _lacks_forgetting)
+        result._keeping_the_past = self._keeping_the_past + _count_difference(old, new, keeps_the_past)
         result._declared_clients = _subset(self._declared_clients, changed, _declares_client)
         result.decrypting_relays = _subset(self.decrypting_relays, changed, _must_decrypt)
         result.rekeyed = _subset(self.rekeyed, changed, _is_rekeyed)
@@ -251,6 +254,11 @@ class Members(Mapping[NodeKey, Member]):
         return self._release_1 > 0
 
     @property
+    def with_older_release(self) -> bool:
+        """Whether any member runs a release that does not know ephemeral members."""
+        return self._keeping_the_past > 0
+
+    @property
     def all_support_calm(self) -> bool:
         """Whether all members accept that epochs, and the heartbeats of metered clients, may be further apart."""
         return self._without_calm == 0
@@ -322,6 +330,10 @@ def _lacks_forgetting(member: Member) -> bool:
 
 def _lacks_calm(member: Member) -> bool:
     return member.record.protocol < CALM_SINCE
+
+
+def keeps_the_past(member: Member) -> bool:
+    return member.record.protocol < EPHEMERAL_SINCE
 
 
 def _is_rekeyed(member: Member) -> bool:

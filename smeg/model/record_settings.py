@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from smeg.documents.certificates import Role
@@ -10,6 +10,7 @@ from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint
 from smeg.documents.profile import Service
 from smeg.documents.records import OwnRecord
 from smeg.model.role_reasons import CHOSEN, METERED
+from smeg.wire import VERSION
 
 
 class RoleSetting(StrEnum):
@@ -44,10 +45,14 @@ class MeshSettings:
     """Empty if a command may set it."""
     services: tuple[Service, ...] = ()
     """Commands may add others."""
+    protocol: int = VERSION
 
     def own_record(self, allowed: Role, port: int) -> OwnRecord:
         """The record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard
         listens on `port`. `smeg/local/own_role.py` adds the results of dial-back tests."""
+        return replace(self._record_for_role(allowed, port), protocol=self.protocol)
+
+    def _record_for_role(self, allowed: Role, port: int) -> OwnRecord:
         if self.role is RoleSetting.METERED:
             return OwnRecord(self.name, keepalive=self.keepalive, client=METERED)
         if allowed is Role.CLIENT:

@@ -8,6 +8,7 @@ import pytest
 
 from scenarios.simulation import Host, World
 from smeg import messages as m
+from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError
 
 HIDE_AFTER = 40.0
@@ -106,3 +107,85 @@ def test_hidden_members_outlast_the_end_of_their_token_and_can_be_evicted() -> N
     assert set(admin.members("ci")) == {host.name for host in world.hosts if host is not evicted}
     with pytest.raises(LocalError):
         evicted.members("ci")
+
+
+def let_days_pass(world: World, days: float, seconds: float) -> None:
+    """All clocks jump, and then the world runs for some time."""
+    for host in world.hosts:
+        host.runtime.wall_error += days * DAY
+    world.run(seconds)
+
+
+def known(host: Host) -> set[str]:
+    """The names of all members, hidden or not."""
+    return {member.record.name for member in host.dashboard.find("ci").members.with_hidden.values()}
+
+
+def problems(host: Host) -> set[str]:
+    return {problem["code"] for problem in host.dashboard.status(None, host.runtime.now())["problems"]}
+
+
+@pytest.mark.parametrize("role", ["peer", pytest.param("client", marks=pytest.mark.long)])
+def test_a_job_that_returns_after_its_end_is_told_so_and_can_join_again(role: str) -> None:
+    world, token = fleet(2, role=role, expires=30 * DAY)
+    admin, living, away = world.hosts
+    away.crash()
+    let_days_pass(world, 3, 0)
+    assert world.run(1000, lambda: known(admin) == known(living) == {admin.name, living.name})
+    away.start()
+    assert world.run(30, lambda: "membership-ended" in problems(away))
+    assert away.name not in known(admin)
+    world.run(2)
+    away.ask("join-mesh", token=token)
+    assert world.run(20, lambda: all(host.members("ci") == alive(*world.hosts) for host in world.hosts))
+    assert admin.ask("list-tokens", mesh="ci")["tokens"][0]["used"] == 3
+
+
+@pytest.mark.long
+def test_a_job_that_returns_after_its_end_and_finds_nobody_gives_up() -> None:
+    world, _ = fleet(1, expires=30 * DAY)
+    admin, job = world.hosts
+    admin.crash()
+    job.crash()
+    let_days_pass(world, 3, 1)
+    job.start()
+    assert world.run(200, lambda: "membership-ended" in problems(job))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("days", [-3650, -3, 3, 200])
+def test_a_job_with_a_wrong_clock_stays_for_days_and_is_dropped_in_time(days: int) -> None:
+    world, _ = fleet(1, permanent=3, expires=30 * DAY)
+    admin, *_, job = world.hosts
+    job.crash()
+    job.runtime.wall_error += days * DAY
+    job.start()
+    for _ in range(4):
+        let_days_pass(world, 0.6, 200)
+        assert admin.members("ci") == job.members("ci") == alive(*world.hosts)
+    job.crash()
+    let_days_pass(world, 2, 0)
+    assert world.run(1000, lambda: job.name not in known(admin))
+
+
+@pytest.mark.long
+def test_a_job_that_is_alone_with_a_clock_years_ahead_does_not_give_up() -> None:
+    world, _ = fleet(1, expires=30 * DAY)
+    admin, job = world.hosts
+    admin.crash()
+    job.runtime.wall_error += 300 * DAY
+    world.run(700)
+    admin.start()
+    assert world.run(30, lambda: admin.members("ci") == job.members("ci") == alive(admin, job))
+
+
+@pytest.mark.long
+def test_sides_that_have_hidden_each_other_become_one_mesh_again() -> None:
+    world, _ = fleet(6)
+    admin, *jobs = world.hosts
+    admin.crash()
+    for job in jobs[:3]:
+        job.station.side = 1
+    assert world.run(HIDE_AFTER + 60, lambda: all(len(job.members("ci")) == 4 for job in jobs))
+    world.network.heal()
+    assert world.run(30, lambda: all(job.members("ci") == alive(*jobs) | {admin.name: "pruned"} for job in jobs))

@@ -1,0 +1,95 @@
+"""Tallies: how often ephemeral invitations were used before some time. A peer signs one as a part of its record.
+
+Uses are counted from credentials. So the credentials of ephemeral members can be dropped only when a tally has counted
+them (`smeg/membership/past.py`).
+
+A tally has a count for each invitation and *sponsor*: the permanent peer that admitted a node, itself or through
+ephemeral ones. So the counts do not grow in number when jobs admit jobs, and they still add up when the sides of a long
+partition have admitted nodes through different peers. Of two counts for one sponsor, the higher one is true.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
+
+from smeg.documents.keys import NodeKey
+from smeg.documents.presence_reports import DAY
+from smeg.documents.records import CertifiedNode
+
+MAX_COUNTS = 96
+"""In one tally. So it takes less than half of a record."""
+SPONSOR_GROUPS = 32
+"""Sponsors are told apart by their keys modulo this number, so one invitation cannot fill a tally."""
+INVITE_PREFIX_BYTES = 6
+LAST_DAY = 0xFFFF
+_MAX_USES = 0xFFFFFFFF
+_HEAD = struct.Struct(">Q")
+_ENTRY = struct.Struct(f">{INVITE_PREFIX_BYTES + 1}sIH")
+
+
+class Count(NamedTuple):
+    uses: int
+    last_day: int
+    """The day on which the invitation expires, counted from 1970."""
+
+
+class Tally(NamedTuple):
+    before: int
+    """In seconds since 1970."""
+    counts: Mapping[bytes, Count]
+    """By `account`."""
+
+    def pack(self) -> bytes:
+        entries = (_ENTRY.pack(key, min(uses, _MAX_USES), day) for key, (uses, day) in sorted(self.counts.items()))
+        return _HEAD.pack(self.before) + b"".join(entries)
+
+
+def read_tally(packed: bytes) -> Tally | None:
+    """None if it is empty or malformed. Older releases accept a record with any tally, and members must agree."""
+    entries, rest = divmod(len(packed) - _HEAD.size, _ENTRY.size)
+    if rest or not 0 <= entries <= MAX_COUNTS:
+        return None
+    counts = {key: Count(uses, day) for key, uses, day in _ENTRY.iter_unpack(packed[_HEAD.size :])}
+    return Tally(_HEAD.unpack_from(packed)[0], counts)
+
+
+def last_day(deadline: int) -> int:
+    """`deadline` is that of an invitation, in seconds since 1970."""
+    return min(deadline // DAY, LAST_DAY)
+
+
+def account(certified: CertifiedNode) -> bytes:
+    """The key under which a node is counted: the beginning of its invitation's hash, and the group of its sponsor."""
+    invite = (certified.joined_with or b"")[:INVITE_PREFIX_BYTES]
+    return invite + bytes([int.from_bytes(certified.sponsor[:1]) % SPONSOR_GROUPS])
+
+
+def uses_by_account(
+    credentials: Iterable[CertifiedNode], tallies: Collection[Tally], before: float = float("inf")
+) -> dict[bytes, int]:
+    """The number of nodes that were admitted before a time. Each tally, with the credentials that came after it, gives
+    a lower bound."""
+    first: dict[tuple[bytes | None, NodeKey], CertifiedNode] = {}
+    for certified in sorted(credentials, key=lambda each: (each.admitted_at, each.credential)):
+        if certified.joined_with is not None:
+            first.setdefault((certified.joined_with, certified.node), certified)
+    times: defaultdict[bytes, list[int]] = defaultdict(list)
+    for certified in first.values():
+        times[account(certified)].append(certified.admitted_at)
+    uses = {key: len(of_account) for key, of_account in times.items()}
+    for tally in tallies:
+        for key, count in tally.counts.items():
+            uses[key] = max(uses.get(key, 0), count.uses + sum(at >= tally.before for at in times.get(key, ())))
+    earlier = {key: count - sum(at >= before for at in times.get(key, ())) for key, count in uses.items()}
+    return {key: count for key, count in earlier.items() if count}
+
+
+def uses_by_invite(credentials: Iterable[CertifiedNode], tallies: Collection[Tally]) -> Counter[bytes]:
+    """By the first `INVITE_PREFIX_BYTES` of each invitation's hash."""
+    uses: Counter[bytes] = Counter()
+    for key, count in uses_by_account(credentials, tallies).items():
+        uses[key[:INVITE_PREFIX_BYTES]] += count
+    return uses

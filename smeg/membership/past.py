@@ -1,0 +1,166 @@
+"""The past of a mesh: which documents of ephemeral members are dropped, and how their uses of tokens are still counted.
+
+The record of an ephemeral member has an end, which the member renews. Now and then a peer signs a tally of the uses
+before some time, about half a day ago (`upkeep.py`). The latest tally is the *horizon*: each node drops the members
+that ended before it, and refuses their records. Since the horizon is a part of the replica, all nodes drop the same
+documents at the same moment, whatever their clocks show. A clock only decides whether a tally lies in the future. Such
+a tally does not count, so no peer can have a member dropped that keeps renewing its record.
+
+Never dropped are the documents of admins, the records of evicted nodes, and the certificates that other records need.
+A node that comes back with a new record is judged by these as if it had never been dropped.
+
+Tallies decide whether a peer admits another node, but no verdict: a false count must not put members into quarantine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from immutables import Map
+
+from smeg.documents.certificates import InviteCertificate, Role
+from smeg.documents.keys import NodeKey
+from smeg.documents.presence_reports import DAY
+from smeg.documents.records import RECORD_TERM_SECONDS, CertifiedNode, Record
+from smeg.documents.tallies import (
+    LAST_DAY,
+    MAX_COUNTS,
+    Count,
+    Tally,
+    account,
+    last_day,
+    read_tally,
+    uses_by_account,
+)
+from smeg.membership.chain import Chain
+from smeg.membership.replica import Replica
+from smeg.membership.roster import Roster, Verdict
+
+NO_TALLY = Tally(0, Map())
+
+
+class Past:
+    """All times are in seconds since 1970."""
+
+    def __init__(self, replica: Replica, chain: Chain, roster: Roster) -> None:
+        self._replica = replica
+        self._chain = chain
+        self._roster = roster
+        self.published: Map[NodeKey, Tally] = Map()
+        """The tallies in all records."""
+        self.believed: dict[NodeKey, Tally] = {}
+        """Those of them that count."""
+        self.horizon = NO_TALLY
+        self._own_count = NO_TALLY
+        """The uses that this node knew when it last dropped documents. The signer of the horizon may have missed
+        some."""
+
+    def copy_from(self, other: Past) -> None:
+        """Start from the state of another object: see `Ledger.fork`."""
+        self.published = other.published
+        self.believed = other.believed
+        self.horizon = other.horizon
+        self._own_count = other._own_count
+
+    def update(self, nodes: Iterable[NodeKey]) -> None:
+        """The records of these nodes may have changed."""
+        for node in nodes:
+            record = self._replica.records.get(node)
+            tally = read_tally(record.tally) if record is not None else None
+            if tally != self.published.get(node):
+                self.published = self.published.delete(node) if tally is None else self.published.set(node, tally)
+
+    # The horizon.
+
+    def choose_horizon(self, time: int) -> bool:
+        """Choose the latest tally that is not later than `time`. Returns whether the horizon has changed."""
+        self.believed = {
+            node: tally for node, tally in self.published.items() if tally.before <= time and self._may_sign(node, time)
+        }
+        if self._own_count.before > time:
+            # The clocks were set back. A count that reaches into the future would miss the next uses.
+            self._own_count = self.count(time)
+        # An older release would send the dropped documents back.
+        candidates = () if self._roster.members.with_older_release else self.believed.values()
+        horizon = max(candidates, key=lambda tally: (tally.before, tally.pack()), default=NO_TALLY)
+        if horizon == self.horizon:
+            return False
+        self.horizon = horizon
+        if horizon.before:
+            self._own_count = self.count(horizon.before)
+        return True
+
+    def _may_sign(self, node: NodeKey, time: int) -> bool:
+        """The tally of a peer outlasts its membership, unless an admin has ended that for distrust."""
+        certified, roster = self._roster.certified(node), self._roster
+        if certified is None or certified.role is not Role.PEER or roster.removals.is_orphaned(certified):
+            return False
+        is_evicted = any(eviction.ends(certified) for eviction in self._replica.evictions(node))
+        return not is_evicted and roster.verdict(node, time) is not Verdict.QUARANTINED
+
+    def signers(self, tally: Tally) -> list[NodeKey]:
+        return sorted(node for node, other in self.believed.items() if other == tally)
+
+    # Documents that are dropped.
+
+    def has_ended(self, record: Record, horizon: Tally | None = None) -> bool:
+        """Whether a record lies behind the horizon, or behind another tally."""
+        horizon = horizon or self.horizon
+        certified = self._chain.certified(record.credential) if 0 < record.ends < horizon.before else None
+        return certified is not None and self._is_counted(certified, horizon)
+
+    def _is_counted(self, certified: CertifiedNode, horizon: Tally) -> bool:
+        """Whether a tally makes a credential unnecessary as a use. A full tally may lack its invitation."""
+        if not certified.grant.ephemeral or certified.admitted_at + RECORD_TERM_SECONDS >= horizon.before:
+            return False
+        invite = self._invite(certified)
+        is_counted = account(certified) in horizon.counts or (invite is not None and invite.deadline < horizon.before)
+        return is_counted and not self._replica.evictions(certified.node)
+
+    def _invite(self, certified: CertifiedNode) -> InviteCertificate | None:
+        issuer = self._chain.issuer(certified.joined_with or b"")
+        return issuer if isinstance(issuer, InviteCertificate) else None
+
+    def ended(self, horizon: Tally | None = None) -> list[NodeKey]:
+        """The nodes for whose records `has_ended` holds. Scans all records."""
+        return sorted(node for node, record in self._replica.records.items() if self.has_ended(record, horizon))
+
+    def unneeded_credentials(self) -> list[CertifiedNode]:
+        """The counted credentials that no remaining one and no record depends on. Scans all credentials."""
+        named = {record.credential for record in self._replica.records.values()}
+        credentials = self._chain.credentials
+        unneeded = {
+            key for key, each in credentials.items() if key not in named and self._is_counted(each, self.horizon)
+        }
+        for certified in [each for key, each in credentials.items() if key not in unneeded]:
+            parent = certified.parent
+            while parent is not None and parent.credential in unneeded:
+                unneeded.remove(parent.credential)
+                parent = parent.parent
+        return [credentials[key] for key in sorted(unneeded)]
+
+    # Uses.
+
+    @property
+    def tallies(self) -> tuple[Tally, ...]:
+        """Together with the credentials, these give the uses of all invitations."""
+        tallies = (self._own_count, *(self.believed[node] for node in sorted(self.believed)))
+        return tuple(tally for tally in tallies if tally.before)
+
+    def count(self, before: int) -> Tally:
+        """A tally of all that this node knows. Scans all credentials."""
+        credentials = [each for each in self._chain.credentials.values() if each.grant.ephemeral]
+        days = {account(each): last_day(invite.deadline) for each in credentials if (invite := self._invite(each))}
+        carried: dict[bytes, int] = {}
+        for tally in self.tallies:
+            carried |= {key: min(count.last_day, carried.get(key, LAST_DAY)) for key, count in tally.counts.items()}
+        days = carried | days
+        uses = uses_by_account(credentials, self.tallies, before)
+        counts = {key: Count(number, days.get(key, LAST_DAY)) for key, number in uses.items()}
+
+        def urgency(key: bytes) -> tuple[bool, int, bytes]:
+            """Most needed is a count whose credentials may be gone, and whose invitation still works."""
+            day = counts[key].last_day
+            return key in carried and day >= before // DAY, day, key
+
+        return Tally(before, {key: counts[key] for key in sorted(counts, key=urgency)[-MAX_COUNTS:]})
