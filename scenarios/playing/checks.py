@@ -98,6 +98,8 @@ class Checks:
                 if missing := [host for host in chosen if (host, problem) not in self.observations.problems]:
                     return f"{_names(missing)} did not report {problem}"
                 return "" if chosen else NOBODY
+            case e.Hidden() | e.Dropped() | e.Kept():
+                return self._tidied_up(check)
             case e.Outage(longest):
                 seconds, what = self.stage.traffic.longest_outage()
                 return what if seconds > longest * self.patience else ""
@@ -123,7 +125,9 @@ class Checks:
         wrong: list[str] = []
         digests: set[object] = set()
         silent = self.truth.expected_dead(mesh, hosts[0])
-        either = self.truth.uncertain() - silent
+        # Dead ephemeral members may be hidden or dropped.
+        tidied = silent & self.truth.ephemeral[mesh]
+        either, silent = (self.truth.uncertain() - silent) | tidied, silent - tidied
         for host in hosts:
             view = self.stage.seen(host, mesh)
             if view is None:
@@ -135,10 +139,24 @@ class Checks:
         if len(digests) > 1:
             wrong.append(f"they know {len(digests)} different things")
         if not wrong:
-            members, right = set(self.stage.members(hosts[0], mesh)), self.truth.members[mesh]
+            members, right = self.stage.members(hosts[0], mesh).keys() - tidied, self.truth.members[mesh] - tidied
             if members != right and not self.truth.sides:
                 wrong.append(f"{hosts[0]} {_difference('have {} as a member', members, right)}")
         return wrong
+
+    def _tidied_up(self, check: e.Hidden | e.Dropped | e.Kept) -> str:
+        mesh, subjects = self.script.mesh(check.mesh), self.chooser.stable_hosts(check.hosts)
+        hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.stage.now)]
+        wrong = [] if hosts and subjects else [NO_OBSERVER if subjects else NOBODY]
+        for host in hosts:
+            if isinstance(check, e.Hidden):
+                gone = (one for one in subjects if not self.truth.can_send(one) or not self.truth.together(host, one))
+                verb, found = "lists", [one for one in gone if self.stage.is_member(host, mesh, one)]
+            else:
+                verb, is_wanted = ("lacks", True) if isinstance(check, e.Kept) else ("has", False)
+                found = [one for one in subjects if self.stage.has_record(host, mesh, one) is not is_wanted]
+            wrong += [f"{host} {verb} {_names(found)}"] if found else []
+        return _summary(wrong)
 
     def _known_by_all(self, check: e.KnownByAll, event: int | None) -> str:
         mesh, index = self.script.mesh(check.mesh), self.script.index_of(check.event) if check.event else event

@@ -68,8 +68,8 @@ class MeshCommands:
         mesh = self._script.mesh(command.mesh)
         founder = self._founders[mesh]
         match command:
-            case a.Invite(uses, _, expires):
-                self._invite(mesh, uses, expires, partial(self._invitations.answered, mesh))
+            case a.Invite(uses, _, expires, ephemeral):
+                self._invite(mesh, uses, expires, partial(self._invitations.answered, mesh), ephemeral)
                 self._invitations.requested(mesh)
             case a.Join():
                 join = partial(self._join, hosts)
@@ -88,14 +88,18 @@ class MeshCommands:
                 admin = hosts[0] if hosts else founder
                 self._request(admin, "rules-apply", mesh=mesh, text=RULES[allow], replace=True)
 
-    def _invite(self, mesh: str, uses: int, expires: float, then: Callable[[str | None], None]) -> None:
+    def _invite(
+        self, mesh: str, uses: int, expires: float, then: Callable[[str | None], None], ephemeral: bool = False
+    ) -> None:
         """`then` is called with the token, or with None if the invitation was refused. Clients can use it, too."""
 
         def answered(result: Mapping[str, Any] | None) -> None:
             then(None if result is None else result["token"])
 
         founder = self._founders[mesh]
-        self._request(founder, "invite", answered, mesh=mesh, uses=uses, role="peer", expires=round(expires))
+        # Daemons of older releases do not know `ephemeral`.
+        more = {"ephemeral": True} if ephemeral else {}
+        self._request(founder, "invite", answered, mesh=mesh, uses=uses, role="peer", expires=round(expires), **more)
 
     def _join(self, hosts: tuple[str, ...], token: str) -> None:
         for host in hosts:

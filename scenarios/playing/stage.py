@@ -114,6 +114,9 @@ class Stage(Protocol):
     def is_member(self, host: str, mesh: str, name: str) -> bool:
         """Whether a host knows another one as a member."""
 
+    def has_record(self, host: str, mesh: str, name: str) -> bool | None:
+        """Whether a host has the record of another one, member or not. None if this world cannot tell."""
+
     def succession(self, mesh: str) -> tuple[str, ...]:
         """The peers of a mesh in the order in which they lead."""
 

@@ -53,6 +53,10 @@ class GroundTruth:
         self.hosts = tuple(self.groups)
         self._mesh = script.mesh
         self.members: dict[str, set[str]] = {mesh: set() for mesh in script.meshes}
+        self.ephemeral: dict[str, set[str]] = {mesh: set() for mesh in script.meshes}
+        """By mesh: the hosts that have joined it with an ephemeral token."""
+        self._invites_ephemeral: dict[str, bool] = {}
+        """By mesh: whether its newest token is ephemeral."""
         self.host_states: dict[str, HostState] = {}
         for name, group in self.groups.items():
             self.host_states[name] = HostState.OFF if group.begins is Begins.OFF else HostState.UP
@@ -112,7 +116,12 @@ class GroundTruth:
                 for host in act.hosts:
                     self._clock_ahead[host] += jump
                 self.expire_certificates(now)
+            case a.Invite(mesh=mesh, ephemeral=ephemeral):
+                self._invites_ephemeral[self._mesh(mesh)] = ephemeral
             case a.Join(mesh=mesh):
+                self.ephemeral[self._mesh(mesh)].difference_update(act.hosts)
+                if self._invites_ephemeral.get(self._mesh(mesh)):
+                    self.ephemeral[self._mesh(mesh)].update(act.hosts)
                 self.members[self._mesh(mesh)].update(act.hosts)
                 for host in act.hosts:
                     self._certified.pop(host, None)
@@ -122,6 +131,9 @@ class GroundTruth:
 
     def _apply_to_host(self, host: str, verb: type[a.Action], now: float) -> None:
         before, after = _TRANSITIONS[verb]
+        if verb is a.Stop and self.running(host):
+            for mesh, members in self.members.items():
+                members -= {host} & self.ephemeral[mesh]
         if self.host_states[host] is HostState.PAUSED and verb is a.Stop:
             self._pending_stops.setdefault(host, False)
         elif host in self._pending_stops and verb is a.Start:

@@ -149,6 +149,8 @@ def _of_checks(script: Script) -> Iterator[Limit]:
             case e.Bounded():
                 why = "queues are looked at only twice a second"
                 yield Limit(one.line, "bounded: queues in between", why, False, one.about)
+            case e.Dropped() | e.Kept():
+                yield Limit(one.line, one.text, "real daemons do not show which records they have", True)
             case e.NoLoop():
                 why = "only packets that are sent can loop, not all possible ones"
                 yield Limit(one.line, "no-loop: packets that nobody sends", why, False, one.about)

@@ -217,6 +217,9 @@ class RealStage:
     def is_member(self, host: str, mesh: str, name: str) -> bool:
         return name in self.members(host, mesh)
 
+    def has_record(self, host: str, mesh: str, name: str) -> None:
+        return None
+
     def succession(self, mesh: str) -> tuple[str, ...]:
         ids = {
             name: str(row["node"])

@@ -346,6 +346,7 @@ class Invite(Command):
     uses: Annotated[Count, "how many hosts can use it"]
     mesh: Mesh = FIRST
     expires: Annotated[Seconds, "after this time it is refused"] = AN_HOUR
+    ephemeral: Annotated[bool, "whether its users leave at `stop` and `restart`, and are hidden when dead"] = False
 
 
 @dataclass(frozen=True, slots=True)

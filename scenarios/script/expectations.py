@@ -135,6 +135,30 @@ class Told:
 
 
 @dataclass(frozen=True, slots=True)
+class Hidden:
+    """No running member that cannot reach these hosts lists them."""
+
+    hosts: Annotated[Selection, "ephemeral members"]
+    mesh: Mesh = FIRST
+
+
+@dataclass(frozen=True, slots=True)
+class Dropped:
+    """No running member has the records of these hosts any more."""
+
+    hosts: Annotated[Selection, "former ephemeral members"]
+    mesh: Mesh = FIRST
+
+
+@dataclass(frozen=True, slots=True)
+class Kept:
+    """All running members have the records of these hosts."""
+
+    hosts: Annotated[Selection, "present or former members"]
+    mesh: Mesh = FIRST
+
+
+@dataclass(frozen=True, slots=True)
 class Outage:
     """No pair of hosts with `traffic` between them was without an answer for longer than this."""
 
@@ -143,7 +167,7 @@ class Outage:
 
 Check = (
     Converged | KnownByAll | Reachable | Unreachable | ByPath | OneLeader | NoLiveNodePruned | NoLoop | SharesWithin
-    | LeadsThrough | SameAddress | NoInterfaceLeft | Bounded | Told | Outage
+    | LeadsThrough | SameAddress | NoInterfaceLeft | Bounded | Told | Hidden | Dropped | Kept | Outage
 )  # fmt: skip
 CHECKS: dict[str, type[Check]] = by_word(Check)
 OF_ALL_TIME = (NoLiveNodePruned, NoLoop, Bounded, Outage)

@@ -26,6 +26,7 @@ SETTINGS = {
     "suspectAfter": "suspect_after",
     "restartGrace": "restart_grace",
     "repairInterval": "repair_interval",
+    "hideAfter": "hide_after",
 }
 """Keys of the configuration that a script can set for all daemons, and the names of these settings in the actors. Their
 values are in seconds."""
@@ -68,7 +69,8 @@ class Group:
     advertises: Annotated[tuple[IPv6Network, ...], "the network behind each of them"] = ()
     certified: Annotated[Seconds, "how long their certificates are valid; 0 is as long as the mesh's"] = NO_TIME
     speaks: Annotated[
-        Literal["this", "later"], "the version; a later one sends messages that this one does not know"
+        Literal["this", "later", "release-3"],
+        "the version; a later one sends messages that this one does not know, and release-3 hides and drops nothing",
     ] = "this"
     line: int = field(default=1, compare=False)
     """The line in the script."""

@@ -38,6 +38,8 @@ class MeshReports:
     """The last messages about one mesh that a daemon has sent to its console."""
 
     members: Members = field(default_factory=Members)
+    list_tag: bytes = b""
+    """Identifies the list of all members, hidden or not."""
     silent: frozenset[NodeKey] = frozenset()
     pruned: frozenset[NodeKey] = frozenset()
     leader: NodeKey | None = None
@@ -259,7 +261,8 @@ class SimulatedHost(Host):
             case m.Reply(ticket) if ticket in self._pending:
                 self._pending.pop(ticket)(message)
             case m.MembersChanged(mesh):
-                self.mesh_views.setdefault(mesh, MeshReports()).members = message.members
+                view = self.mesh_views.setdefault(mesh, MeshReports())
+                view.members, view.list_tag = message.members, message.with_hidden.ranks.tag
             case m.LivenessChanged(mesh):
                 view = self.mesh_views.setdefault(mesh, MeshReports())
                 view.silent, view.pruned, view.leader = message.offline, message.pruned, message.leader

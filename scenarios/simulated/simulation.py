@@ -33,6 +33,8 @@ from smeg.membership.ledger import Ledger
 from smeg.model.device import Backend, InterfaceSpec
 from smeg.model.route_policy import RoutePolicy
 
+_OF_ENVIRONMENT = ("handshake_interval", "fast_detection", "protocol")
+
 
 @dataclass(frozen=True, slots=True)
 class SimulatedConfig(Config):
@@ -77,7 +79,7 @@ class Host:
         return self._runtime
 
     def start(self, **settings: Any) -> None:
-        """Start the daemon. `settings` are arguments of `_config`, or `handshake_interval` and `fast_detection`."""
+        """Start the daemon. `settings` are arguments of `_config`, or one of `_OF_ENVIRONMENT`."""
         self.ended.clear()
         environment = self._environment({**self.world.settings, **settings})
         self._config = environment.config
@@ -88,7 +90,7 @@ class Host:
     def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         world = self.world
         keys = dict(settings)
-        timing = {name: keys.pop(name) for name in ("handshake_interval", "fast_detection") if name in keys}
+        special = {name: keys.pop(name) for name in _OF_ENVIRONMENT if name in keys}
         return ActorEnvironment(
             _config(self.configured_name, **keys),
             lambda: self.disk,
@@ -100,7 +102,7 @@ class Host:
             world.ledger,
             self._device,
             ml_kem=SimulatedMlKem(self._runtime.entropy),
-            **timing,
+            **special,
         )
 
     _device: type[DeviceActor] = DeviceActor

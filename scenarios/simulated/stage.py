@@ -36,12 +36,15 @@ from smeg.membership.ledger import Ledger
 from smeg.model.device import DeviceState
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.wire import EPHEMERAL_SINCE
 
 WARM_UP = 12.0
 """Seconds that hosts need at least after their start until they are idle."""
 IDLE_TIMEOUT = 60.0
 HANDSHAKE_INTERVAL = 5.0
 """In seconds, as in the daemon."""
+RELEASE_3 = {"protocol": EPHEMERAL_SINCE - 1, "hide_after": 1e9}
+"""With these settings a daemon treats ephemeral members as release 3 does, and the others take it for that release."""
 NEEDS_INTERFACES = (e.Reachable, e.Unreachable, e.NoLoop, e.SharesWithin, e.LeadsThrough, e.NoInterfaceLeft, a.Traffic)
 
 
@@ -111,7 +114,12 @@ class SimulatedStage:
             host.is_later_version = group.speaks == "later"
             policy = MeshPolicy(bridge=group.name in self._script.bridges, accept_defaults=default)
             routes = RoutePolicy(frozenset(group.advertises), probed=bool(group.advertises), general=policy)
-            host.arguments = {**settings, "role": group.role, "routes": routes}
+            host.arguments = {
+                **settings,
+                "role": group.role,
+                "routes": routes,
+                **(RELEASE_3 if group.speaks == "release-3" else {}),
+            }
             self.world.network.set_link(host.station, own_delay=group.latency, own_loss=group.loss)
             if group.begins is not Begins.OFF:
                 host.begin()
@@ -237,7 +245,7 @@ class SimulatedStage:
             return None
         leader = self._names.get(reports.leader) if reports.leader is not None else None
         # Equal documents should also lead to equal lists of members.
-        return DaemonView((ledger.replica.digest.of(), reports.members.ranks.tag), self._named(reports.silent), leader)
+        return DaemonView((ledger.replica.digest.of(), reports.list_tag), self._named(reports.silent), leader)
 
     def _named(self, keys: frozenset[NodeKey]) -> frozenset[str]:
         """The names of these members. The last result is kept, because most hosts think the same members dead."""
@@ -256,6 +264,10 @@ class SimulatedStage:
 
     def is_member(self, host: str, mesh: str, name: str) -> bool:
         return self.hosts[name].key in self._reports(host, mesh).members
+
+    def has_record(self, host: str, mesh: str, name: str) -> bool:
+        ledger = self.ledger(host, mesh)
+        return ledger is not None and self.hosts[name].key in ledger.replica.records
 
     def succession(self, mesh: str) -> tuple[str, ...]:
         tables = (self._reports(host, mesh).members for host in (self._script.founders(self._nodes)[mesh], *self.hosts))

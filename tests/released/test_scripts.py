@@ -20,7 +20,8 @@ SEEDS = (1, 4)
 LONG = frozenset({
     "two-homes", "udp-blocked", "one-family-only", "peers-lose-each-other", "slow-bridges", "ring-of-meshes",
     "far-away", "state-started-twice", "return-after-a-week", "one-way-partition", "even-split", "flapping-link",
-    "rules-in-a-divided-mesh", "bridge-dies-without-a-second",
+    "rules-in-a-divided-mesh", "bridge-dies-without-a-second", "a-day-of-jobs", "jobs-cut-off",
+    "jobs-beside-release-3",
 })  # fmt: skip
 """Scripts that take longest or vary another one. `make test` plays the others, with the first seed."""
 MORE = {"return-after-a-week": 10, "slow-bridges": 10}
