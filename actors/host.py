@@ -194,8 +194,7 @@ class HostActor(Actor):
     def _is_plain(self) -> bool:
         assert self._outcome is not None, "the host was checked"
         plan = self._outcome.plan
-        has_filter = any(each.filter is not None for each in self._filters.values())
-        return not (plan.keeps_in or plan.routes or plan.rules or plan.sysctls or plan.openings or has_filter)
+        return not (plan.keeps_in or plan.routes or plan.rules or plan.sysctls or plan.openings or self._has_rules())
 
     def _load_filters(self, meshes: Iterable[str]) -> Iterator[Message]:
         """Load the tables with the rules of these meshes, where they differ from those in the kernel."""
