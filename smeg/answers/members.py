@@ -69,6 +69,7 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
             "condition": paths.condition(key) if state == "alive" else state,
             "dead_since": view.dead_since.get(key) if state == "pruned" else None,
             "version": version_of(member.record),
+            "ephemeral": member.is_ephemeral,
             "leader": key == view.leader,
             "self": key == own,
             "wireguard": wireguard_text(certified.wireguard),

@@ -138,7 +138,7 @@ def shared_name(view: MeshView, node: NodeKey) -> list[Problem]:
     else:
         outcome = "the name leads to that one, which had it first"
     message = f"another member of {view.name} is called {name}, too, and {outcome}"
-    return [Problem("name-shared", message, "give this one another name with `smeg-cli up --name NAME`")]
+    return [Problem("name-shared", message, "give this one another name with `smeg-cli rename NAME`")]
 
 
 def _past_is_kept(view: MeshView) -> list[Problem]:

@@ -1,8 +1,8 @@
-"""The operation that queries the members of a mesh."""
+"""The operations that query the members of a mesh, and list them for Ansible and Prometheus."""
 
 from __future__ import annotations
 
-from typing import Annotated, TypedDict
+from typing import Annotated, NotRequired, TypedDict
 
 from fastapi import APIRouter
 
@@ -12,6 +12,7 @@ from smeg.api.query import evaluate
 from smeg.commands.declaration import Http
 from smeg.commands.members import MEMBERS
 from smeg.commands.values import InMesh, Value
+from smeg.steps import fleets
 from smeg.steps.queries import MAX_EXPRESSION_CHARACTERS
 
 router = APIRouter()
@@ -31,3 +32,25 @@ class Found(TypedDict):
 def query(daemon: Daemon, arguments: Querying) -> Found:
     """Evaluate a JMESPath expression over the members, with at most five seconds and 1 GiB."""
     return {"found": evaluate(arguments["expression"], daemon.ask(MEMBERS({"mesh": arguments["mesh"]}))["members"])}
+
+
+@operation(router, Http("GET /meshes/{mesh}/inventory"))
+def inventory(daemon: Daemon, arguments: InMesh) -> dict[str, object]:
+    """The members as the answer of an inventory script of Ansible, with a group for each tag."""
+    return fleets.inventory(daemon.ask, arguments["mesh"])
+
+
+class Scraping(InMesh):
+    port: NotRequired[Annotated[int, Value(low=1, high=65535, example=9478)]]
+    """The port to scrape on every member. Give this or `service`."""
+    service: NotRequired[Annotated[str, Value("service")]]
+    """Scrape the members that announce this service, at its port."""
+    tag: NotRequired[Annotated[list[str], Value("tags")]]
+    """Only members with all of these tags."""
+
+
+@operation(router, Http("GET /meshes/{mesh}/targets"))
+def targets(daemon: Daemon, arguments: Scraping) -> list[fleets.TargetGroup]:
+    """The members as targets for `http_sd` of Prometheus, including the dead ones."""
+    port, service, tags = arguments.get("port"), arguments.get("service"), arguments.get("tag", ())
+    return fleets.targets(daemon.ask, arguments["mesh"], port, service, tags)

@@ -4,19 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from inspect import Parameter, Signature, getdoc
-from typing import Annotated, Any, get_type_hints
+from typing import Annotated, Any, TypeVar, get_type_hints
 
 from fastapi import APIRouter, Path, Query, Response
 
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.notations import request_type
 from smeg.api.responses import json
-from smeg.api.schemas import answer_model, body_model, described
+from smeg.api.schemas import answer_type, body_model, described
 from smeg.commands.catalogue import COMMANDS
 from smeg.commands.checking import fields_of
 from smeg.commands.declaration import A, Command, Http, R
 
-Function = Callable[[Daemon, A], R]
+T = TypeVar("T")
+Function = Callable[[Daemon, A], T]
 
 
 def declared_operations() -> APIRouter:
@@ -33,10 +34,10 @@ def _sending(command: Command[A, R]) -> Function[A, R]:
     return lambda daemon, arguments: daemon.ask(command(arguments))
 
 
-def operation(router: APIRouter, http: Http) -> Callable[[Function[A, R]], Function[A, R]]:
+def operation(router: APIRouter, http: Http) -> Callable[[Function[A, T]], Function[A, T]]:
     """Makes an operation of a function, from its name, its docstring, and the types of `arguments` and its result."""
 
-    def add(function: Function[A, R]) -> Function[A, R]:
+    def add(function: Function[A, T]) -> Function[A, T]:
         hints = get_type_hints(function)
         _add(router, http, function.__name__, getdoc(function) or "", hints["arguments"], hints["return"], function)
         return function
@@ -62,7 +63,7 @@ def _add(
         name=http.name or name,
         description=summary,
         status_code=http.status,
-        response_model=answer_model(answer),
+        response_model=answer_type(answer),
     )
 
 

@@ -36,20 +36,21 @@ def body_model(typed: type, names: Collection[str]) -> type[BaseModel]:
 def answer_model(typed: type) -> type[BaseModel]:
     """The model of an answer. It only describes it: a response is the daemon's own answer."""
     fields: dict[str, Any] = {
-        name: (_answer_type(each.type), _field(typed, name)) for name, each in fields_of(typed).items()
+        name: (answer_type(each.type), _field(typed, name)) for name, each in fields_of(typed).items()
     }
     return create_model(typed.__name__, **fields)
 
 
-def _answer_type(hint: Any) -> Any:
+def answer_type(hint: Any) -> Any:
+    """`hint` with a model in place of each `TypedDict`."""
     origin, inner = get_origin(hint), get_args(hint)
     if is_typeddict(hint):
         return answer_model(hint)
     if origin in (Union, UnionType):
-        return reduce(or_, map(_answer_type, inner))
+        return reduce(or_, map(answer_type, inner))
     if origin in (None, Literal, Annotated):
         return hint
-    return GenericAlias(origin, tuple(map(_answer_type, inner)))
+    return GenericAlias(origin, tuple(map(answer_type, inner)))
 
 
 def _field(typed: type, name: str) -> Any:

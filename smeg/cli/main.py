@@ -42,6 +42,8 @@ COMMANDS = {
         Listed("get-graph", "graphs", "Draw the meshes, their members, routes and services."),
         Listed("query-mesh", "queries", "Query the members with a JMESPath expression."),
         Listed("metrics", "status", "Print the metrics of smeg-node in the format of Prometheus."),
+        Listed("targets", "fleets", "Print the members of MESH as targets for Prometheus."),
+        Listed("inventory", "fleets", "Print the members of MESH as an inventory for Ansible."),
     ),
     "Find problems": (
         Listed("doctor", "doctor", "Check this host for problems that affect a mesh."),

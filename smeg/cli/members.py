@@ -37,7 +37,7 @@ def members(settings: CliSettings, mesh: str, states: tuple[MemberState, ...]) -
 def show_members(result: MemberList) -> None:
     rows = sorted(result.get("members", []), key=lambda row: cell_text(row, "name"))
     if rows:
-        empty = {title for title in ("ALIAS", "IPV4") if not any(row.get(title.lower()) for row in rows)}
+        empty = {title for title, field in _RARE_COLUMNS.items() if not any(row.get(field) for row in rows)}
         columns = {title: cell for title, cell in _MEMBER_COLUMNS.items() if title not in empty}
         show_rows(rows, columns, _OPTIONAL_COLUMNS)
     else:
@@ -112,7 +112,11 @@ _MEMBER_COLUMNS: Mapping[str, Cell[MemberRow]] = {
     "ADMITTED BY": _admitted_by,
     "PRESHARED KEY": _preshared_key_age,
     "IPV4": "ipv4",
+    "VERSION": "version",
+    "DEAD SINCE": lambda row: local_time(row.get("dead_since")),
 }
+_RARE_COLUMNS = {"ALIAS": "alias", "IPV4": "ipv4", "VERSION": "version", "DEAD SINCE": "dead_since"}
+"""The columns that are left out if no member has their field."""
 _STATIC_CLIENT_COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "DEVICE": "name",
     "ADDRESS": "address",
@@ -123,6 +127,7 @@ _STATIC_CLIENT_COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "SENT": lambda row: size_text(row.get("sent")),
 }
 _OPTIONAL_COLUMNS = (
-    "PRESHARED KEY", "ADMITTED BY", "SENT", "RECEIVED", "NODE", "ENDPOINTS", "HANDSHAKE", "ROLE", "IPV4", "ALIAS", "",
+    "PRESHARED KEY", "ADMITTED BY", "SENT", "RECEIVED", "NODE", "ENDPOINTS", "VERSION", "HANDSHAKE", "DEAD SINCE",
+    "ROLE", "IPV4", "ALIAS", "",
 )  # fmt: skip
 """The columns that a narrow terminal can do without, the least important first."""

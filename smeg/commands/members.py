@@ -99,6 +99,12 @@ class MemberRow(NodeName, Card, Traffic, PathFields, Offers, OtherAddresses):
     """`unknown`: this node has heard from no member since its start."""
     condition: Condition
     """The state, but `unreachable` if the member is alive and packets from this node do not reach it."""
+    dead_since: int | None
+    """Seconds since 1970 when this node pruned it; null unless it is `pruned`."""
+    version: str | None
+    """The version of smegmesh that it runs; null if it does not tell."""
+    ephemeral: bool
+    """Whether it leaves when it is stopped, and is hidden when it is dead."""
     leader: bool
     self: bool
     wireguard: str

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
+from itertools import islice
 
 import dns.exception
 import dns.flags
@@ -49,12 +50,16 @@ BURST = 40_000.0
 """Queries that are answered in a row after a pause."""
 UNCACHED_COST = 20.0
 """The number of cached answers that cost as much as making a new one."""
+SERVICE_COST = 2.0
+"""The same for each SRV record in it. A service may have thousands."""
 MAX_CACHED = 8192
-"""Answers in the cache."""
+"""Answers in the cache. None is longer than `MAX_UDP_SIZE`."""
 MAX_CACHED_QUERY = 300
 """Bytes of the longest query whose answer is cached."""
 
 _HEADER_SIZE = 12
+_MIN_SERVICE_SIZE = 20
+"""Bytes of the shortest SRV record."""
 _IN = RdataClass.IN
 _POINTER_TYPES = {RdataType.CNAME: CNAME, RdataType.NS: NS, RdataType.PTR: PTR}
 
@@ -85,15 +90,15 @@ class Responder:
         answer = self._cache.get(key)
         if answer is None:
             self._allowance.spend(now, UNCACHED_COST - 1)
-            made = self._make_answer(query, tcp)
+            made = self._make_answer(query, tcp, now)
             if made is None:
                 return None
             answer = made[2:]
-            if len(query) <= MAX_CACHED_QUERY:
+            if len(query) <= MAX_CACHED_QUERY and len(made) <= MAX_UDP_SIZE:
                 self._cache[key] = answer
         return query[:2] + answer
 
-    def _make_answer(self, raw: bytes, tcp: bool) -> bytes | None:
+    def _make_answer(self, raw: bytes, tcp: bool, now: float) -> bytes | None:
         flags = query_flags(raw)
         if flags is None:
             return None
@@ -104,13 +109,13 @@ class Responder:
             # Padding is only for encrypted transports (RFC 7830, 6). dnspython adds it after truncating, so the answer
             # could become too long.
             response = dns.message.make_response(query, our_payload=MAX_UDP_SIZE, pad=0)
-            self._fill(response, query)
+            max_size = MAX_TCP_SIZE if tcp else min(max(DEFAULT_UDP_SIZE, query.payload), MAX_UDP_SIZE)
+            self._fill(response, query, max_size, now)
         except (dns.exception.DNSException, ValueError):
             return error_header(flags, dns.rcode.FORMERR)
-        max_size = MAX_TCP_SIZE if tcp else min(max(DEFAULT_UDP_SIZE, query.payload), MAX_UDP_SIZE)
         return response.to_wire(max_size=max_size, prefer_truncation=True, want_shuffle=False)
 
-    def _fill(self, response: dns.message.Message, query: dns.message.Message) -> None:
+    def _fill(self, response: dns.message.Message, query: dns.message.Message, max_size: int, now: float) -> None:
         """Raises `DNSException` if the question is not valid."""
         if query.edns > 0:
             response.set_rcode(dns.rcode.BADVERS)
@@ -137,20 +142,30 @@ class Responder:
                 return
             name, owner = found.cname, _name(found.cname)
             found = self._zone.find(name) or found
-        answers = self._answers(owner, found, kind, name)
+        self._allowance.spend(now, SERVICE_COST * len(found.records.get("SRV", ())))
+        too_many = max_size // _MIN_SERVICE_SIZE + 1
+        answers = self._answers(owner, found, kind, name, too_many)
         response.answer += answers
         if not answers:
             response.authority = [self._soa(found.apex)]
         elif any(rrset.rdtype == RdataType.SRV for rrset in answers):
-            response.additional = [_rrset(_name(each), RdataType.AAAA, [at]) for each, at in found.additional.items()]
+            addresses = islice(found.additional.items(), too_many)
+            response.additional = [_rrset(_name(each), RdataType.AAAA, [at]) for each, at in addresses]
 
-    def _answers(self, owner: dns.name.Name, found: LookupResult, kind: RdataType, name: Name) -> list[dns.rrset.RRset]:
-        """The owner name is spelled as in the question, because some resolvers check that."""
-        answers = [
-            _rrset(owner, type_, data)
-            for type_, data in ((RdataType.from_text(text), data) for text, data in found.records.items())
-            if kind in (RdataType.ANY, type_)
-        ]
+    def _answers(
+        self, owner: dns.name.Name, found: LookupResult, kind: RdataType, name: Name, too_many: int
+    ) -> list[dns.rrset.RRset]:
+        """The owner name is spelled as in the question, because some resolvers check that. `too_many` SRV records
+        cannot fit into the answer, so further ones are not made."""
+        answers = []
+        for text, data in found.records.items():
+            if kind not in (RdataType.ANY, type_ := RdataType.from_text(text)):
+                continue
+            if type_ == RdataType.SRV:
+                # dnspython leaves out a whole set that does not fit. This way a truncated answer has as many as fit.
+                answers += [_rrset(owner, type_, [each]) for each in data[:too_many]]
+            else:
+                answers.append(_rrset(owner, type_, data))
         if name == found.apex and kind in (RdataType.ANY, RdataType.SOA):
             soa = self._soa(found.apex)
             soa.name = owner

@@ -12,7 +12,8 @@ A label leads to a static client only if it leads to no member.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address
 from typing import Any
 
@@ -29,7 +30,7 @@ from smeg.model.members import Members
 from smeg.model.shares import held_range, holders, is_ipv4_wanted, shares
 
 MAX_MEMBERS = 16
-"""Members in an answer, if several share a name or offer a service. The members with the lowest keys are taken."""
+"""Members in an answer, if several share a name. The members with the lowest keys are taken."""
 ServiceKey = tuple[str, str]
 """The name and the protocol of a service."""
 
@@ -81,6 +82,7 @@ class MeshNames:
         return bool(self.called(label) or self.static_clients_called(label))
 
     def offering(self, service: ServiceKey) -> tuple[NodeKey, ...]:
+        """The live members with a service, however many. If all are dead, the dead ones."""
         return self._prefer_alive(self._services.get(service, frozenset()))
 
     def protocols(self) -> set[str]:
@@ -89,18 +91,30 @@ class MeshNames:
 
     def canonical(self, key: NodeKey) -> str:
         """The best label that leads only to this member."""
+        return self._best_label(key, self._sole_holder)
+
+    def canonicals(self, keys: Collection[NodeKey]) -> dict[NodeKey, str]:
+        """`canonical` of many members. A name that a whole fleet shares is decided only once."""
+        sole_holder = cache(self._sole_holder)
+        return {key: self._best_label(key, sole_holder) for key in keys}
+
+    def _best_label(self, key: NodeKey, sole_holder: Callable[[str], NodeKey | None]) -> str:
         record = self.members[key].record
         if record.profile.alias and self.called(record.profile.alias) == (key,):
             return record.profile.alias
-        had_name_first = name_keepers(self.members, self._names.get(record.name, ())) == [key]
-        return record.name if had_name_first and self.called(record.name) == (key,) else node_id(key)
+        return record.name if sole_holder(record.name) == key else node_id(key)
+
+    def _sole_holder(self, name: str) -> NodeKey | None:
+        """The member that had a name first, if the name leads to it alone."""
+        first = name_keepers(self.members, self._names.get(name, ()))
+        return first[0] if len(first) == 1 and self.called(name) == (first[0],) else None
 
     def static_clients_called(self, label: str) -> tuple[IPv6Address, ...]:
         """The static clients to which a label leads, if it leads to no member."""
         if self.called(label):
             return ()
         found = self.static_clients.addresses_named(label)
-        return tuple(found[peer] for peer in self._prefer_alive(found))
+        return tuple(found[peer] for peer in self._prefer_alive(found)[:MAX_MEMBERS])
 
     def static_clients_of(self, label: str, peers: Collection[NodeKey]) -> tuple[IPv6Address, ...]:
         """The static clients with this name that belong to these peers."""
@@ -133,7 +147,7 @@ class MeshNames:
     def _prefer_alive(self, keys: Collection[NodeKey]) -> tuple[NodeKey, ...]:
         """The live members among `keys`. If all are dead, the dead ones."""
         alive = [key for key in keys if key not in self._pruned]
-        return tuple(sorted(alive or keys)[:MAX_MEMBERS])
+        return tuple(sorted(alive or keys))
 
     def _index(self, member: Member) -> None:
         self._ids[node_id(member.key)] = member.key

@@ -325,7 +325,8 @@ class Zone:
         ]
         if not services:
             return LookupResult(self.apex, exists=False)
-        targets = {key: (index.canonical(key), self._mesh_label(mesh), *self.apex) for key, _ in services}
+        zone = (self._mesh_label(mesh), *self.apex)
+        targets = {key: (label, *zone) for key, label in index.canonicals(dict(services)).items()}
         records: dict[str, tuple[Data, ...]] = {
             "SRV": tuple(ServiceLocation(each.port, targets[key]) for key, each in services),
             # A service without texts has one empty text (RFC 6763, 6.1).

@@ -50,6 +50,7 @@ ELSEWHERE = {
     "--with-private-key": "smeg-api cannot read the private key",
     "history --verify": "this needs no daemon",
     "exit offer --stop": "an operation of its own",
+    "inventory --list": "the answer always has this form",
     "routes --offered": "the answer has both",
     "rules show --lost": "the answer has both",
     "export --static": "an operation of its own",

@@ -211,8 +211,8 @@ def test_the_largest_record_of_a_client_fits() -> None:
 
 def sized(node: Node, room: int) -> bytes:
     """A record of exactly this many bytes."""
-    empty = node.record(1, OwnRecord("x", extra={"pad": ""}))
-    return node.record(1, OwnRecord("x", extra={"pad": "p" * (room - len(empty.raw))})).raw
+    empty = node.record(1, OwnRecord("x", version="", extra={"pad": ""}))
+    return node.record(1, OwnRecord("x", version="", extra={"pad": "p" * (room - len(empty.raw))})).raw
 
 
 def test_a_record_may_have_so_many_bytes_and_no_more() -> None:

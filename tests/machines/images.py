@@ -17,6 +17,8 @@ from tests.machines import packages, trees
 from tests.machines.cache import build_step, cached
 from tests.machines.machine import Machine
 
+DOCKER = ("docker.io", "docker-cli", "docker-buildx", "docker-compose")
+"""Debian 13's packages for the engine and Compose."""
 PYTHON = "python:3.11-slim-bookworm"
 GO = "golang:1-bookworm"
 _WIREGUARD = "golang.zx2c4.com/wireguard"

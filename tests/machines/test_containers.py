@@ -11,10 +11,9 @@ import pytest
 
 from tests.machines import packages
 from tests.machines.bed import open_bed
-from tests.machines.images import import_base_images
+from tests.machines.images import DOCKER, import_base_images
 from tests.machines.machine import Machine
 
-DOCKER = ("docker.io", "docker-cli", "docker-buildx", "docker-compose")
 EXAMPLES = "/root/smegmesh/docs/examples"
 
 

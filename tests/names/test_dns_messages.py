@@ -185,11 +185,35 @@ def test_an_answer_that_does_not_fit_is_truncated_by_udp_and_whole_by_tcp() -> N
     name = "_x._tcp.home.smeg"
     cut = ask(question(name, "SRV"), responder=long)
     assert cut.flags & dns.flags.TC
-    assert not cut.answer
+    assert 0 < len(cut.answer[0]) < 16
     assert len(ask(question(name, "SRV"), tcp=True, responder=long).answer[0]) == 16
     whole = ask(question(name, "SRV", payload=4096), responder=long)
     assert len(whole.to_wire()) <= MAX_UDP_SIZE
     assert not ask(question("n.home.smeg", "TXT"), responder=responder).flags & dns.flags.TC
+
+
+@pytest.mark.parametrize("name", ["web-{}", "from-one-image"])
+def test_tcp_gives_all_living_members_with_a_service_and_udp_says_that_there_are_more(name: str) -> None:
+    fleet = members([(name.format(n), NodeProfile(services=(Service("http", n + 1),))) for n in range(100)])
+    dead = [key for key, each in fleet.items() if each.record.profile.services[0].port > 90]
+    responder, query = Responder(zone_of(fleet, dead)), question("_http._tcp.home.smeg", "SRV", payload=1232)
+    whole = ask(query, tcp=True, responder=responder)
+    assert not whole.flags & dns.flags.TC
+    assert sorted(each.port for each in whole.answer[0]) == list(range(1, 91))
+    assert {each.target for each in whole.answer[0]} == {each.name for each in whole.additional}
+    cut = ask(query, responder=responder)
+    assert cut.flags & dns.flags.TC
+    assert set(cut.answer[0]) < set(whole.answer[0])
+
+
+@pytest.mark.long
+def test_an_answer_beyond_the_size_of_a_tcp_message_has_what_fits_and_is_marked() -> None:
+    fleet = members([("from-one-image", NodeProfile(services=(WEB,)))] * 1000)
+    responder, query = Responder(zone_of(fleet)), question("_http._tcp.home.smeg", "SRV")
+    cut = ask(query, tcp=True, responder=responder)
+    assert cut.flags & dns.flags.TC
+    assert 790 < len(cut.answer[0]) < 1000
+    assert None in (responder.answer(query.to_wire(), True, 0.0) for _ in range(30)), "long answers cost more"
 
 
 @pytest.mark.parametrize(

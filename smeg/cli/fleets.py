@@ -1,0 +1,59 @@
+"""`smeg-cli inventory` and `targets`: the members of a mesh for Ansible and for Prometheus."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+
+import click
+import orjson
+
+from smeg.cli.parameters import mesh_argument, output_option
+from smeg.cli.program import with_settings
+from smeg.cli.settings import MACHINES, CliSettings, write_json, write_yaml
+from smeg.edges.disk.keyfiles import write_file
+from smeg.edges.system.user_files import PUBLIC
+from smeg.steps import fleets
+
+
+@click.command()
+@mesh_argument
+@click.option("--list", "as_script", is_flag=True, help="Answer as an inventory script does.")
+@partial(with_settings, formats=MACHINES)
+def inventory(settings: CliSettings, mesh: str, as_script: bool) -> None:
+    """Print the members of MESH as an inventory for Ansible.
+
+    Each tag is a group, such as tag_web. Dead members are included; the group state_alive has the others. The output is
+    an inventory file in YAML, unless you give --list.
+    """
+    listed = fleets.inventory(settings.ask, mesh)
+    if as_script:
+        write_json(listed)
+    else:
+        (write_json if settings.machine_format == "json" else write_yaml)(fleets.as_inventory_file(listed))
+
+
+@click.command()
+@mesh_argument
+@click.option("--port", type=click.IntRange(1, 65535), metavar="PORT", help="The port to scrape on every member.")
+@click.option("--service", metavar="NAME", help="Scrape the members that announce this service, at its port.")
+@click.option("--tag", "tags", metavar="TAG", multiple=True, help="Only members with this tag; can be repeated.")
+@output_option("Replace this file in one step, as file_sd needs it.")
+@partial(with_settings, formats=MACHINES)
+def targets(
+    settings: CliSettings, mesh: str, port: int | None, service: str | None, tags: tuple[str, ...], output: Path | None
+) -> None:
+    """Print the members of MESH as targets for Prometheus.
+
+    Give --port or --service. Dead members are included, so that Prometheus finds them down.
+    """
+    if (port is None) == (service is None):
+        raise click.UsageError("give either --port or --service")
+    groups = fleets.targets(settings.ask, mesh, port, service, tags)
+    if output is None:
+        settings.write(groups)
+    elif output.exists() and not output.is_file():
+        raise click.UsageError(f"--output replaces a regular file, and {output} is none")
+    else:
+        # JSON is also YAML, so the file may have either extension.
+        write_file(output.resolve(), orjson.dumps(groups, option=orjson.OPT_INDENT_2) + b"\n", PUBLIC)

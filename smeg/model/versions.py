@@ -1,0 +1,29 @@
+"""The version of smegmesh that a member runs, according to its record."""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+
+from smeg import __version__
+from smeg.documents.records import Record
+from smeg.wire import VERSION
+
+_RELEASES = {1: "0.1.0", 5: "1.1.0", 6: "1.2.0"}
+"""The releases whose records name no version, by their version of gossip."""
+
+
+def version_of(record: Record) -> str | None:
+    """None if the record does not tell."""
+    return record.version or _RELEASES.get(record.protocol)
+
+
+def is_older(record: Record) -> bool:
+    """Whether the member runs an older version than this program."""
+    return record.protocol < VERSION or (bool(record.version) and _numbers(record.version) < _numbers(__version__))
+
+
+@lru_cache(maxsize=64)
+def _numbers(version: str) -> tuple[int, ...]:
+    """The first three numbers. A suffix such as `rc1` does not count."""
+    return tuple(map(int, re.findall("[0-9]+", version)[:3]))

@@ -1,0 +1,99 @@
+"""Turns the members of a mesh into an inventory for Ansible, and into targets for Prometheus.
+
+Dead members are included, because a machine that is missing from a list raises no alert. Quarantined ones are not.
+
+Ansible evaluates templates in the variables of an inventory. So no free text of a member gets into one.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Collection
+from typing import Any, TypedDict
+
+from smeg.commands.declaration import Ask
+from smeg.commands.members import MEMBERS, MemberRow
+from smeg.commands.values import ID_SHOWN
+from smeg.dns_labels import is_label, label_or_text
+from smeg.errors import LocalError
+
+_RESERVED_NAMES = ("all", "ungrouped", "localhost")
+"""A host with one of these names would get the tasks that are meant for all hosts, or for Ansible's own machine."""
+_VARIABLES = ("node", "role", "state", "version", "dead_since", "ephemeral", "ipv4")
+"""The fields of a member that become variables and labels."""
+
+
+class TargetGroup(TypedDict):
+    targets: list[str]
+    labels: dict[str, str]
+
+
+def inventory(ask: Ask, mesh: str) -> dict[str, Any]:
+    """The answer that Ansible expects of an inventory script: the groups, and `_meta` with the variables of all hosts.
+    Groups have a `_` in their names, so no member can take one."""
+    _, hosts = _hosts(ask, mesh)
+    groups: dict[str, list[str]] = {"state_alive": []}
+    variables = {}
+    for name, row in hosts.items():
+        tags = _tags(row)
+        variables[name] = {
+            "ansible_host": row["address"],
+            "smeg_tags": tags,
+            **{f"smeg_{field}": row.get(field) for field in _VARIABLES},
+        }
+        for group in (f"state_{row['state']}", f"role_{row['role']}", *(f"tag_{tag}" for tag in tags)):
+            groups.setdefault(group.replace("-", "_"), []).append(name)
+    return {**{group: {"hosts": names} for group, names in sorted(groups.items())}, "_meta": {"hostvars": variables}}
+
+
+def as_inventory_file(listed: dict[str, Any]) -> dict[str, Any]:
+    """The result of `inventory` in the form of a YAML or JSON file."""
+    groups = {name: {"hosts": dict.fromkeys(group["hosts"])} for name, group in listed.items() if name != "_meta"}
+    return {"all": {"hosts": listed["_meta"]["hostvars"], "children": groups}}
+
+
+def targets(ask: Ask, mesh: str, port: int | None, service: str | None, tags: Collection[str]) -> list[TargetGroup]:
+    """The targets for `file_sd` and `http_sd`: the members with all of these tags, at `port` or at the port with which
+    they announce the TCP service `service`. Raises `LocalError`."""
+    if (port is None) == (service is None):
+        raise LocalError("bad-argument", "give either a port or a service", "for example, the port of metricsListen")
+    mesh_name, hosts = _hosts(ask, mesh)
+    wanted = set(map(label_or_text, tags))
+    return [
+        {"targets": [f"[{row['address']}]:{its_port}"], "labels": _labels(mesh_name, name, row)}
+        for name, row in hosts.items()
+        if wanted.issubset(_tags(row)) and (its_port := port or _port_of(row, service or ""))
+    ]
+
+
+def _hosts(ask: Ask, mesh: str) -> tuple[str, dict[str, MemberRow]]:
+    """The name of the mesh, and its members by unique names, sorted. If members share a name, none of them gets it
+    alone, so the secrets of one host never go to a namesake."""
+    answer = ask(MEMBERS({"mesh": mesh}))
+    rows = [row for row in answer["members"] if row["state"] != "quarantined"]
+    counts = Counter(row["name"] for row in rows)
+
+    def unique_name(row: MemberRow) -> str:
+        name = row["name"]
+        if counts[name] == 1 and name not in _RESERVED_NAMES and is_label(name) and label_or_text(name) == name:
+            return name
+        return f"{re.sub('[^a-z0-9]+', '-', name.lower()).strip('-')}_{row['node'][:ID_SHOWN]}"
+
+    return answer["mesh"]["name"], dict(sorted(((unique_name(row), row) for row in rows), key=lambda host: host[0]))
+
+
+def _tags(row: MemberRow) -> list[str]:
+    return sorted({label_or_text(tag) for tag in row.get("tags", []) if is_label(tag)})
+
+
+def _port_of(row: MemberRow, service: str) -> int | None:
+    wanted = (service.lower(), "tcp")
+    return next((each["port"] for each in row["services"] if (each["name"], each["protocol"]) == wanted), None)
+
+
+def _labels(mesh: str, name: str, row: MemberRow) -> dict[str, str]:
+    """Prometheus keeps only `instance`. A label that changes, such as the state, would begin a new series."""
+    fields = {field: str(value).lower() for field in _VARIABLES if (value := row.get(field)) is not None}
+    fields |= {"mesh": mesh, "tags": f",{','.join(_tags(row))},"}
+    return {"instance": name, **{f"__meta_smegmesh_{field}": value for field, value in fields.items()}}

@@ -1,0 +1,68 @@
+"""A node knows the version of each member, and since when a dead one is dead."""
+
+from __future__ import annotations
+
+import pytest
+
+from smeg import __version__
+from smeg import messages as m
+from smeg.answers.members import member_rows
+from smeg.answers.mesh_view import MeshView
+from smeg.answers.notes import all_notes
+from smeg.documents.records import MAX_RECORD_BYTES, OwnRecord
+from smeg.model.route_policy import RoutePolicy
+from tests.builders import WALL, MadeMesh, NodeLedger
+
+MESH = MadeMesh("versions")
+OWN, OTHER = MESH.founder("own"), MESH.founder("other", serial=2)
+
+
+def view_with(other: OwnRecord) -> MeshView:
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*OWN.certificates, OWN.record(1, OwnRecord("own")).raw])
+    ledger.take([*OTHER.certificates, OTHER.record(1, other).raw])
+    return MeshView(MESH.id, "home", members=m.MembersChanged(MESH.id, ledger.members))
+
+
+def column(view: MeshView, field: str) -> dict[str, object]:
+    return {row["name"]: row[field] for row in member_rows(view, OWN.key, ("alive", "pruned"), 0.0, WALL)}
+
+
+def notes(view: MeshView) -> list[str]:
+    found = all_notes([view], OWN.key, m.KeysOnlyHere(frozenset()), RoutePolicy())
+    return [note.message for note in found if note.code == "older-version"]
+
+
+@pytest.mark.parametrize(
+    ("record", "version", "is_older"),
+    [
+        (OwnRecord("other"), __version__, False),
+        (OwnRecord("other", version="1.100.0rc1"), "1.100.0rc1", False),
+        (OwnRecord("other", version="1.2.10"), "1.2.10", True),
+        (OwnRecord("other", version="", protocol=6), "1.2.0", True),
+        (OwnRecord("other", version="", protocol=1), "0.1.0", True),
+        (OwnRecord("other", version="", protocol=3), None, True),
+        (OwnRecord("other", version="{{ 1 }}"), None, False),
+        (OwnRecord("other", version="", extra={"version": [1]}), None, False),
+    ],
+)
+def test_members_has_the_version_and_status_notes_an_older_one(
+    record: OwnRecord, version: str | None, is_older: bool
+) -> None:
+    view = view_with(record)
+    assert column(view, "version") == {"own": __version__, "other": version}
+    assert notes(view) == [f"other in home runs an older version of smegmesh than {__version__}"] * is_older
+
+
+def test_a_dead_member_has_a_date_and_needs_no_upgrade() -> None:
+    view = view_with(OwnRecord("other", version="1.0.0"))
+    view.update(m.DeathsDated(MESH.id, {OTHER.key: WALL - 60}), OWN.key)
+    assert column(view, "dead_since") == {"own": None, "other": None}
+    view.update(m.LivenessChanged(MESH.id, None, frozenset({OTHER.key})), OWN.key)
+    assert column(view, "dead_since") == {"own": None, "other": WALL - 60}
+    assert notes(view) == []
+
+
+def test_a_record_that_an_older_release_has_filled_stays_valid_after_the_upgrade() -> None:
+    room = MAX_RECORD_BYTES - len(OTHER.record(1, OwnRecord("other", version="", extra={"pad": ""})).raw)
+    assert column(view_with(OwnRecord("other", extra={"pad": "p" * room})), "version")["other"] is None
