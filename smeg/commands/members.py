@@ -180,7 +180,7 @@ class Evicted(Changed):
     """The members that it had admitted."""
     tunnels: list[str]
     """The WireGuard keys of all evicted nodes."""
-    ended_tokens: NotRequired[list[str]]
+    ended_tokens: list[str]
     """The ids of the tokens that still had uses, and have ended with this eviction."""
 
 

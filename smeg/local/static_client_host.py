@@ -113,6 +113,7 @@ def evict_static_client(context: MeshContext, client: StaticClient) -> Change[Ev
         "evicted": client.name,
         "tunnels": [wireguard_text(client.wireguard)],
         "guests": [],
+        "ended_tokens": [],
         "changed": True,
     }
     before, _ = read_evictions(mesh, annexes.body(EVICTED))
