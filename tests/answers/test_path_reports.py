@@ -279,12 +279,12 @@ def test_a_client_that_packets_do_not_reach_is_unreachable_and_gets_a_note(is_re
         unreachable = [row["name"] for row in rows if (row["state"], row["condition"]) == ("alive", "unreachable")]
         return unreachable, [note["message"] for note in status["notes"] if note["code"] == "not-reached"]
 
-    silent = {client.key: m.Silence(NOW - 20, ())}
-    fed.change(dead=frozenset() if is_relayed else frozenset({other_peer.key}), silent=silent)
-    fed.feed(m.PeerStatsRead(HOME.id, {}))
     if is_relayed:
         assert (fed.paths()[name], seen()) == ("relay", ([], []))
-        fed.feed(m.TunnelsSeen(HOME.id, silent, silent_through_relay=frozenset(silent)))
+        fed.feed(m.TunnelsSeen(HOME.id, {}, silent_through_relay=frozenset({client.key})))
+    else:
+        fed.change(dead=frozenset({other_peer.key}), silent={client.key: m.Silence(NOW - 20, ())})
+        fed.feed(m.PeerStatsRead(HOME.id, {}))
     assert seen() == ([name], [f"packets do not reach {name} in home, although it is alive"])
     assert not fed.why(name)["reached"]
     fed.change()

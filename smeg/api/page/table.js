@@ -21,11 +21,11 @@ export const COLUMNS = [
     cell: (line) => [glyph(kindOf(line.node), line.row.condition), h("span", {}, line.row.condition)],
   },
   { name: "name", title: "Name", ...text("name"), cell: nameCell },
+  { name: "mesh", title: "Mesh", value: (line) => line.mesh.name, compare: collator.compare },
   { name: "ipv4", title: "IPv4", ...text("ipv4"), mono: true },
   { name: "shares", title: "Shares", value: (line) => line.row.shares.join(", "), compare: collator.compare, mono: true },
   { name: "path", title: "Path", value: (line) => path(line.row), compare: collator.compare },
   { name: "address", title: "Address", ...text("address"), mono: true },
-  { name: "mesh", title: "Mesh", value: (line) => line.mesh.name, compare: collator.compare },
   { name: "role", title: "Role", ...text("role") },
   {
     name: "endpoint",
