@@ -76,7 +76,8 @@ def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:
 
     def messages(members: Members) -> str:
         view.members = m.MembersChanged(mesh.id, members)
-        return " ".join(note.message for note in notes([view], m.KeysOnlyHere(frozenset())))
+        found = notes([view], m.KeysOnlyHere(frozenset()))
+        return " ".join(note.message for note in found if note.code == "relays-can-read")
 
     assert messages(ledger.members) == ""
     assert messages(older(ledger.members, [phone.key])) == "relays in home can read what is sent to and from phone"

@@ -72,6 +72,13 @@ def test_members_are_chosen_by_state_and_found_by_a_query(api: Service) -> None:
     assert api.refuses("GET", f"{MESH}/query?expression=%5B") == (400, "bad-query")
 
 
+def test_members_are_an_inventory_and_targets(api: Service) -> None:
+    assert api.get(f"{MESH}/inventory")["role_peer"] == {"hosts": ["d0", "d1", "d2"]}
+    assert [each["labels"]["instance"] for each in api.get(f"{MESH}/targets?port=9478")] == ["d0", "d1", "d2"]
+    assert api.get(f"{MESH}/targets?port=9478&tag=nobody&tag=else") == []
+    assert api.refuses("GET", f"{MESH}/targets") == (400, "bad-argument")
+
+
 def test_the_graph_comes_as_json_and_as_text(api: Service) -> None:
     graph = api.get("/api/v2/graph")
     assert sorted(node["kind"] for node in graph["nodes"]) == ["mesh", "peer", "peer", "peer"]

@@ -12,6 +12,7 @@ from tests.cli.commands import ALL_COMMANDS, run
 MORE = {
     "cancel-token": ["k3n5dzyt"],
     "evict": ["lyon"],
+    "forget": ["--dead-for", "7d"],
     "grant": ["lyon", "--exit"],
     "ipv4": ["on"],
     "put-alias": ["web"],
@@ -21,6 +22,7 @@ MORE = {
     "delete-static": ["phone"],
     "query-mesh": ["[].name"],
     "revoke": ["lyon", "--exit"],
+    "targets": ["--port", "9478"],
 }
 """The arguments that some commands need besides MESH."""
 COMMANDS = [
@@ -62,7 +64,7 @@ def test_of_several_meshes_one_has_to_be_named(daemon: CannedDaemon, command: st
     assert "not in a mesh" in result.stderr
 
 
-@pytest.mark.parametrize("command", MORE)
+@pytest.mark.parametrize("command", [name for name, more in MORE.items() if not more[0].startswith("--")])
 def test_a_missing_argument_is_named_before_the_daemon_is_asked(daemon: CannedDaemon, command: str) -> None:
     result, _ = asked(daemon, command)
     assert (result.exit_code, daemon.asked) == (2, [])

@@ -22,7 +22,7 @@ from tests.nodes import wait_for_value
 
 RELEASE = 13
 ON_ADMIN = ("ansible-core", "openssh-client", "openssh-server", "prometheus", "promtool", "curl")
-ON_SERVER = ("openssh-server", "python3-apt", "curl")
+ON_SERVER = ("openssh-server", "python3-apt", "sudo", "curl")
 PLAY = "cd /root; ansible-playbook --inventory hosts join.yaml"
 
 
