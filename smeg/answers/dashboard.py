@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from ipaddress import IPv6Network
+from typing import cast
 
 from smeg import __version__
 from smeg import messages as m
@@ -149,6 +150,10 @@ class Dashboard:
         view = self.find(text)
         statics = [row for row in static_client_rows(view, self.node, wall) if not states or row["state"] in states]
         members = member_rows(view, self.node, states or STATES, now, wall)
+        for row in members:
+            if not row["tags"]:
+                # As in the releases. `MEMBERS` adds it again for the command line and the API.
+                del cast("dict[str, object]", row)["tags"]
         return {"mesh": view.reference, "members": members, "statics": statics}
 
     def events(self, text: str | None, run: str | None, since: int | None, last: int | None) -> Events:

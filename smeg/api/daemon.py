@@ -13,7 +13,7 @@ from typing import Annotated
 from fastapi import Depends, Request
 
 from smeg.commands.declaration import Call, R
-from smeg.edges.serving.control import send
+from smeg.edges.serving.control_client import send
 from smeg.errors import Problem
 
 _STATUS: Mapping[str, int] = {

@@ -12,7 +12,7 @@ import click
 from smeg import __version__
 from smeg.config.values import private_address
 from smeg.edges.disk.volumes import state_folder
-from smeg.edges.serving.control import default_socket
+from smeg.edges.serving.control_client import default_socket
 from smeg.edges.system.argument_types import Whole, seconds
 from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError, SmegError

@@ -58,7 +58,8 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
     request = join_arguments(settings.ask, read_invitation(file))
     membership = settings.ask(JOIN_MESH(request))
     settings.show(membership, show_membership)
-    report_other_tags(membership["mesh"]["name"], membership.get("other_tags"))
+    if "other_tags" in membership:
+        report_other_tags(membership["mesh"]["name"], membership["other_tags"])
     report_clock(request["token"])
 
 

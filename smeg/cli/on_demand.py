@@ -7,7 +7,6 @@ from importlib import import_module
 from typing import ClassVar, NamedTuple
 
 import click
-from click.shell_completion import CompletionItem
 
 from smeg.cli.sections import Sections
 
@@ -46,7 +45,10 @@ class OnDemand(Sections):
         commands = {each.name: each for each in vars(module).values() if isinstance(each, click.Command)}
         return commands[cmd_name]
 
-    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[click.shell_completion.CompletionItem]:
+        # Only a shell that completes a word needs this module.
+        from click.shell_completion import CompletionItem
+
         # The method of `click.Group` would load each command that it proposes.
         entries = [entry for entry in self._by_name.values() if entry.name.startswith(incomplete)]
         options = click.Command.shell_complete(self, ctx, incomplete)

@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any, TypeVar, cast
 
 import click
-from click.shell_completion import CompletionItem
 
 from smeg import notation
 from smeg.cli.settings import CliSettings
@@ -93,7 +92,12 @@ class KnownName(click.types.StringParamType):
     def __init__(self, list_names: Callable[[click.Context], list[str]]) -> None:
         self._list_names = list_names
 
-    def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
+    def shell_complete(
+        self, ctx: click.Context, param: click.Parameter, incomplete: str
+    ) -> list[click.shell_completion.CompletionItem]:
+        # Only a shell that completes a word needs this module.
+        from click.shell_completion import CompletionItem
+
         try:
             names = self._list_names(ctx)
         except SmegError:

@@ -40,7 +40,7 @@ _DEFAULT_HINT = "`smeg-cli status` shows whether smeg-node has a problem"
 _SYNONYMS = {
     "up": "start init create new",
     "up CODE": "join connect",
-    "up --name NAME": "rename name hostname",
+    "rename NAME": "name hostname",
     "invite --code": "code add",
     "export --static NAME --qr": "phone add-phone device qr",
     "evict": "remove kick ban",

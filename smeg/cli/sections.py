@@ -5,7 +5,6 @@ from __future__ import annotations
 import inspect
 import re
 from collections.abc import Mapping
-from difflib import get_close_matches
 from typing import ClassVar
 
 import click
@@ -22,6 +21,9 @@ class Sections(click.Group):
 
     def similar_commands(self, ctx: click.Context, word: str) -> list[str]:
         """The commands to suggest for a word that is not a command."""
+        # Only a mistyped command needs it.
+        from difflib import get_close_matches
+
         return get_close_matches(word, self.list_commands(ctx))
 
     def resolve_command(

@@ -44,7 +44,7 @@ class CliSettings:
 
     @property
     def control_socket(self) -> Path:
-        from smeg.edges.serving.control import default_socket
+        from smeg.edges.serving.control_client import default_socket
 
         return self.socket or default_socket()
 
@@ -52,7 +52,7 @@ class CliSettings:
         """Send a command to the daemon, and return its answer. Waits for --timeout, or else `timeout` seconds or the
         command's own time. Raises `SmegError`."""
         # Help needs no ZeroMQ, which is slow to import.
-        from smeg.edges.serving.control import send
+        from smeg.edges.serving.control_client import send
 
         return send(self.control_socket, call, self.timeout_or(max(timeout, call.timeout_seconds)))
 

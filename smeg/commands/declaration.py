@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Generic, Literal, Protocol, TypeVar
 
 A = TypeVar("A", bound=Mapping[str, object])
@@ -57,10 +57,12 @@ class Command(Generic[A, R]):
         timeout_seconds: float = 0.0,
         given: tuple[str, ...] = (),
         http: Http | None = None,
+        complete: Callable[[R], None] = lambda answer: None,
     ) -> None:
         """`viewers` have read-only access to the socket, so their commands must neither change nor reveal anything.
         `timeout_seconds` is for commands that may take longer than most. If two commands share a name, one of them has
-        in `given` the arguments by which it is recognised."""
+        in `given` the arguments by which it is recognised. `complete` adds to an answer what the socket leaves out.
+        """
         self.name = name
         self.arguments = arguments
         self.answer = answer
@@ -72,19 +74,23 @@ class Command(Generic[A, R]):
         self.timeout_seconds = timeout_seconds
         self.given = given
         self.http = http
+        self.complete = complete
 
     def __call__(self, arguments: A) -> Call[R]:
         # Earlier releases do not take null for every argument that is left out.
         given = {name: value for name, value in arguments.items() if value is not None}
-        return Call(self.name, given, self.timeout_seconds)
+        return Call(self.name, given, self.timeout_seconds, self.complete)
 
 
 class Call(Generic[R]):
     """A command with its arguments, whose answer is of the type `R`."""
 
-    def __init__(self, name: str, arguments: Mapping[str, object], timeout_seconds: float) -> None:
+    def __init__(
+        self, name: str, arguments: Mapping[str, object], timeout_seconds: float, complete: Callable[[R], None]
+    ) -> None:
         self.name = name
         self.arguments = arguments
+        self.complete = complete
         self.timeout_seconds = timeout_seconds
 
 

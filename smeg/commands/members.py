@@ -152,9 +152,15 @@ class MemberList(TypedDict):
     """Devices without a daemon."""
 
 
+def _add_empty_tags(answer: MemberList) -> None:
+    """On the socket, a member without tags has no such field, as in the releases."""
+    for row in answer.get("members", ()):
+        row.setdefault("tags", [])
+
+
 MEMBERS = Command(
     "members", ChoosingMembers, MemberList, "The members of a mesh, and their states as this node sees them.",
-    by="control", who="viewers", needs=("members",), http=Http("GET /meshes/{mesh}/members"),
+    by="control", who="viewers", needs=("members",), http=Http("GET /meshes/{mesh}/members"), complete=_add_empty_tags,
 )  # fmt: skip
 
 

@@ -14,7 +14,7 @@ from unicodedata import ucd_3_2_0
 
 import orjson
 
-from smeg.commands.members import Card, ServiceRow
+from smeg.commands import members
 from smeg.decoding import is_visible, one_line_problem, without_shaping
 from smeg.dns_labels import LABEL_RULE, did_you_mean
 
@@ -79,7 +79,7 @@ class Service:
             fields["text"] = list(self.text)
         return fields
 
-    def json(self) -> ServiceRow:
+    def json(self) -> members.ServiceRow:
         """The service in the form that users see."""
         return {"name": self.name, "port": self.port, "protocol": self.protocol, "text": list(self.text)}
 
@@ -128,7 +128,7 @@ class NodeProfile:
             fields["services"] = [service.fields() for service in self.services]
         return fields
 
-    def json(self) -> Card:
+    def json(self) -> members.Card:
         """The profile in the form that users see, with its empty fields."""
         services = [service.json() for service in self.services]
         return {"alias": self.alias, "description": self.description, "services": services}

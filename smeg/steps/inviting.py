@@ -10,7 +10,7 @@ from smeg.commands.members import MEMBERS
 from smeg.commands.node import STATUS
 from smeg.documents.endpoints import is_private, parse_endpoint
 from smeg.edges.serving.code_offering import offer_token, open_at_router
-from smeg.edges.serving.control import default_socket
+from smeg.edges.serving.control_client import default_socket
 from smeg.edges.serving.control_group import group_of
 from smeg.errors import LocalError, RemoteError
 from smeg.local.codes import Code, easiest_endpoint, lan_endpoint

@@ -333,7 +333,7 @@ def test_a_request_is_answered_if_an_actor_of_the_daemon_fails_with_it_or_is_dow
             host.ask("backup-written", within=0.1)
         assert refused.value.problem.code == "interrupted"
     world.run(1.0)
-    assert host.ask("backup-written") == {}
+    assert host.ask("backup-written") == {"changed": False}
 
 
 def test_an_eviction_is_shown_although_a_leave_has_failed_before(world: World) -> None:

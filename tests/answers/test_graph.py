@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 
 from smeg.answers.graph import Graph, Kind, Link, graph_of
 from smeg.answers.graph_text import dot, mermaid
-from smeg.cli import graphs
 from smeg.errors import LocalError
+from smeg.steps import graphs
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.typed import typed
 

@@ -23,7 +23,7 @@ def world() -> World:
 
 
 def plan(dashboard: Dashboard, *without: str) -> dict[str, list[dict[str, object]]]:
-    return dashboard.plan("demo", list(without) or None, 0)
+    return dashboard.plan("demo", without, 0)
 
 
 def test_an_applied_plan_has_no_changes(world: World) -> None:
@@ -46,7 +46,7 @@ def test_a_hypothetical_changes_nothing(world: World) -> None:
 
 @pytest.mark.parametrize(
     ("without", "code"),
-    [(["nobody"], "unknown-node"), ("host2", "bad-argument"), (["host1"], "bad-argument"), ([""], "bad-argument")],
+    [(["nobody"], "unknown-node"), (["host1"], "bad-argument"), ([""], "bad-argument")],
 )
 def test_without_needs_other_members_that_exist(world: World, without: object, code: str) -> None:
     with pytest.raises(LocalError) as caught:

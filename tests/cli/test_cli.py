@@ -338,7 +338,7 @@ def test_a_user_asks_the_daemon_in_its_own_runtime_folder() -> None:
     script = """
 import os, sys
 from pathlib import Path
-from smeg.edges.serving.control import default_socket
+from smeg.edges.serving.control_client import default_socket
 os.setuid(int(sys.argv[1]))
 print(default_socket())
 """

@@ -145,3 +145,8 @@ def test_an_error_is_in_the_format_that_was_asked_for(daemon: CannedDaemon) -> N
 
 def test_old_names_do_not_show() -> None:
     assert "get-mesh" not in ALL_COMMANDS
+
+
+def test_a_member_without_tags_has_an_empty_list(daemon: CannedDaemon) -> None:
+    daemon.answers["members"] = {"members": [{"name": "ada"}, {"name": "shop", "tags": ["web"]}]}
+    assert orjson.loads(run(daemon, "query-mesh", "paris", "[?contains(tags, 'web')].name").stdout) == ["shop"]

@@ -11,7 +11,7 @@ import msgspec
 
 from smeg.commands.catalogue import COMMANDS, find
 from smeg.commands.declaration import Command
-from smeg.edges.serving.control import call
+from smeg.edges.serving.control_client import call
 from smeg.errors import LocalError
 from tests.loopback import Daemon, daemon_factory
 from tests.nodes import wait_for
@@ -80,6 +80,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
 def check(daemon: Daemon, name: str, arguments: Mapping[str, Any]) -> Command[Any, Any]:
     command = find(name, arguments)
     answer = call(daemon.socket, name, arguments, 60.0)
+    command.complete(answer)
     # The conversion refuses a missing or wrong field, and drops one that is not declared.
     assert msgspec.convert(answer, command.answer) == answer, name
     assert command.effect == "shows" or answer["changed"], name

@@ -46,7 +46,7 @@ def test_the_root_key_leaves_its_node_and_makes_an_admin_elsewhere(nodes: list[N
 
     one.ask("root", "export", "home", "home.root", *PASSPHRASE, input=TYPED)
     file.write_bytes((one.host.folder / "home.root").read_bytes())
-    assert "notes" not in one.call("status"), "with the root key, new admins can be made"
+    assert not one.call("status")["notes"], "with the root key, new admins can be made"
     keys = next((one.host.folder / "state/meshes").iterdir())
     assert (keys / "root.key").read_bytes().strip() not in file.read_bytes()
     one.ask_in_process("root", "forget", "home")
@@ -74,7 +74,7 @@ def test_a_lost_disk_is_restored_from_a_backup(nodes: list[Node]) -> None:
     assert "smeg-cli backup" in node.cli_in_process("status", check=False).stdout
 
     node.ask("backup", "home.backup", *PASSPHRASE, input=TYPED)
-    assert "notes" not in node.call("status")
+    assert not node.call("status")["notes"]
     assert b"printer" not in (host.folder / "home.backup").read_bytes()
     address = node.address("own")
     restore = ("restore", "home.backup", "--config", "node.yaml", *PASSPHRASE)

@@ -17,7 +17,8 @@ import orjson
 import pytest
 import zmq
 
-from smeg.edges.serving.control import MAX_PATH, ControlServer, call
+from smeg.edges.serving.control import ControlServer
+from smeg.edges.serving.control_client import MAX_PATH, call
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.requests import MAX_REPLY, MAX_REQUEST, Command
 from tests.canned_daemon import canned_daemon

@@ -60,7 +60,7 @@ def test_undo_removes_the_members_that_a_removed_admin_admitted_recently() -> No
 def test_an_evicted_admin_is_removed_as_admin_and_the_last_admin_stays() -> None:
     world, (first, *_) = mesh_of(4)
     assert refusal(first, "admin-remove", node="host3").code == "not-an-admin"
-    assert "admin remove --help" in refusal(first, "admin-remove", node="host2", undo=-1).hint
+    assert "undo: -1" in refusal(first, "admin-remove", node="host2", undo=-1).message
     first.ask("evict", mesh="demo", node="host2")
     assert world.run(30.0, lambda: admins(first) == ["host1"])
     assert refusal(first, "admin-remove", node="host1").code == "last-admin"

@@ -41,7 +41,7 @@ def test_members_move_to_the_network_that_an_admin_chooses_and_keep_their_number
     assert world.run(10.0, lambda: in_network(world, "172.20.0.0/16"))
     after = addresses(other)
     assert all(str(after[name]).split(".")[2:] == str(before[name]).split(".")[2:] for name in before)
-    assert admin.ask("set-ipv4", mesh="demo", range="") == {"range": "172.20.0.0/16"}
+    assert admin.ask("set-ipv4", mesh="demo", range="") == {"range": "172.20.0.0/16", "changed": False}
 
     admin.ask("set-ipv4", mesh="demo", range=NONE)
     assert world.run(10.0, lambda: set(addresses(other).values()) == {None})

@@ -5,25 +5,26 @@ every connection whose process (`SO_PEERCRED`, see unix(7)) runs as another user
 names a group, its members may pass through the folder and connect, too. Members of the group `VIEWERS` get
 read-only access. If there is such a group, each request is checked instead.
 
-`ControlServer` is the daemon's end, and never waits. `call` is the other end, and notices at once if no daemon is
-there.
+`ControlServer` is the daemon's end, and never waits. `control_client.py` has the other end, whose `call` is
+offered here, too.
 """
 
 from __future__ import annotations
 
-import math
 import os
-import socket
 import stat
-import time
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 import zmq
 
-from smeg.commands.declaration import Call, R
+from smeg.commands.catalogue import VIEWING
+from smeg.edges.disk.keyfiles import private_folder
+from smeg.edges.disk.lock import StateLock
+from smeg.edges.serving.control_client import call as call
+from smeg.edges.serving.control_client import socket_address
 from smeg.edges.serving.control_group import (
     VIEWERS,
     close_to_groups,
@@ -31,43 +32,22 @@ from smeg.edges.serving.control_group import (
     find_group,
     give_to_group,
     is_in_group,
-    is_open_to_own_group,
     let_group_connect,
     let_group_enter,
     open_to_group,
 )
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.folders import control_socket, default_folders
 from smeg.requests import (
-    MAX_REPLY,
     MAX_REQUEST,
     Command,
-    decode_reply,
     decode_request,
     encode_reply,
-    encode_request,
 )
 
-MAX_PATH = zmq.IPC_PATH_MAX_LEN
-"""In bytes. A longer path does not fit into a socket address."""
 _LINGER = 250
 """Milliseconds that `close` may wait until answers have been delivered."""
 _HANDSHAKE = 3000
 """Milliseconds after which a connection that sends nothing is closed."""
-_POLL_INTERVAL = 0.5
-"""Seconds between two checks that the daemon still runs, while its answer is awaited."""
-
-
-def _address(path: Path) -> str:
-    name = os.fsencode(path)
-    if len(name) > MAX_PATH:
-        message = f"the path of the control socket has {len(name)} bytes, and the limit is {MAX_PATH}: {path}"
-        raise LocalError("socket-path-too-long", message, "choose a shorter runtimeDir")
-    try:
-        return f"ipc://{name.decode()}"
-    except UnicodeDecodeError:
-        message = "the path of the control socket is not UTF-8"
-        raise LocalError("socket-path-unusable", message, "choose another runtimeDir") from None
 
 
 class ControlServer:
@@ -80,13 +60,7 @@ class ControlServer:
     def __init__(self, path: Path, group: str = "", viewers: str = VIEWERS) -> None:
         """`group` is the name of a group whose members may send requests, too. If it is empty, the group is `smeg-api`,
         if this host has it. The members of the group `viewers` get read-only access."""
-        # Slow to import, and the command line imports this module for `call`.
-        from smeg.commands.catalogue import VIEWING
-        from smeg.edges.disk.keyfiles import private_folder
-        from smeg.edges.disk.lock import StateLock
-
-        address = _address(path)
-        self._viewing = VIEWING
+        address = socket_address(path)
         self._group = find_group(group) if group else default_group()
         if self._group is not None:
             try:
@@ -174,7 +148,7 @@ class ControlServer:
                         command = decode_request(data)
                     case _:
                         raise RemoteError("bad-request", "a request must be one frame after an empty one")
-                if read_only and command.name not in self._viewing:
+                if read_only and command.name not in VIEWING:
                     message = "this user has read-only access to smeg-node"
                     raise RemoteError("no-permission", message, "run this as root, for example with sudo")
                 return client, command
@@ -214,106 +188,3 @@ class ControlServer:
             if stat.S_ISSOCK(self._path.lstat().st_mode):
                 self._path.unlink()
         self._lock.close()
-
-
-def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float) -> dict[str, Any]:
-    """Send a command to the daemon behind `path`, and return the result that it answers within `timeout` seconds.
-
-    Raises `LocalError`:
-
-    - `daemon-not-running` and `no-permission`, both at once
-    - `daemon-stopped` and `timeout`
-    - the errors of `encode_request`
-    - every problem that the daemon answers, with its own code
-
-    Raises `RemoteError` if the reply is malformed.
-    """
-    deadline = time.monotonic() + timeout
-    request = encode_request(Command(command, arguments))
-    address = _address(path)
-    _check_listening(path)
-    context = zmq.Context()
-    try:
-        requester: zmq.Socket[bytes] = context.socket(zmq.REQ)
-        requester.setsockopt(zmq.MAXMSGSIZE, MAX_REPLY)
-        requester.connect(address)
-        requester.send(request, zmq.NOBLOCK)
-        while not requester.poll(_milliseconds(deadline - time.monotonic())):
-            if time.monotonic() >= deadline:
-                message = f"smeg-node did not answer {command} within {timeout:g} s, but may still complete it"
-                raise LocalError("timeout", message, "see `smeg-cli status`, or allow more time with --timeout")
-            _check_still_running(path)
-        answer = decode_reply(requester.recv())
-    except zmq.ZMQError as error:
-        message = f"cannot talk to smeg-node: {error.strerror}"
-        raise LocalError("control-failed", message, "try again") from error
-    finally:
-        context.destroy(linger=0)
-    if isinstance(answer, Problem):
-        raise LocalError(answer.code, answer.message, answer.hint)
-    return answer
-
-
-def send(path: Path, request: Call[R], timeout: float) -> R:
-    """The same as `call`, with the types of a declared command."""
-    return cast("R", call(path, request.name, request.arguments, timeout))
-
-
-def default_socket() -> Path:
-    """The socket of this user's daemon, or of root's daemon if only that exists."""
-    if (named := os.environ.get("SMEG_RUNTIME_DIR", "")).startswith("/"):
-        return control_socket(Path(named))
-    own = control_socket(default_folders(os.geteuid() == 0, os.environ)[1])
-    of_root = control_socket(default_folders(True, {})[1])
-    return of_root if not own.exists() and of_root.parent.exists() else own
-
-
-def _milliseconds(left: float) -> int:
-    return math.ceil(1000 * min(_POLL_INTERVAL, max(left, 0.0)))
-
-
-def _check_still_running(path: Path) -> None:
-    try:
-        _check_listening(path)
-    except LocalError as error:
-        message = "smeg-node stopped before it answered"
-        raise LocalError("daemon-stopped", message, "see its log, and start it again") from error
-
-
-def _check_listening(path: Path) -> None:
-    """Check that a daemon listens at this path and lets this user in. A plain connection shows it at once, but ZeroMQ
-    would try for ever."""
-    try:
-        status = path.stat()
-        if not stat.S_ISSOCK(status.st_mode):
-            raise _not_running(f"{path} is not a socket")
-        if os.geteuid() not in (0, status.st_uid) and status.st_uid != 0 and not is_open_to_own_group(status):
-            raise _no_permission(path)
-        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
-            probe.setblocking(False)
-            probe.connect(str(path))
-    except BlockingIOError:
-        # The queue of the socket is full, so a daemon is there.
-        return
-    except PermissionError:
-        raise _no_permission(path) from None
-    except (FileNotFoundError, NotADirectoryError):
-        raise _not_running(f"{path} does not exist") from None
-    except ConnectionRefusedError:
-        raise _not_running(f"{path} is left over from a process that died") from None
-    except OSError as error:
-        message = f"cannot reach {path}: {error.strerror}"
-        raise LocalError("control-failed", message, "check the path") from error
-
-
-def _not_running(why: str) -> LocalError:
-    hint = "start it with `smeg-cli up`, or give the socket of a running one with --socket"
-    return LocalError("daemon-not-running", f"smeg-node is not running: {why}", hint)
-
-
-def _no_permission(path: Path) -> LocalError:
-    hint = (
-        "run this as the user that runs smeg-node, or as root; `smeg-cli service allow USER` lets a user see status "
-        "and members without that"
-    )
-    return LocalError("no-permission", f"user {os.geteuid()} has no permission to use {path}", hint)

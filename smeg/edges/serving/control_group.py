@@ -25,6 +25,7 @@ from operator import or_
 from pathlib import Path
 from typing import NamedTuple
 
+from smeg.edges.serving.control_client import SOCKET_MODE
 from smeg.errors import LocalError
 
 API_GROUP = "smeg-api"
@@ -32,7 +33,6 @@ API_GROUP = "smeg-api"
 VIEWERS = "smegmesh"
 """The group with read-only access to root's daemon, if this host has it."""
 _FOLDER_MODE = 0o710
-_SOCKET_MODE = 0o660
 _ACCESS_LIST = "system.posix_acl_access"
 """The extended attribute of a file that has its access list, in the format of linux/posix_acl_xattr.h."""
 _HEADER = struct.pack("<I", 2)
@@ -137,7 +137,7 @@ def _add_to_access_list(path: Path, group: int, rights: int) -> bool:
 
 def give_to_group(path: Path, group: int) -> None:
     """Let a group connect to a socket of this process. Raises `LocalError` (`not-in-group`)."""
-    _set_group(path, group, _SOCKET_MODE)
+    _set_group(path, group, SOCKET_MODE)
 
 
 def group_of(path: Path) -> int | None:
@@ -147,7 +147,7 @@ def group_of(path: Path) -> int | None:
     except OSError:
         return None
     # The socket of another user may be open to a group by an access list. Then this is not its owning group.
-    return status.st_gid if status.st_uid == 0 and stat.S_IMODE(status.st_mode) == _SOCKET_MODE else None
+    return status.st_gid if status.st_uid == 0 and stat.S_IMODE(status.st_mode) == SOCKET_MODE else None
 
 
 def is_in_group(descriptor: int, group: int | None, user: int | None = None, if_unknown: bool = True) -> bool:
@@ -166,11 +166,6 @@ def is_in_group(descriptor: int, group: int | None, user: int | None = None, if_
         # in.
         return if_unknown and error.errno == errno.ERANGE
     return group in struct.unpack(f"{len(others) // 4}I", others)
-
-
-def is_open_to_own_group(status: os.stat_result) -> bool:
-    """Whether a socket was given to a group of this process, and to nobody else."""
-    return stat.S_IMODE(status.st_mode) == _SOCKET_MODE and status.st_gid in {os.getegid(), *os.getgroups()}
 
 
 def _set_group(path: Path, group: int, mode: int) -> None:

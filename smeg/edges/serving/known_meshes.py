@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from smeg.commands.meshes import LIST_MESHES
-from smeg.edges.serving.control import send
+from smeg.edges.serving.control_client import send
 from smeg.errors import SmegError
 
 TIMEOUT = 1.0
