@@ -19,6 +19,7 @@ from random import Random
 from smeg import messages as m
 from smeg.backoff import Backoff
 from smeg.core import Message
+from smeg.documents.endpoints import is_private
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.documents.records import Record
 from smeg.local.dial_backs import DIALS_BACK_SINCE, Round
@@ -165,9 +166,11 @@ class Testers:
         return True
 
     def choose_peers(self) -> list[NodeKey]:
-        """Up to two peers that were outside this node's network in the last round, then new peers, then any."""
+        """Up to two peers that were outside this node's network in the last round, or else seem to be by their
+        addresses. Then new peers, then any. A fleet behind one NAT would otherwise mostly ask itself."""
         peers = list(self._able(self.members.rings.peers))
         chosen = [key for key in peers if key in self.outside][: TESTERS_PER_ROUND - 1]
+        chosen = chosen or self._sample(self._elsewhere(peers), ())[: TESTERS_PER_ROUND - 1]
         chosen += self._sample([key for key in peers if key in self._new_peers], chosen)
         chosen += self._sample(peers, chosen)
         self._new_peers = frozenset()
@@ -180,6 +183,11 @@ class Testers:
         records = (self.members[key].record for key in self.members.rings.peers if self.is_living_peer(key))
         return sorted(record.name for record in records if record.protocol < DIALS_BACK_SINCE)
 
+    def _elsewhere(self, peers: list[NodeKey]) -> list[NodeKey]:
+        """If this node has private IPv4 addresses, the peers that have none in the same networks."""
+        own = _private_networks(self.members[self._own].record) if self._own in self.members else set()
+        return [key for key in peers if own.isdisjoint(_private_networks(self.members[key].record))] if own else []
+
     def _sample(self, candidates: Iterable[NodeKey], chosen: Collection[NodeKey]) -> list[NodeKey]:
         """Random candidates to fill up a round that has the testers `chosen` already."""
         others = [key for key in candidates if key not in chosen]
@@ -189,6 +197,11 @@ class Testers:
         for key in keys:
             if key != self._own and key not in self.pruned and self.members[key].record.protocol >= DIALS_BACK_SINCE:
                 yield key
+
+
+def _private_networks(record: Record) -> set[str]:
+    """The /24 of each private IPv4 address. A record does not tell the real size of a network."""
+    return {each.host.rpartition(".")[0] for each in record.gossip if "." in each.host and is_private(each.host)}
 
 
 class StandIn:

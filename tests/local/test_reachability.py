@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.documents.certificates import Role
+from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
 from smeg.local.dial_backs import BURST, DialBacks
@@ -211,6 +212,22 @@ def test_a_node_that_knows_only_neighbours_soon_asks_a_newcomer_from_outside(nei
     wire.run(HOUR)
     assert wire.asker.outcome is Outcome.DIALLABLE
     wire.know(members(*NODES[: neighbours + 1], NODES[4]))
+    wire.run(5)
+    assert wire.asker.outcome is Outcome.NEITHER
+
+
+@pytest.mark.parametrize("server", ["203.0.113.7", "10.0.0.7", "server.example.org"])
+def test_a_fleet_behind_one_nat_asks_the_only_peer_outside_at_once(server: str) -> None:
+    fleet = [NODES[0], *(MESH.founder(f"fleet {number}") for number in range(30))]
+    hosts = {NODES[1]: server, **{node: f"192.168.7.{number}" for number, node in enumerate(fleet, 2)}}
+    ledger = NodeLedger(MESH.id)
+    for node, host in hosts.items():
+        record = OwnRecord("node", (Endpoint(host, 51800),), (Endpoint(host, 51820),))
+        ledger.take([*node.certificates, node.record(1, record).raw])
+    outside = NODES[1].key
+    wire = Wire(lambda _: m.DialBackResult(wire.asked != outside, wire.asked != outside, wire.asked == outside))
+    wire.others = {node.key: DialBacks(MESH.id) for node in hosts}
+    wire.know(m.MembersChanged(MESH.id, ledger.members))
     wire.run(5)
     assert wire.asker.outcome is Outcome.NEITHER
 
