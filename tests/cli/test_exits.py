@@ -41,7 +41,7 @@ def test_use_returns_as_soon_as_the_exit_works(daemon: CannedDaemon) -> None:
     done = run(daemon, "exit", "use", "oslo", "--local-names")
     assert (done.exit_code, results) == (0, [])
     assert "done: traffic to the internet goes through oslo" in done.stderr
-    assert changes(daemon) == [{"use": True, "node": OSLO, "or_direct": False, "local_names": True}]
+    assert changes(daemon) == [{"use": True, "node": OSLO, "name": "oslo", "or_direct": False, "local_names": True}]
 
 
 @pytest.mark.parametrize("or_direct", [(), ("--or-direct",)])
