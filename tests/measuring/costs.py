@@ -16,6 +16,7 @@ from contextlib import ExitStack
 from functools import partial
 from itertools import chain, pairwise
 from statistics import mean, median
+from typing import TypeVar
 
 from scenarios.real.hosts import Host, World
 from tests.measuring import beside
@@ -33,6 +34,8 @@ GRACE_SECONDS = 11.0
 """After this time a new member is watched like any other."""
 ANSWER = re.compile(r"^\[([\d.]+)\] .* ttl=", re.MULTILINE)
 """A line of `ping -D`, with the time at which the answer came."""
+
+Result = TypeVar("Result")
 
 
 class Mesh:
@@ -63,8 +66,11 @@ class Mesh:
     def total(self, of_host: Callable[[Host], float]) -> float:
         return sum(map(of_host, self._peers))
 
-    def pid(self, host: Host) -> int:
-        return self._program.daemons[host].pid
+    def resident_mib(self, host: Host) -> float:
+        return resident_mib(self._program.daemons[host].pid)
+
+    def wake_ups(self, host: Host) -> float:
+        return wake_ups(self._program.daemons[host].pid)
 
     def add_clients(self) -> None:
         """Start two clients that have no direct path to each other."""
@@ -128,9 +134,9 @@ def _joins_and_failures(meshes: Sequence[Mesh]) -> Iterator[tuple[str, str]]:
         yield figure, compared(today, before, "{:.2f} s")
 
 
-def _in_turn(meshes: Sequence[Mesh], trial: Callable[[Mesh], object]) -> list[list]:
+def _in_turn(meshes: Sequence[Mesh], trial: Callable[[Mesh], Result]) -> list[list[Result]]:
     """The results of `TRIALS` trials for each mesh."""
-    results: list[list] = [[] for _ in meshes]
+    results: list[list[Result]] = [[] for _ in meshes]
     for _ in range(TRIALS):
         for mesh, found in zip(meshes, results, strict=True):
             time.sleep(PAUSE_SECONDS)
@@ -141,7 +147,7 @@ def _in_turn(meshes: Sequence[Mesh], trial: Callable[[Mesh], object]) -> list[li
 def _idle(meshes: Sequence[Mesh], hosts: int) -> list[tuple[str, str]]:
     counters: dict[tuple[str, str], Callable[[Mesh, Host], float]] = {
         ("processor time of an idle host", "{:.3%} of a core"): lambda _, host: beside.host_processor_seconds(host),
-        ("wake-ups of an idle daemon", "{:.1f} a second"): lambda mesh, host: wake_ups(mesh.pid(host)),
+        ("wake-ups of an idle daemon", "{:.1f} a second"): Mesh.wake_ups,
         ("sent by an idle host", "{:.0f} B/s"): lambda _, host: beside.sent_bytes(host),
     }
 
@@ -153,5 +159,5 @@ def _idle(meshes: Sequence[Mesh], hosts: int) -> list[tuple[str, str]]:
     for (figure, form), starts, ends in zip(counters, first, read(), strict=True):
         today, before = ((end - start) / beside.IDLE / hosts for start, end in zip(starts, ends, strict=True))
         figures.append((figure, compared(today, before, form)))
-    today, before = (mesh.total(lambda host, mesh=mesh: resident_mib(mesh.pid(host))) / hosts for mesh in meshes)
+    today, before = (mesh.total(mesh.resident_mib) / hosts for mesh in meshes)
     return [*figures, ("memory of the daemon", compared(today, before, "{:.1f} MiB"))]
