@@ -77,18 +77,20 @@ class Past:
         self.believed = {
             node: tally for node, tally in self.published.items() if tally.before <= time and self._may_sign(node, time)
         }
-        if self._own_count.before > time:
-            # The clocks were set back. A count that reaches into the future would miss the next uses.
-            self._own_count = self.count(time)
         # An older release would send the dropped documents back.
         candidates = () if self._roster.members.with_older_release else self.believed.values()
         horizon = max(candidates, key=lambda tally: (tally.before, tally.pack()), default=NO_TALLY)
         if horizon == self.horizon:
             return False
         self.horizon = horizon
-        if horizon.before:
+        if horizon.before and horizon.before >= self._own_count.before:
             self._own_count = self.count(horizon.before)
         return True
+
+    def clocks_agree_on(self, time: int) -> None:
+        """If the clocks were set back, a count that reaches into the future would miss the next uses."""
+        if self._own_count.before > time:
+            self._own_count = self.count(time)
 
     def _may_sign(self, node: NodeKey, time: int) -> bool:
         """The tally of a peer outlasts its membership, unless an admin has ended that for distrust."""

@@ -71,7 +71,10 @@ class Upkeep:
         if not (past.published or past.tallies) or (inputs == self._followed and not has_polled):
             return None
         self._followed = inputs
-        if not past.choose_horizon(self._wall() - self._error(now).most):
+        error = self._error(now)
+        if error.is_checked and abs(error.most - error.likely) <= KEPT_SECONDS:
+            past.clocks_agree_on(self._wall() - error.likely)
+        if not past.choose_horizon(self._wall() - error.most):
             return None
         return ledger.drop_past(self._own, self._wall())
 

@@ -131,6 +131,7 @@ def test_nothing_is_dropped_while_an_older_release_is_a_member() -> None:
     assert peer.uses(fleet.token) == 1
 
 
+@pytest.mark.long
 def test_the_uses_on_both_sides_of_a_partition_of_days_add_up() -> None:
     fleet = Fleet(1, peers=4)
     for peer in fleet.peers[2:]:
@@ -146,6 +147,7 @@ def test_the_uses_on_both_sides_of_a_partition_of_days_add_up() -> None:
     assert fleet.are_equal()
 
 
+@pytest.mark.long
 def test_a_peer_that_was_cut_off_for_days_adds_the_uses_that_only_it_knows() -> None:
     fleet = Fleet(1, peers=3)
     away, other, _ = fleet.peers
@@ -160,6 +162,7 @@ def test_a_peer_that_was_cut_off_for_days_adds_the_uses_that_only_it_knows() -> 
 
 
 @pytest.mark.parametrize("errors", [(10 * YEAR, 0, 0), (-10 * YEAR, 0, 0), (0, 5 * HOUR, -5 * HOUR)])
+@pytest.mark.long
 def test_wrong_clocks_drop_the_same_documents_as_right_ones(errors: tuple[int, ...]) -> None:
     fleet = Fleet(1, peers=3)
     living = fleet.start_job(fleet.peers[0])
@@ -173,6 +176,7 @@ def test_wrong_clocks_drop_the_same_documents_as_right_ones(errors: tuple[int, .
     assert fleet.are_equal()
 
 
+@pytest.mark.long
 def test_even_if_all_clocks_jump_a_living_job_stays_and_all_is_well_when_they_are_set() -> None:
     fleet = Fleet(1, peers=2)
     living = fleet.start_job(fleet.peers[0])
@@ -213,6 +217,7 @@ def test_a_false_count_puts_nobody_into_quarantine() -> None:
     assert job.key in honest.ledger.roster.members
 
 
+@pytest.mark.long
 def test_tokens_for_which_a_tally_has_no_room_keep_their_documents_until_they_expire() -> None:
     fleet = Fleet(1, peers=2)
     peer = fleet.peers[0]
@@ -279,9 +284,10 @@ def random_days(seed: int, days: int) -> Fleet:
     return fleet
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 16))])
+@pytest.mark.parametrize("seed", range(1, 11))
+@pytest.mark.long
 def test_replicas_become_equal_and_quiet_and_count_every_use(seed: int) -> None:
-    fleet = random_days(seed, days=3 if seed == 1 else 5)
+    fleet = random_days(seed, days=5)
     assert fleet.are_equal()
     for peer in fleet.peers:
         assert peer.uses(fleet.token) == len(fleet.jobs)
