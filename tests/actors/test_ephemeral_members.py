@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-
 from scenarios.simulation import Host, World
+
 from smeg import messages as m
 from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError
@@ -58,7 +58,7 @@ def test_a_permanent_member_neither_leaves_nor_is_hidden() -> None:
     assert admin.members("ci") == {admin.name: "alive", server.name: "pruned"}
 
 
-@pytest.mark.parametrize("role", ["peer", "client"])
+@pytest.mark.parametrize("role", ["peer", pytest.param("client", marks=pytest.mark.long)])
 def test_a_dead_job_is_hidden_after_its_time_and_back_when_it_answers(role: str) -> None:
     world, _ = fleet(2, role=role)
     admin, job, other = world.hosts
@@ -76,7 +76,7 @@ def test_a_dead_job_is_hidden_after_its_time_and_back_when_it_answers(role: str)
     assert world.run(15, lambda: admin.members("ci") == other.members("ci") == alive(*world.hosts))
 
 
-@pytest.mark.parametrize("role", ["peer", "client"])
+@pytest.mark.parametrize("role", ["peer", pytest.param("client", marks=pytest.mark.long)])
 def test_a_newcomer_and_a_restarted_node_hide_the_long_dead_at_once(role: str) -> None:
     world, token = fleet(6, spare=1)
     admin, *jobs, newcomer = world.hosts
