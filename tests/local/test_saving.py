@@ -86,7 +86,7 @@ def test_a_command_waits_for_the_change_before_it_and_sees_whether_that_was_undo
     requests.run_waiting(0.0)
     (second,) = saving.act(Schedule(0.0))
     assert second.forget_root
-    assert saving.saved(2, 0.0) == [m.Reply(8, {"mesh": "home"})]
+    assert saving.saved(2, 0.0) == [m.Reply(8, {"mesh": "home", "changed": True})]
 
 
 def test_simultaneous_commands_all_take_effect_and_failed_ones_leave_no_trace() -> None:
