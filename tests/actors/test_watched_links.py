@@ -309,10 +309,12 @@ def test_the_actor_asks_to_be_woken_for_each_attempt_and_each_held_message(proce
     assert (wakeups[-1], actor.outbox.unanswered) == (now + HELD_FOR, 1)
 
 
-def test_timeouts_do_not_wait_for_an_empty_inbox(processes: Processes, port: int) -> None:
+def test_timeouts_do_not_wait_for_an_empty_inbox(
+    processes: Processes, port: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     actor, now = processes.observer({PEER: at(port)}).actor, time.monotonic()
     processes.black_hole(port)
-    actor.address.waiting = 1
+    monkeypatch.setattr(type(actor.address), "waiting", 1)
     actor.handle(m.SendMember(HOME.id, m.Channel.HEARTBEAT, PEER.key, b"beat"), now)
     actor.handle(m.Resolved(), now + HELD_FOR + 0.1)
     assert actor.outbox.unanswered == 1

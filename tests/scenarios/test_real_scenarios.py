@@ -40,10 +40,11 @@ ROOT = Path(__file__).parents[2]
 ALL = Abilities("kernel", drops=True, loses=True, netem=True, slows=True, doubles=True, translates=True)
 NOTHING = Abilities("userspace", drops=False, loses=False, netem=False, slows=False, doubles=False, translates=False)
 ONLY_SIMULATED = (
-    "clocks-disagree", "far-away", "mixed-versions", "return-after-a-week", "return-too-late", "slow-bridges"
+    "a-day-of-jobs", "clocks-disagree", "far-away", "jobs-beside-release-3", "mixed-versions", "return-after-a-week",
+    "return-too-late", "slow-bridges",
 )  # fmt: skip
 """Scenarios of the library that only the simulated world can play: with hosts a second away, certificates that end
-early, or a version that does not exist yet."""
+early, a look into the replicas, or a version that the daemons do not run."""
 BUSY = 3.0
 """The factor by which a busy machine may miss the times in scripts."""
 

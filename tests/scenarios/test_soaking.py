@@ -98,9 +98,10 @@ def test_a_failure_has_the_kind_of_its_check_and_may_end_the_run(monkeypatch: py
     monkeypatch.setattr(LocalHealth, "works", lambda self, now: True)
     monkeypatch.setattr(failure_detector, "QUORUM", 1)
     monkeypatch.setattr(failure_detector, "MIN_SUSPECTING", 1)
-    whole = attempt(Run(script, 5, 1, "simulated"))
-    assert "no-live-node-pruned" in whole.failures
-    assert attempt(Run(script, 5, 1, "simulated"), ["no-live-node-pruned"]).seconds < whole.seconds - 10.0
+    # Whether the others follow the deaf node depends on the order of the heartbeats, and so on the seed.
+    runs = (Run(script, 5, seed, "simulated") for seed in range(1, 41))
+    failing = next(run for run in runs if "no-live-node-pruned" in attempt(run).failures)
+    assert attempt(failing, ["no-live-node-pruned"]).seconds < attempt(failing).seconds - 10.0
 
 
 def test_an_actor_that_fails_is_a_kind_of_failure(monkeypatch: pytest.MonkeyPatch) -> None:
