@@ -49,7 +49,7 @@ class Past:
         self.published: Map[NodeKey, Tally] = Map()
         """The tallies in all records."""
         self.believed: dict[NodeKey, Tally] = {}
-        """Those of them that count."""
+        """The tallies that count."""
         self.horizon = NO_TALLY
         self._own_count = NO_TALLY
         """The uses that this node knew when it last dropped documents. The signer of the horizon may have missed

@@ -166,7 +166,7 @@ class TunnelMonitor:
             self._interface.reset_peers(key for key in new if key in planned and not planned[key].allowed_ips)
 
     def _decrypted(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
-        """Those of these members whose packets relays decrypt."""
+        """The members among these whose packets relays decrypt."""
         return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).is_decrypted, keys))
 
     def plan_applied(self, added: list[bytes], now: float) -> None:
