@@ -28,7 +28,7 @@ def _is_open_volume(path: Path) -> bool:
     try:
         mode = path.stat().st_mode
     except OSError:
-        # Whoever uses the folder reports this.
+        # The error is reported when the folder is opened.
         return False
     is_shared = mode & (stat.S_IWGRP | stat.S_IWOTH) or (mode & 0o077 and os.path.ismount(path))
     return stat.S_ISDIR(mode) and bool(is_shared)
