@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import socket
 from collections.abc import Mapping
-from dataclasses import replace
 from pathlib import Path
 
 from actors.switches import with_switches
@@ -19,6 +18,7 @@ from smeg.edges.serving.known_meshes import known_meshes
 from smeg.edges.system.hook_run import check_trusted
 from smeg.errors import LocalError
 from smeg.folders import config_files
+from smeg.replacing import replace
 
 
 def read_config(path: Path | None, state_dir: Path | None = None, environ: Mapping[str, str] = os.environ) -> Config:

@@ -11,7 +11,8 @@ This actor also writes the events of `smeg/answers/journal.py` to the log.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from actors import exit_check
 from actors.address import ActorKind
@@ -36,6 +37,7 @@ from smeg.edges.serving.control import ControlServer
 from smeg.edges.system.own_process import own_process
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
+from smeg.replacing import replace
 from smeg.requests import Command
 from smeg.schedule import Schedule
 
@@ -47,8 +49,7 @@ LOADING_TIMEOUT = 5.0
 """Seconds that a request waits for the first snapshots of a mesh."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Pending:
+class _Pending(Struct, frozen=True):
     """A request that has not been answered yet."""
 
     client: bytes

@@ -7,7 +7,8 @@ on `Release`. Hooks run in the background, one at a time. The interface stays wh
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from actors.address import ActorKind
 from actors.base import Actor
@@ -29,6 +30,7 @@ from smeg.model.device import InterfaceSpec
 from smeg.model.hooks import Hook, Hooks
 from smeg.model.members import Members
 from smeg.model.new_keys import KeptKey
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.tunnels.controller import InterfaceController
 from smeg.tunnels.monitor import TunnelMonitor
@@ -41,8 +43,7 @@ DOWN_LIMIT = 3.0
 soon."""
 
 
-@dataclass(frozen=True, slots=True)
-class DeviceSettings:
+class DeviceSettings(Struct, frozen=True):
     ports: tuple[int, ...]
     """The UDP ports to try in turn. With 0, the kernel chooses."""
     configured: m.DeviceConfigured

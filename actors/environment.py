@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field
 from ipaddress import IPv4Network
+
+from msgspec import Struct, field
 
 from actors.address import ActorKind
 from actors.base import Actor
@@ -27,8 +28,7 @@ MakeEdge = Callable[[Keys], Actor]
 """Makes an actor that touches the outside world."""
 
 
-@dataclass(frozen=True, slots=True)
-class OptionalActor:
+class OptionalActor(Struct, frozen=True):
     """An actor of the daemon that only runs if the configuration asks for it."""
 
     make: MakeEdge
@@ -40,8 +40,7 @@ def new_ledger(mesh: str) -> Ledger:
     return Ledger(mesh, Verifier())
 
 
-@dataclass(frozen=True, slots=True)
-class ActorEnvironment:
+class ActorEnvironment(Struct, frozen=True):
     config: Config
     open_disk: Callable[[], Disk]
     gossip: MakeEdge

@@ -12,9 +12,9 @@ import socket
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 
 import dns.message
+from msgspec import Struct
 
 from actors.address import ActorKind
 from actors.base import Actor
@@ -47,8 +47,7 @@ _MAX_USERS = 4096
 """Addresses whose rate is remembered."""
 
 
-@dataclass(slots=True)
-class _Served:
+class _Served(Struct):
     """An interface at which this actor listens."""
 
     mesh: str

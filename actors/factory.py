@@ -6,7 +6,6 @@ After a reload, the Mesh and Device actors get their new values by the messages 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from actors.address import ActorKind
 from actors.base import Actor, CoreActor
@@ -34,6 +33,7 @@ from smeg.model.host_plan import HostSettings
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.stored import StoredMesh
 from smeg.paths.core import Paths
+from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
 
 

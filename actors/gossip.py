@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
-from dataclasses import replace
 from random import Random
 
 from actors.address import ActorKind
@@ -46,6 +45,7 @@ from smeg.liveness.line_times import LineTimes
 from smeg.liveness.watched_links import Outcome, WatchedLinks
 from smeg.local.settings import Keys
 from smeg.membership.switchboard import Switchboard
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 COUNT_EVERY = 2.0

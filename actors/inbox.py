@@ -9,12 +9,12 @@ no state with exactly the states that were sent before it.
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import replace
 
 from actors.runtime import MAX_INBOX_MESSAGES, NEVER_DROPPED
 from actors.wiring import STATES, StateKey, state_key
 from smeg.core import Message
 from smeg.messages import MembersChanged
+from smeg.replacing import replace
 
 
 class WaitingMessages:

@@ -8,9 +8,10 @@ mesh ends, its interface is removed and its actors stop, and then the Store dele
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from math import inf
+
+from msgspec import Struct, field
 
 from actors.address import ActorKind
 from actors.factory import ActorFactory
@@ -31,6 +32,7 @@ from smeg.local import authority
 from smeg.local.settings import Keys, Origin
 from smeg.model.ipv4 import network_of
 from smeg.model.stored import Ended, StoredMesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 MAX_MESHES = 64
@@ -54,8 +56,7 @@ class MeshPhase(Enum):
     """The Store deletes it from disk."""
 
 
-@dataclass(slots=True)
-class MeshEntry:
+class MeshEntry(Struct):
     stored: StoredMesh
     origin: Origin
     """RESUMED as soon as the mesh has worked once."""

@@ -18,7 +18,6 @@ the others what has changed. `supervision.py` knows which actors run, and `facto
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import replace
 from math import inf
 
 from actors.address import ActorKind
@@ -40,6 +39,7 @@ from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys, Origin
 from smeg.model.restored import REPLACED
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 STORE_FAILURE_SHOWN_FOR = 10.0

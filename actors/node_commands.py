@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
 from typing import Any
+
+from msgspec import Struct
 
 from actors.address import ActorKind
 from actors.configured_join import ConfiguredJoin
@@ -24,13 +25,13 @@ from smeg.commands.values import InMesh, Nothing
 from smeg.core import Message
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError, Problem
+from smeg.replacing import replace
 
 _NO_STORE = Problem("interrupted", "the state folder cannot be used at the moment", "see `smeg-cli status`")
 _ACTORS_OF_MESH = {"mesh": ActorKind.MESH, "membership": ActorKind.MEMBERSHIP, "paths": ActorKind.PATHS}
 
 
-@dataclass(frozen=True, slots=True)
-class Task:
+class Task(Struct, frozen=True):
     """A request, with the parts of Node that it may need."""
 
     request: m.Request

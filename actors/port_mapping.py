@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
-from dataclasses import dataclass
 from math import inf
+
+from msgspec import Struct
 
 from actors.address import ActorKind
 from actors.base import Actor
@@ -30,8 +31,7 @@ REQUEST_DELAY = 0.5
 """Seconds before the router is asked. More meshes may start meanwhile, and routers repeat their announcements."""
 
 
-@dataclass(frozen=True, slots=True)
-class RouterAnswered:
+class RouterAnswered(Struct, frozen=True):
     """The finished call of `PortMappings.keep_open`."""
 
     call: Future[dict[OwnPort, Endpoint]]

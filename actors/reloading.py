@@ -10,8 +10,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from actors.address import ActorKind
 from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory, host_settings
@@ -30,6 +28,7 @@ from smeg.errors import LocalError, Problem
 from smeg.limits import LONGEST_PAUSE
 from smeg.model.exits import ExitSwitch
 from smeg.model.mesh_settings import without_mesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 _HOST_ACTOR = (ActorKind.HOST, "")

@@ -16,8 +16,9 @@ until then.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
 from itertools import count
+
+from msgspec import Struct, field
 
 from actors.address import ActorKind
 from actors.base import Actor
@@ -52,8 +53,7 @@ REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
 
 
-@dataclass(slots=True)
-class _Mesh:
+class _Mesh(Struct):
     """The table of one mesh, and everything that it is computed from."""
 
     id: str

@@ -13,9 +13,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol
+
+from msgspec import Struct, field
 
 from actors.address import ActorKind
 from actors.base import Actor
@@ -66,8 +67,7 @@ class Disk(Protocol):
     def close(self) -> None: ...
 
 
-@dataclass(slots=True)
-class _PendingWrite:
+class _PendingWrite(Struct):
     """The changes to the documents of one mesh that are not on disk yet."""
 
     obsolete: set[bytes] = field(default_factory=set)

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass, field
 from math import inf
+
+from msgspec import Struct, field
 
 from actors.address import Address
 from actors.base import Actor
@@ -29,8 +30,7 @@ MAX_TICKETS = 256
 """Requests that are remembered for each actor. Control lets no more than this wait."""
 
 
-@dataclass(slots=True)
-class Child:
+class Child(Struct):
     """The actor in one slot, and the failures of the actors that were there before it."""
 
     backoff: Backoff

@@ -9,7 +9,6 @@ from __future__ import annotations
 import socket
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +29,7 @@ from smeg.errors import LocalError, Problem, set_by_key
 from smeg.model.exits import TURNED_OFF, ExitSwitch
 from smeg.model.route_policy import names_exit
 from smeg.model.shared_here import read_network
+from smeg.replacing import replace
 
 _RENAMED = "renamed"
 """A file with two words: the name from `rename`, and the configured name that it replaces."""

@@ -17,6 +17,9 @@ from heapq import heappop, heappush
 from random import Random
 from typing import Any
 
+from msgspec import Struct
+from msgspec.structs import astuple
+
 from actors.address import Address, Addressable
 from actors.inbox import WaitingMessages
 from smeg.core import Message
@@ -325,6 +328,8 @@ def describe(message: object) -> str:
     if is_dataclass(message) and not isinstance(message, type):
         parts = ",".join(describe(getattr(message, item.name)) for item in fields(message) if item.repr)
         return f"{type(message).__name__}({parts})"
+    if isinstance(message, Struct):
+        return f"{type(message).__name__}({','.join(map(describe, astuple(message)))})"
     if isinstance(message, (set, frozenset)):
         return "{" + ",".join(sorted(map(describe, message))) + "}"
     if isinstance(message, (tuple, list)):

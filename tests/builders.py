@@ -7,7 +7,7 @@ same bytes.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from hashlib import blake2b
 from ipaddress import IPv6Network
 
@@ -39,6 +39,7 @@ from smeg.membership.admission import Admission
 from smeg.membership.ledger import Ledger
 from smeg.membership.ledger_changes import LedgerChanges
 from smeg.model.members import Members
+from smeg.replacing import replace
 from smeg.wire import END_TO_END_SINCE
 
 WALL = 1_800_000_000

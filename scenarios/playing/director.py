@@ -10,7 +10,6 @@ from __future__ import annotations
 import heapq
 from collections import deque
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from itertools import count, product
 
 from scenarios.playing.checks import NOBODY, Checks
@@ -25,6 +24,7 @@ from scenarios.script.expectations import OF_ALL_TIME
 from scenarios.script.model import Event, Expectation, Script, When
 from scenarios.script.verb import LastingFault
 from smeg.errors import LocalError
+from smeg.replacing import replace
 
 STEP = 0.1
 """Seconds between two polls of the checks under `after` and `eventually`."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -20,6 +20,7 @@ from scenarios.script.model import LARGEST, SMALLEST, Script
 from scenarios.script.reading import parse
 from smeg import __version__
 from smeg.errors import LocalError
+from smeg.replacing import replace
 
 FORM = 2
 MAX_RECORD_BYTES = 256 * 1024 * 1024

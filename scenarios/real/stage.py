@@ -8,7 +8,6 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
 from ipaddress import IPv6Address, IPv6Network
 from itertools import permutations
 from pathlib import Path
@@ -34,6 +33,7 @@ from scenarios.script.model import Begins, Group, Script
 from scenarios.script.verb import Command
 from smeg.errors import LocalError, Problem
 from smeg.model.load_sharing import DEFAULT
+from smeg.replacing import replace
 
 MOST_HOSTS = 64
 DEFAULT_HOSTS = 12

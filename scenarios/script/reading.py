@@ -7,7 +7,6 @@ Only the nodes that YAML composes are used. Their scalars are text, which `value
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
@@ -25,6 +24,7 @@ from smeg.config.yaml_nodes import line_of, shape, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_as_meant
 from smeg.decoding import decode
 from smeg.errors import LocalError
+from smeg.replacing import replace
 
 MAX_TEXT = 64 * 1024
 """Characters of a script."""

@@ -4,7 +4,7 @@ from these."""
 from __future__ import annotations
 
 import re
-from dataclasses import MISSING, dataclass, fields, replace
+from dataclasses import MISSING, dataclass, fields
 from functools import cache
 from ipaddress import IPv6Network
 from typing import Annotated, Any, Literal, get_args, get_origin, get_type_hints
@@ -12,6 +12,7 @@ from typing import Annotated, Any, Literal, get_args, get_origin, get_type_hints
 from scenarios.script.model import REST, Begins, GroupSize
 from scenarios.script.values import KINDS, Count, Kind, Seconds, count, one_of, share
 from smeg.decoding import encoding_problem
+from smeg.replacing import replace
 
 TOP = ("name", "about", "nodes", "hosts", "meshes", "bridges", "settings", "timeline", "expect", "lasts")
 ABOUT_EVENT = ("at", "after", "wait", "as")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from dataclasses import replace
 from math import isnan
 from pathlib import Path
 from typing import Any
@@ -23,6 +22,7 @@ from scenarios.searching.shrinking import Shrinker, header_comment
 from scenarios.searching.soaking import ACCOUNT, SoakLimits, SoakState, load, soak
 from smeg.edges.system.argument_types import Whole
 from smeg.errors import LocalError
+from smeg.replacing import replace
 
 
 class Within(click.FloatRange):

@@ -7,7 +7,6 @@ over. After that, the meshes must recover completely.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv6Network
 from itertools import pairwise
 from random import Random
@@ -17,6 +16,7 @@ from scenarios.script.reading import parse
 from scenarios.script.values import Seconds, Share
 from scenarios.script.writing import write
 from scenarios.searching.drawn_faults import Faults
+from smeg.replacing import replace
 
 MENDED = "mended"
 WITH_PACKET_CHECKS = 0.5

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection
-from dataclasses import replace
 
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
@@ -16,6 +15,7 @@ from scenarios.script.model import SMALLEST, Event, Script, When, group_of
 from scenarios.script.names import references
 from scenarios.script.selectors import EVERYONE, Named
 from scenarios.script.values import Seconds
+from smeg.replacing import replace
 
 
 def only(script: Script, kinds: Collection[str], lines: Collection[int] = ()) -> Script:

@@ -7,7 +7,7 @@ The function that plays a script is given by the caller. The search ends after a
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from scenarios.playing.run_record import Run
@@ -18,6 +18,7 @@ from scenarios.script.writing import write
 from scenarios.searching import reductions as r
 from scenarios.searching.attempt import IMPOSSIBLE_EVENT, Outcome
 from smeg.errors import LocalError
+from smeg.replacing import replace
 
 OTHER_SEEDS = 8
 """Other seeds with which a smaller number of hosts is tried. With another number of hosts, the random choices are

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import replace
 
 from smeg.documents.admin_documents import confirmation_part, seal_confirmation
 from smeg.documents.certificates import EVERYWHERE, Grant, new_countersignature, new_invite, new_node
@@ -19,6 +18,7 @@ from smeg.documents.records import seal_record
 from smeg.documents.signing import Document, parse
 from smeg.local.authority import create_mesh
 from smeg.model.record_settings import MeshSettings, RoleSetting
+from smeg.replacing import replace
 
 GOSSIP_PORT = 51800
 WIREGUARD_PORT = 51820

@@ -13,7 +13,7 @@ Faults are methods (`partition`, `heal`), pairs of hosts (`blocked`) and numbers
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import Enum
 from functools import cache
 from math import exp
@@ -29,6 +29,7 @@ from smeg.liveness.beat import BEAT_BYTES
 from smeg.liveness.line_times import SLOW
 from smeg.messages import Channel
 from smeg.model.round_trip import RoundTrip
+from smeg.replacing import replace
 from smeg.wire import PayloadKind
 
 MEDIAN_LATENCY = 0.040

@@ -4,7 +4,6 @@ invited the others."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
 
 from actors.virtual import WALL_START
 from scenarios.simulated.mesh_documents import GOSSIP_PORT, WIREGUARD_PORT, MeshDocuments
@@ -15,6 +14,7 @@ from smeg.documents.keys import new_secret, x25519_public
 from smeg.documents.tokens import Contact
 from smeg.model.rings import Rings
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 
 CONTACTS = 8
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import IPv6Address, IPv6Network
 from typing import Any
@@ -27,6 +27,7 @@ from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
 from smeg.model.device import Backend, InterfaceSpec
 from smeg.model.members import Members
+from smeg.replacing import replace
 from smeg.rules.services import ICMP
 
 RECONNECT_DELAY = 2.0

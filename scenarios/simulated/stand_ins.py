@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from hashlib import shake_256
 from ipaddress import IPv6Address
 from pathlib import Path
@@ -21,6 +21,7 @@ from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
 from smeg.model.stored import Ended, StoredMesh
 from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
+from smeg.replacing import replace
 from smeg.routing.problems import UPLINK_LOST
 from smeg.tunnels.relaying import Flow
 from smeg.tunnels.underlay import WireGuardPort

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from ipaddress import IPv6Address, IPv6Network
 from itertools import pairwise
 
@@ -14,6 +13,7 @@ from scenarios.simulated.simulated_host import SimulatedHost
 from scenarios.simulated.tunnels import Tunnels
 from scenarios.simulated.wireguard import WireGuard
 from smeg.model.device import WgPeer
+from smeg.replacing import replace
 
 NO_ADDRESS = "has no address"
 

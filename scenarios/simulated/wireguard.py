@@ -7,7 +7,7 @@ nothing has come back for 15 s. Packets arrive at once, so a round trip takes no
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import count
 from math import inf
 
@@ -17,6 +17,7 @@ from scenarios.simulated.packets import Packets
 from scenarios.simulated.tunnels import REKEY_TIMEOUT, SimulatedInterface
 from smeg.documents.endpoints import Endpoint
 from smeg.model.device import DeviceState, InterfaceSpec, Operation, PeerStats, RemovePeer, SetPeer, WgPeer
+from smeg.replacing import replace
 
 REKEY_AFTER = 120.0
 REKEY_ATTEMPT = 90.0

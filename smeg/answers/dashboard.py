@@ -6,7 +6,6 @@ The dashboard never asks an actor, so no stuck actor can delay an answer. Each m
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
 from ipaddress import IPv6Network
 from typing import cast
 
@@ -39,6 +38,7 @@ from smeg.model.exits import TURNED_OFF
 from smeg.model.forwarding import MESH_ADDRESSES_OPEN, SLOW_RELAY, TABLES_NOT_HELD
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached as reachable_shares
+from smeg.replacing import replace
 
 STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
 """The states of a member."""

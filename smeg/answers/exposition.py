@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Literal, TypeAlias
+
+from msgspec import Struct, field
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 _ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 
 
-@dataclass(frozen=True, slots=True)
-class Family:
+class Family(Struct, frozen=True):
     """One metric. All of its samples have these labels."""
 
     name: str
@@ -27,8 +27,7 @@ class Family:
     labels: tuple[str, ...] = ()
 
 
-@dataclass(slots=True)
-class Histogram:
+class Histogram(Struct):
     """The number of observed values in each bucket. A bucket has the values up to its bound and above the one
     before."""
 

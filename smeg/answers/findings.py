@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from enum import StrEnum
+
+from msgspec import Struct, field
 
 from smeg.commands.meshes import PortTest
 from smeg.errors import Problem
@@ -22,8 +23,7 @@ class State(StrEnum):
     """This could not be found out here."""
 
 
-@dataclass(frozen=True, slots=True)
-class Finding:
+class Finding(Struct, frozen=True):
     topic: str
     state: State
     message: str
@@ -31,8 +31,7 @@ class Finding:
     """The advice to the user. There always is one if something is wrong."""
 
 
-@dataclass(frozen=True, slots=True)
-class DaemonFacts:
+class DaemonFacts(Struct, frozen=True):
     """The facts that a running daemon reports about itself."""
 
     version: str
@@ -57,8 +56,7 @@ class DaemonFacts:
     """The id of each mesh, by the name of its interface."""
 
 
-@dataclass(frozen=True, slots=True)
-class MeshTest:
+class MeshTest(Struct, frozen=True):
     """The results of a test in which members of one mesh sent packets to this host."""
 
     interface: str
@@ -73,8 +71,7 @@ class MeshTest:
     """Members whose release does not have this test."""
 
 
-@dataclass(frozen=True, slots=True)
-class Firewall:
+class Firewall(Struct, frozen=True):
     """An active firewall, with the commands by which its owner can change it."""
 
     name: str
@@ -89,8 +86,7 @@ class Firewall:
     """The commands that let out packets to other members, if the firewall may drop them."""
 
 
-@dataclass(frozen=True, slots=True)
-class Facts:
+class Facts(Struct, frozen=True):
     """The facts about a host. A value is None or empty if it could not be found out."""
 
     version: str

@@ -7,18 +7,19 @@ earlier states, so it can differ: after it has lost a route, it waits for a seco
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.model.route_policy import RoutePolicy
+from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
 
 
-@dataclass(frozen=True, slots=True)
-class Forecast:
+class Forecast(Struct, frozen=True):
     table: RoutingTable
     routes: Mapping[str, m.RoutesChanged]
     """By mesh."""

@@ -9,9 +9,10 @@ and read no clock.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
+
+from msgspec import Struct, field
 
 from smeg.commands.members import MemberRow
 from smeg.commands.routes import RouteRow
@@ -44,8 +45,7 @@ class Link(StrEnum):
     ADVERTISEMENTS = "offers"
 
 
-@dataclass(frozen=True, slots=True)
-class Node:
+class Node(Struct, frozen=True):
     key: str
     """Unique in the graph."""
     kind: Kind
@@ -56,16 +56,14 @@ class Node:
     """For members: some of `self`, `leader`, `bridge` and `exit`."""
 
 
-@dataclass(frozen=True, slots=True)
-class Edge:
+class Edge(Struct, frozen=True):
     start: str
     end: str
     kind: Link
     label: str = ""
 
 
-@dataclass(slots=True)
-class Graph:
+class Graph(Struct):
     """Nodes by key, and edges. Both are in the order in which they were found."""
 
     nodes: dict[str, Node] = field(default_factory=dict)

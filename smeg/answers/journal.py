@@ -9,8 +9,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from ipaddress import IPv6Network
+
+from msgspec import Struct
 
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
@@ -41,8 +42,7 @@ _KIND_BY_REASON: Mapping[str, str] = {
 """The kind of the event, by the reason why a node is no longer a member."""
 
 
-@dataclass(frozen=True, slots=True)
-class Event:
+class Event(Struct, frozen=True):
     kind: str
     mesh: str = ""
     """The name of the mesh. Empty if the event is about the daemon."""

@@ -7,9 +7,10 @@ To show a new snapshot, give it a field and a case in `MeshView.update`, and add
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
 from ipaddress import IPv6Address
 from typing import TypeVar
+
+from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.answers.path_history import PathHistory
@@ -43,8 +44,7 @@ SHORT_ID_LENGTH = 12
 """Characters of an id that are shown if there is no name."""
 
 
-@dataclass(slots=True)
-class MeshView:
+class MeshView(Struct):
     id: str
     name: str
     phase: str = "starting"

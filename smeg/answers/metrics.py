@@ -15,7 +15,8 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from smeg import __version__
 from smeg import messages as m
@@ -52,8 +53,7 @@ _CHANNELS = tuple(channel.name.lower() for channel in m.Channel)
 _MESH = ("mesh",)
 
 
-@dataclass(frozen=True, slots=True)
-class Process:
+class Process(Struct, frozen=True):
     """The resources that the process of the daemon uses, as reported by the operating system."""
 
     memory: int = 0
@@ -62,16 +62,14 @@ class Process:
     """Seconds of CPU time."""
 
 
-@dataclass(frozen=True, slots=True)
-class Queue:
+class Queue(Struct, frozen=True):
     """The inbox of an actor."""
 
     waiting: int
     dropped: int
 
 
-@dataclass(slots=True)
-class MeshCounters:
+class MeshCounters(Struct):
     messages: Counter[type[Message]] = field(default_factory=Counter)
     """By type."""
     events: Counter[str] = field(default_factory=Counter)
@@ -127,8 +125,7 @@ class EventCounters:
         self.meshes[mesh].events.update(event.kind for event in events)
 
 
-@dataclass(frozen=True, slots=True)
-class Readings:
+class Readings(Struct, frozen=True):
     """Everything from which one page of metrics is made."""
 
     node: NodeKey

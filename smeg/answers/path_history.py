@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import TypeVar
+
+from msgspec import Struct
 
 from smeg import messages as m
 from smeg.commands.members import PathKind
@@ -18,8 +19,7 @@ MAX_ENDPOINTS = 16
 """The limit for each member."""
 
 
-@dataclass(frozen=True, slots=True)
-class Path:
+class Path(Struct, frozen=True):
     """The path that packets take to a member."""
 
     kind: PathKind
@@ -29,8 +29,7 @@ class Path:
     because the member is dead, or no relay is alive."""
 
 
-@dataclass(frozen=True, slots=True)
-class Attempt:
+class Attempt(Struct, frozen=True):
     """The last failed attempt at an endpoint."""
 
     at: int

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
@@ -27,6 +26,7 @@ from smeg.model.device import (
     SetPeer,
 )
 from smeg.model.ipv4 import plain
+from smeg.replacing import replace
 
 
 def describe(view: MeshView, operations: list[OperationRow]) -> InterfacePlan:

@@ -6,8 +6,9 @@ Each function may raise `LocalError`, which becomes the error of the command.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import Any
+
+from msgspec import Struct
 
 from smeg.answers.convergence import convergence
 from smeg.answers.dashboard import Dashboard
@@ -21,8 +22,7 @@ from smeg.errors import LocalError
 from smeg.rules.reading import INTERNET
 
 
-@dataclass(frozen=True, slots=True)
-class Query:
+class Query(Struct, frozen=True):
     board: Dashboard
     now: float
     """In monotonic seconds."""

@@ -7,8 +7,9 @@ the configuration of the interface, the interface counts. The field `path` lists
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
 from ipaddress import IPv6Network
+
+from msgspec import Struct, field
 
 from smeg.answers.forecast import Forecast
 from smeg.answers.mesh_view import SHORT_ID_LENGTH, MeshView
@@ -22,8 +23,7 @@ from smeg.routing.path_vector import CandidateRoute
 Views = Mapping[str, MeshView]
 
 
-@dataclass(frozen=True, slots=True)
-class RouteReports:
+class RouteReports(Struct, frozen=True):
     own: NodeKey
     views: Views
     """By mesh id."""

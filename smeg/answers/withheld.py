@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass, replace
 from ipaddress import IPv6Address, IPv6Network
+
+from msgspec import Struct
 
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.wording import MAX_NAMED, first_few
@@ -15,14 +16,14 @@ from smeg.model.ipv4 import plain
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.withheld_offers import withheld_offers
+from smeg.replacing import replace
 from smeg.routing.problems import EXIT_GONE
 
 OFFER_WITHHELD = "offer-withheld"
 MAX_NOTES = 8
 
 
-@dataclass(frozen=True, slots=True)
-class WithheldOffer:
+class WithheldOffer(Struct, frozen=True):
     node: NodeKey
     prefix: IPv6Network
     """A mapped prefix for an IPv4 network, and `DEFAULT` for the exit."""

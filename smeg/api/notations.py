@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_address
 from types import GenericAlias, UnionType
@@ -29,6 +29,7 @@ from smeg.local.codes import is_code
 from smeg.model.ipv4 import read_range
 from smeg.model.shared_here import read_network
 from smeg.model.tags import MAX_TAGS
+from smeg.replacing import replace
 from smeg.rules.reading import MAX_TEXT as MAX_TEXT_OF_RULES
 from smeg.steps.ipv4 import NO_IPV4
 from smeg.steps.joining import MAX_TOKEN

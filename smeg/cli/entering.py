@@ -7,7 +7,6 @@ import os
 import time
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from dataclasses import replace
 from functools import partial
 from typing import Any, TypeVar
 
@@ -23,6 +22,7 @@ from smeg.config.variables import TOKEN_VARIABLE
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError, SmegError
 from smeg.local.codes import Code
+from smeg.replacing import replace
 from smeg.steps.inviting import may_belong_to_code
 from smeg.steps.joining import join_arguments
 from smeg.steps.new_mesh import create_mesh

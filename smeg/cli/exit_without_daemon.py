@@ -6,7 +6,6 @@ A host that uses an exit blocks direct internet traffic, and the block outlasts 
 from __future__ import annotations
 
 import os
-from dataclasses import replace
 from pathlib import Path
 
 from smeg.cli.program import report
@@ -14,6 +13,7 @@ from smeg.edges.disk.exit_switch import read_switch, write_switch
 from smeg.edges.host_setup.keeper import is_blocked, stop_keeping_in
 from smeg.errors import LocalError
 from smeg.model.exits import WHICHEVER, ExitSwitch
+from smeg.replacing import replace
 from smeg.steps.configuring import configured
 
 

@@ -11,7 +11,6 @@ import io
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
@@ -27,6 +26,7 @@ from smeg.cli.tables import print_labelled
 from smeg.edges.system.argument_types import seconds
 from smeg.edges.system.standard_streams import drop_unwritten, open_closed, refuses_output
 from smeg.errors import Problem, SmegError
+from smeg.replacing import replace
 from smeg.steps.errors import problem_fields, without_token
 
 FAILED = 1

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import MISSING, dataclass, field, fields, replace
+from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +25,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.mesh_settings import of_mesh
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
 from smeg.model.shared_here import SharedHere
+from smeg.replacing import replace
 
 __all__ = ["KEYS", "Config", "PublicEndpoint", "control_socket", "default_text", "defaults", "parse", "table"]
 

@@ -13,7 +13,7 @@ The keys of the predecessor and of other programs are at the end.
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, fields
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from pathlib import Path
 from typing import Annotated, Any, Literal, get_args
@@ -53,6 +53,7 @@ from smeg.model.load_sharing import MAX_WEIGHT
 from smeg.model.route_policy import PrefixRule
 from smeg.model.shares import MAX_SHARES
 from smeg.notation import duration_text, size
+from smeg.replacing import replace
 
 MAX_TEXT = 64 * 1024
 """Characters of a configuration file."""

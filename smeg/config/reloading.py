@@ -6,10 +6,11 @@ Some keys take effect at once, and others only after a restart.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, fields
 
 from smeg.config.configuration import Config
 from smeg.config.keys import KEYS
+from smeg.replacing import replace
 
 
 @dataclass(frozen=True, slots=True)

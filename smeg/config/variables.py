@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import replace
 from difflib import get_close_matches
 
 import orjson
@@ -20,6 +19,7 @@ from smeg.config.values import hook
 from smeg.decoding import one_line_problem
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError
+from smeg.replacing import replace
 
 TOKEN_VARIABLE = "SMEG_TOKEN"
 """Contains a token. It has no key, because the file is not kept secret."""

@@ -14,9 +14,10 @@ A daemon gets the same result from `planned_peers.py`, which uses the parts of t
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import IPV6LENGTH, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
+
+from msgspec import Struct, field
 
 from smeg.device.derived_paths import DerivedPaths
 from smeg.device.former_keys import former_peers
@@ -43,8 +44,7 @@ Prefixes = Mapping[NodeKey, list[IPv6Network]]
 """Allowed IPs by neighbour."""
 
 
-@dataclass(frozen=True)
-class View:
+class View(Struct, frozen=True, dict=True):
     """Everything that the interface of one mesh depends on."""
 
     mesh: str

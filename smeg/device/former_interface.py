@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import replace
 from ipaddress import IPv6Interface
 from math import inf
 
@@ -19,6 +18,7 @@ from smeg.errors import LocalError
 from smeg.model.device import DeviceState, InterfaceSpec, WgPeer
 from smeg.model.members import Members
 from smeg.model.new_keys import KeptKey
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 PREFERRED_FOR = 0.25

@@ -7,7 +7,6 @@ is one more peer. So no packet has to be passed from one key to the other.
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping
-from dataclasses import replace
 
 from smeg.device.hops import Hops
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
@@ -15,6 +14,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.model.device import WgPeer
 from smeg.model.members import Members
+from smeg.replacing import replace
 
 
 def still_used(members: Members, wall: int) -> frozenset[NodeKey]:

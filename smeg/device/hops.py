@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
 
 
-@dataclass(frozen=True, slots=True)
-class Hops:
+class Hops(Struct, frozen=True):
     neighbours: AbstractSet[NodeKey]
     """The members with which this node has tunnels. Clients that are thought dead are included, but get no packets."""
     to: Mapping[NodeKey, NodeKey]

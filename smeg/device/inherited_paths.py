@@ -7,13 +7,13 @@ end still uses that path, and accepts packets by no other.
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import replace
 
 from smeg.device.derived_paths import DerivedPaths
 from smeg.device.desired_state import View
 from smeg.documents.addresses import host_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.device import WgPeer
+from smeg.replacing import replace
 
 
 def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, NodeKey]:

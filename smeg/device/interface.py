@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import replace
 from ipaddress import IPv6Interface, IPv6Network
 
 from smeg.device.interface_model import InterfaceModel
@@ -31,6 +30,7 @@ from smeg.model.device import (
     WgPeer,
 )
 from smeg.model.tracked_map import changed_keys
+from smeg.replacing import replace
 
 OpenBackend = Callable[[InterfaceSpec], Backend]
 RETRY_AFTER = 5.0

@@ -6,7 +6,6 @@ WireGuard gives a prefix to one peer only. If another peer is given it, WireGuar
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 from ipaddress import IPv6Network
 
 from smeg.model.device import (
@@ -23,6 +22,7 @@ from smeg.model.device import (
     Table,
     WgPeer,
 )
+from smeg.replacing import replace
 
 
 class InterfaceModel:

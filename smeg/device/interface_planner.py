@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Mapping
 from collections.abc import Set as AbstractSet
-from dataclasses import replace
 
 from smeg import messages as m
 from smeg.core import Message
@@ -24,6 +23,7 @@ from smeg.messages.paths import LOCALHOST
 from smeg.model.device import DeviceState, PeerStats, WgPeer, has_session
 from smeg.model.static_clients import StaticClient, still_valid
 from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.replacing import replace
 
 
 class _SecuredPeers:

@@ -12,9 +12,10 @@ caller has to call `choose_again`. An endpoint inside the mesh itself is never c
 from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
 from math import inf
 from typing import Protocol
+
+from msgspec import Struct
 
 from smeg import messages as m
 from smeg.device.desired_state import View
@@ -30,6 +31,7 @@ from smeg.messages.paths import LOCALHOST
 from smeg.model.device import DeviceState, PeerStats
 from smeg.model.members import Members
 from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.replacing import replace
 
 MAX_REMEMBERED = 256
 """The most endpoints that are remembered because WireGuard has worked there."""
@@ -47,8 +49,7 @@ class Resolver(Protocol):
         """Nobody answers at these endpoints. Resolve their names again, because the addresses may have changed."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Choice:
+class _Choice(Struct, frozen=True):
     published: tuple[Endpoint, ...]
     """The endpoints in the member's record when this one was chosen."""
     endpoint: Endpoint | None

@@ -11,7 +11,6 @@ Nothing here touches an interface, and the result does not depend on the order o
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import replace
 from ipaddress import IPv6Network
 from itertools import groupby
 
@@ -31,6 +30,7 @@ from smeg.model.device import (
     Table,
     WgPeer,
 )
+from smeg.replacing import replace
 
 
 def difference(

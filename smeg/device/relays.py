@@ -22,7 +22,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
@@ -41,8 +42,7 @@ SEARCH_PAUSE = 600.0
 """Seconds between two searches."""
 
 
-@dataclass(frozen=True, slots=True)
-class ClientRelays:
+class ClientRelays(Struct, frozen=True):
     """The live peers with which a client has WireGuard tunnels."""
 
     relay: NodeKey

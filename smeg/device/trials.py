@@ -12,8 +12,9 @@ here are for a fast link. On a slow link the slack is added (`smeg/model/slack.p
 from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterable, Mapping
-from dataclasses import dataclass, field
 from math import inf
+
+from msgspec import Struct, field
 
 from smeg.backoff import Backoff
 from smeg.documents.endpoints import Endpoint
@@ -56,8 +57,7 @@ ROUTINE_KEEPALIVES = 2
 """The most empty packets that WireGuard sends by itself between two polls."""
 
 
-@dataclass(slots=True)
-class Trial:
+class Trial(Struct):
     """A tunnel that has not answered yet."""
 
     since: float

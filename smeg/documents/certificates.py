@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from ipaddress import IPv6Network
 
+from msgspec import Struct
+
 from smeg.documents.addresses import mesh_id
 from smeg.documents.exchange_proofs import PROOF_BYTES, proves_keys
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, from_base64, node_key
@@ -113,8 +115,7 @@ class InviteCertificate:
     will, as in release 1."""
 
 
-@dataclass(frozen=True, slots=True)
-class FormerKey:
+class FormerKey(Struct, frozen=True):
     """The WireGuard key that a node had before the one in its certificate. For a while the node can be reached with
     both."""
 
@@ -125,8 +126,7 @@ class FormerKey:
     """In seconds since 1970."""
 
 
-@dataclass(frozen=True, slots=True)
-class Renewal:
+class Renewal(Struct, frozen=True):
     """Additional data in a renewed certificate. Release 1 ignores it."""
 
     at: int
@@ -139,8 +139,7 @@ class Renewal:
     """The former WireGuard key, if the node has replaced it."""
 
 
-@dataclass(frozen=True, slots=True)
-class NodeCertificate:
+class NodeCertificate(Struct, frozen=True):
     """Binds the three keys of a node together. It is signed by the invite's key, or by an admin."""
 
     document: Document
@@ -164,8 +163,7 @@ class NodeCertificate:
         return proves_keys(self.proof, self.document.mesh, self.key, self.wireguard, self.curve)
 
 
-@dataclass(frozen=True, slots=True)
-class Countersignature:
+class Countersignature(Struct, frozen=True):
     """Admits a node. It is signed by a peer that saw a use left. A node certificate from an invite counts only with a
     countersignature."""
 

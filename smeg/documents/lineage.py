@@ -6,8 +6,9 @@ Release 3 neither writes nor reads this field. `smeg.model.standing` decides by 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from typing import Any
+
+from msgspec import Struct, field
 
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.records import PREFIX_BYTES
@@ -22,8 +23,7 @@ Seen = Mapping[bytes, int]
 """By the hash of an admin's certificate: the highest number that was seen. It stands for the lower ones, too."""
 
 
-@dataclass(frozen=True, slots=True)
-class Original:
+class Original(Struct, frozen=True):
     """A change that a person has made to a setting."""
 
     by: bytes
@@ -43,8 +43,7 @@ class Original:
         return self.by, self.number
 
 
-@dataclass(frozen=True, slots=True)
-class Lineage:
+class Lineage(Struct, frozen=True):
     seen: Seen = field(default_factory=dict)
     is_copy: bool = False
     """Whether it only repeats what counts anyway, for release 3."""

@@ -7,7 +7,8 @@ keep this field of a record and pass it on, without reading it.
 from __future__ import annotations
 
 import struct
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from smeg.documents.keys import from_base64
 
@@ -25,8 +26,7 @@ _NAMED = struct.Struct(f">{KEY_PREFIX_BYTES}sH")
 MAX_PACKED = _DAYS.size + MAX_NAMED * _NAMED.size
 
 
-@dataclass(frozen=True, slots=True)
-class PresenceReport:
+class PresenceReport(Struct, frozen=True):
     day: int
     """The day on which the node wrote this, in days since 1970."""
     since: int

@@ -8,15 +8,17 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 from unicodedata import ucd_3_2_0
 
 import orjson
+from msgspec import Struct
 
 from smeg.commands import members
 from smeg.decoding import is_visible, one_line_problem, without_shaping
 from smeg.dns_labels import LABEL_RULE, did_you_mean
+from smeg.replacing import replace
 
 MAX_DESCRIPTION_BYTES = 256
 MAX_SERVICES = 16
@@ -84,8 +86,7 @@ class Service:
         return {"name": self.name, "port": self.port, "protocol": self.protocol, "text": list(self.text)}
 
 
-@dataclass(frozen=True, slots=True)
-class NodeProfile:
+class NodeProfile(Struct, frozen=True):
     """Raises `ValueError` if a value is out of bounds."""
 
     alias: str = ""

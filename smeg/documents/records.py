@@ -15,6 +15,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv6Address, IPv6Network
 
+from msgspec import Struct
+
 from smeg import __version__
 from smeg.documents.addresses import MAX_COLLISION
 from smeg.documents.certificates import MAX_TIME, FormerKey, Grant, Role
@@ -176,8 +178,7 @@ class CertifiedNode:
             ancestor = ancestor.parent
 
 
-@dataclass(frozen=True, slots=True)
-class Member:
+class Member(Struct, frozen=True):
     """A member of the mesh, with its record and what its certificates prove."""
 
     key: NodeKey
@@ -202,8 +203,7 @@ class Member:
         return () if self.acts_as_client else self.record.wireguard
 
 
-@dataclass(frozen=True, slots=True)
-class Route:
+class Route(Struct, frozen=True):
     """A prefix that is reached through a member of the same mesh."""
 
     prefix: IPv6Network
@@ -212,8 +212,7 @@ class Route:
     """Whether the prefix is that of a mesh, or a part of it. No host has such a prefix on a link of its own."""
 
 
-@dataclass(frozen=True, slots=True)
-class OwnRecord:
+class OwnRecord(Struct, frozen=True):
     """The contents of a node's own record. `seal_record` signs them."""
 
     name: str
@@ -226,7 +225,7 @@ class OwnRecord:
     profile: NodeProfile = BLANK
     protocol: int = VERSION
     client: str = ""
-    extra: Mapping[str, str] = field(default_factory=dict)
+    extra: Mapping[str, str] = {}
     """Fields that this release does not know."""
     earlier_holders: tuple[NodeKey, ...] = ()
     presence_report: bytes = b""

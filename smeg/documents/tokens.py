@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 from base64 import urlsafe_b64decode
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from hashlib import blake2b
 
 import orjson
@@ -23,6 +23,7 @@ from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key
 from smeg.documents.pasted_tokens import HEAD, OVERHEAD, bare_token, token_length
 from smeg.documents.signing import Document, read
 from smeg.errors import LocalError, RemoteError
+from smeg.replacing import replace
 
 CHECKSUM_BYTES = 6
 MAX_TOKEN_CHARACTERS = 16384

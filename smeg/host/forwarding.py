@@ -12,7 +12,8 @@ Source: the kernel's Documentation/networking/ip-sysctl.rst.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.host.layout import WHOLE_HOST, Layout
 from smeg.model.exits import DNS_PORT
@@ -37,8 +38,7 @@ def forwards(sysctls: Sysctls, interface: str, family: int) -> bool:
     return by_whole_host or sysctls.get(forwarding_of(interface, family)) == _ON
 
 
-@dataclass(frozen=True)
-class ForwardingPlan:
+class ForwardingPlan(Struct, frozen=True):
     """`is_filtered`: the table of the packet path is in the kernel. Without it, commands open nothing."""
 
     layout: Layout

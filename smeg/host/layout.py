@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, ip_network
+
+from msgspec import Struct
 
 from smeg.errors import Problem
 from smeg.model.host_plan import Address, HostFacts, HostLink, HostSettings, MeshOnHost
@@ -13,6 +14,7 @@ from smeg.model.ipv4 import is_private
 from smeg.model.kernel_routing import Network
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.shares import Share, range_of
+from smeg.replacing import replace
 from smeg.routing.problems import ipv4_clash
 
 _NOT_INTERNET = ("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16",
@@ -23,8 +25,7 @@ WHOLE_HOST = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding"}
 """The settings that turn on forwarding for all interfaces."""
 
 
-@dataclass(frozen=True)
-class Layout:
+class Layout(Struct, frozen=True, dict=True):
     """`keeps_in`: internet traffic has to take an exit. `meshes` have no IPv4 where it would clash."""
 
     settings: HostSettings

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass, replace
 from ipaddress import IPv6Network
+
+from msgspec import Struct
 
 from smeg import messages as m
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
@@ -17,13 +18,13 @@ from smeg.model import ipv4
 from smeg.model.host_plan import HostSettings, MeshOnHost
 from smeg.model.load_sharing import DEFAULT, OVERLAY_BITS, is_part_of_default
 from smeg.model.members import Members
+from smeg.replacing import replace
 from smeg.routing.problems import exit_gone
 
 _ALL_INPUTS = frozenset({m.RoutesChanged, m.StaticClientsServed, m.ForwardingNeeded, m.FilterWanted})
 
 
-@dataclass(slots=True)
-class _Mesh:
+class _Mesh(Struct):
     on_host: MeshOnHost
     members: Members
     exits: tuple[NodeKey, ...] = ()

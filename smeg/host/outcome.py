@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import IPv6Network
+
+from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.errors import Problem
@@ -33,8 +34,7 @@ _IPV6_HINT = (
 _IPV4_HINT = "run `sysctl net.ipv4.ip_forward=1`; for a container, add `--sysctl net.ipv4.ip_forward=1`"
 
 
-@dataclass(frozen=True, slots=True)
-class Applied:
+class Applied(Struct, frozen=True):
     """The errors of applying a plan. Each is empty if that part has worked."""
 
     table_error: str = ""
@@ -57,8 +57,7 @@ class Applied:
         return bool((self.table_error and not is_missing) or self.boot_problem or self.routing_problems or self.closed)
 
 
-@dataclass(frozen=True)
-class Outcome:
+class Outcome(Struct, frozen=True, dict=True):
     """`dns_problem`: why the daemon cannot answer the queries of those who use this host as their exit."""
 
     layout: Layout

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import replace
 from ipaddress import IPv4Network, IPv6Network
 
 from smeg.host.forwarding import ForwardingPlan
@@ -23,6 +22,7 @@ from smeg.model.kernel_routing import (
     UNMARKED_TABLE,
     Network,
 )
+from smeg.replacing import replace
 
 _EVERYTHING: dict[int, Network] = {4: IPv4Network("0.0.0.0/0"), 6: IPv6Network("::/0")}
 _UNREACHABLE_METRIC = 4_200_000_000

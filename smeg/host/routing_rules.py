@@ -10,7 +10,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
 
 from smeg.host.layout import Layout
 from smeg.host.nft_text import collapsed
@@ -18,6 +17,7 @@ from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.exits import GOSSIP_DSCP
 from smeg.model.kernel_routing import MAIN_TABLE, UNMARKED_TABLE, RoutingRule
 from smeg.model.shares import WIDEST
+from smeg.replacing import replace
 
 EXIT_RULES = range(80, 90)
 """These priorities come before those of other VPNs."""

@@ -18,13 +18,13 @@ A verdict map cannot replace the tree: while the kernel replaces a table, it mis
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import replace
 from math import ceil
 
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, base_chain, chain, collapsed
 from smeg.model.device import DIRECT_MARK, EXIT_MARK
 from smeg.model.host_plan import Filter
 from smeg.model.own_pings import IDENTIFIER, SELF_TEST
+from smeg.replacing import replace
 from smeg.rules.access import Sources, Target
 from smeg.rules.entities import Network
 from smeg.rules.senders import Senders

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import struct
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.errors import RemoteError
 
@@ -15,8 +16,7 @@ _BEAT = struct.Struct(">cQ8sII")
 BEAT_BYTES = _BEAT.size
 
 
-@dataclass(frozen=True, slots=True)
-class Beat:
+class Beat(Struct, frozen=True):
     """24 bytes, after the word that marks them as a heartbeat."""
 
     epoch: int

@@ -14,8 +14,9 @@ enough to declare that only its daemon is down. Times are monotonic seconds.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from math import inf
+
+from msgspec import Struct
 
 from smeg import messages as m
 from smeg.core import Message
@@ -40,8 +41,7 @@ SUSPICION_LIFETIME = 2.5
 """Seconds for which the suspicion of another observer counts."""
 
 
-@dataclass(frozen=True, slots=True)
-class Suspicion:
+class Suspicion(Struct, frozen=True):
     member: NodeKey
     state: MemberState
     """`DEAD` if the member has timed out, `DAEMON_DOWN` if its host is known to be up."""

@@ -12,9 +12,10 @@ input or output. Times are monotonic seconds.
 from __future__ import annotations
 
 from collections import OrderedDict
-from dataclasses import dataclass, field
 from enum import Enum
 from random import Random
+
+from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
@@ -46,8 +47,7 @@ class Outcome(Enum):
     """It could not be tried."""
 
 
-@dataclass(frozen=True, slots=True)
-class Redial:
+class Redial(Struct, frozen=True):
     """Dial the member with this CURVE key at once, beginning at the endpoint `first` if there is one."""
 
     curve: bytes
@@ -55,8 +55,7 @@ class Redial:
     first: Endpoint | None
 
 
-@dataclass(slots=True)
-class _Outage:
+class _Outage(Struct):
     """A watched member without a connection."""
 
     retry_at: float
@@ -67,8 +66,7 @@ class _Outage:
     quick_retries: int = QUICK_RETRIES
 
 
-@dataclass(slots=True)
-class _History:
+class _History(Struct):
     endpoint: Endpoint | None = None
     """The endpoint at which it was last reached, or its host answered."""
     dialled_at: float | None = None

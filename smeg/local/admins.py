@@ -7,7 +7,6 @@ backup, so that it does not pass the control socket. `smeg.membership.admins` de
 from __future__ import annotations
 
 from binascii import a2b_base64
-from dataclasses import replace
 from math import inf
 
 from smeg.commands.admins import (
@@ -40,6 +39,7 @@ from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
+from smeg.replacing import replace
 
 MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
 """The most documents of a removed admin that can stay valid."""

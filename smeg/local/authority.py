@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection
-from dataclasses import replace
 from ipaddress import IPv4Network
 
 from smeg import messages as m
@@ -41,6 +40,7 @@ from smeg.errors import LocalError
 from smeg.limits import LIFETIME
 from smeg.model import ipv4
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 
 _SEE_HELP = "see `smeg-cli invite --help`"
 ROOT_KEY_ATTEMPTS = 1000

@@ -8,7 +8,6 @@ answered. `Introduction` asks them for all documents of the mesh (`smeg.membersh
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from smeg import messages as m
 from smeg.core import Message
@@ -22,6 +21,7 @@ from smeg.membership.introductions import introduction_payload
 from smeg.membership.range_digest import EMPTY
 from smeg.model.members import Members
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 REFRESH_DELAY = 5.0

@@ -7,7 +7,6 @@ disk. `MeshStopped` says that the mesh has ended on this node, and why. Then the
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from random import Random
 
 from smeg import messages as m
@@ -34,6 +33,7 @@ from smeg.local.unasked_work import UnaskedWork
 from smeg.model.arrival import Arrival
 from smeg.model.record_settings import MeshSettings
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule, Scheduled
 
 MEMBERS_TIMEOUT = 3.0

@@ -6,8 +6,6 @@ as alive until they are pruned again, and those get their saved times back.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from immutables import Map
 
 from smeg import messages as m
@@ -16,6 +14,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 STARTUP_GRACE_SECONDS = 600.0

@@ -13,7 +13,8 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.commands.members import EVICT, Evicted, Evicting, Guest
 from smeg.documents.addresses import ids_beginning, node_id
@@ -147,8 +148,7 @@ def _printable(text: str) -> str:
     return "".join(character if character.isprintable() else "?" for character in text)
 
 
-@dataclass(frozen=True, slots=True)
-class EvictionEffects:
+class EvictionEffects(Struct, frozen=True):
     target: Member
     staying: tuple[Member, ...]
     """The members that the evicted node had admitted and that stay, in the order of their keys."""

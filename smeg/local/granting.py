@@ -6,8 +6,6 @@ and the member adopts it (`own_certificate`). Tags, by which rules name members,
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from smeg.commands.admins import GRANT, ChangingRights, RightsOfNode
 from smeg.commands.members import MemberRights
 from smeg.documents.addresses import node_id
@@ -21,6 +19,7 @@ from smeg.local.renewing import Renewing
 from smeg.local.saving import Change
 from smeg.model import tags
 from smeg.model.ipv4 import plain, read
+from smeg.replacing import replace
 
 
 class Granting:

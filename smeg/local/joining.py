@@ -18,8 +18,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+
+from msgspec import Struct
 
 from smeg import messages as m
 from smeg.commands.meshes import MadeMesh
@@ -44,6 +45,7 @@ from smeg.local.via import ViaSearch, readable
 from smeg.membership.chain import Chain, MissingDocuments
 from smeg.model.ipv4 import plain
 from smeg.model.tags import merged_tags, tags_of_invitation
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 
@@ -68,8 +70,7 @@ SERIAL_STEPS = (60, *(days * 24 * 3600 for days in (1, 40, 400, 4000, 40_000)))
 not send the earlier serial. The first is for a node that joins twice within a second."""
 
 
-@dataclass(frozen=True, slots=True)
-class JoinKeys:
+class JoinKeys(Struct, frozen=True):
     """The secret keys that a joiner proves to hold, and its node key."""
 
     node: NodeKey
@@ -77,8 +78,7 @@ class JoinKeys:
     curve: Secret
 
 
-@dataclass(frozen=True, slots=True)
-class JoinResult:
+class JoinResult(Struct, frozen=True):
     certified: CertifiedNode
     admission: tuple[bytes, ...]
     """This node's chain of certificates."""

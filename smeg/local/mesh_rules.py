@@ -7,7 +7,6 @@ Rules may be applied on trial. If no admin confirms them in time, every member g
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 
 from smeg import messages as m
 from smeg.commands.rules import RULES_APPLY, RULES_CONFIRM, RULES_REMOVE, RULES_UNDO, AppliedRules, ApplyingRules
@@ -22,6 +21,7 @@ from smeg.local.setting_conflicts import signers
 from smeg.model import enforced_rules
 from smeg.model.enforced_rules import SETTING
 from smeg.model.standing import Rival, Standing
+from smeg.replacing import replace
 from smeg.rules.based_on import check_base
 from smeg.rules.entities import known_entities
 from smeg.rules.reading import read

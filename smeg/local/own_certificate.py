@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass, replace
 from typing import Any
+
+from msgspec import Struct
 
 from smeg import messages as m
 from smeg.core import Message
@@ -24,11 +25,11 @@ from smeg.local.remembered import verify_admission
 from smeg.local.renewing import LABEL, offered_certificates, renewed_at
 from smeg.local.saving import RETRY_AFTER, Change
 from smeg.model.annex_table import labelled
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 
-@dataclass(frozen=True, slots=True)
-class _Offer:
+class _Offer(Struct, frozen=True):
     renewed_at: int
     admission: tuple[bytes, ...]
     """The admin's certificate, and the new one of this node."""

@@ -16,8 +16,6 @@ its certificate allows that.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Grant, Role
@@ -28,6 +26,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.dial_backs import DialBacks
 from smeg.local.reachability import Outcome, Reachability
 from smeg.model.record_settings import MeshSettings, RoleSetting
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind
 

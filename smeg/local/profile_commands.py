@@ -7,7 +7,6 @@ Every member then has the profile in its `MembersChanged`, from which `smeg/name
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from functools import reduce
 
 from smeg import messages as m
@@ -34,6 +33,7 @@ from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 from smeg.model.record_settings import MeshSettings
 from smeg.notation import single_spaced
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 RETRY_AFTER_SECONDS = 10.0

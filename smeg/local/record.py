@@ -6,7 +6,6 @@ decides when to call it.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from random import Random
 
 from smeg.documents.addresses import MAX_COLLISION
@@ -26,6 +25,7 @@ from smeg.documents.removes import seal_leave
 from smeg.documents.signing import Document
 from smeg.errors import LocalError
 from smeg.model.members import Members
+from smeg.replacing import replace
 
 LOST_STEP = 2**20
 """After a loss of the database, the counter is raised by a random multiple of this, far above anything published

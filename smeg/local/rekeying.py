@@ -11,8 +11,6 @@ name it.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from smeg import messages as m
 from smeg.commands.members import ROTATE_KEY, Rotated, Rotating
 from smeg.core import Message
@@ -27,6 +25,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.model.new_keys import LABEL, NEW_KEYS_VERSION, KeptKey, KeyRequest, PlannedKey
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 DAY = 24 * 3600

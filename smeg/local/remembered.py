@@ -4,7 +4,8 @@ left."""
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Certificate
@@ -17,8 +18,7 @@ from smeg.membership.chain import Chain
 from smeg.model.stored import StoredMesh
 
 
-@dataclass(frozen=True, slots=True)
-class Remembered:
+class Remembered(Struct, frozen=True):
     certified: CertifiedNode
     record: Record | None
     """The newest record of this node. None if there is none yet, or if the database was lost."""

@@ -12,7 +12,6 @@ although their certificates expire (`smeg/membership/presence.py`).
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import replace
 
 from smeg import messages as m
 from smeg.core import Message
@@ -26,6 +25,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.model.annex_table import labelled
 from smeg.model.new_keys import LABEL as KEY_REQUEST
 from smeg.model.new_keys import KeyRequest, read_request
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 

@@ -8,7 +8,6 @@ restored. A daemon that finds a later time there than its own runs with an older
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 
 from smeg import messages as m
 from smeg.core import Message
@@ -23,6 +22,7 @@ from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.restored import LABEL, REPLACED, body, restored_at
 from smeg.model.static_clients import LABEL as STATIC
 from smeg.model.static_clients import read_body
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 WAIT_TIMEOUT = 10.0

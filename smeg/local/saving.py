@@ -19,14 +19,17 @@ and `publishing` commits the next document.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, Generic
+
+from msgspec import Struct
 
 from smeg import messages as m
 from smeg.commands.declaration import R
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 RETRY_AFTER = 5.0
@@ -51,8 +54,7 @@ class Change(Generic[R]):
     on_failed: Callable[[Problem, float], list[Message]] = lambda problem, now: []
 
 
-@dataclass(slots=True)
-class _PendingChange:
+class _PendingChange(Struct):
     change: Change[Any]
     files_before: StoredMesh
     replies: list[m.Reply]

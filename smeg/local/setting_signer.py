@@ -7,7 +7,8 @@ it would replace a version that is still needed.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from smeg.documents.keys import node_key
 from smeg.documents.lineage import Lineage, Original
@@ -18,10 +19,10 @@ from smeg.local.directory import MemberDirectory
 from smeg.model.rules_value import summary
 from smeg.model.setting_versions import Version, highest, seen_in
 from smeg.model.standing import Standing
+from smeg.replacing import replace
 
 
-@dataclass(frozen=True, slots=True)
-class Signed:
+class Signed(Struct, frozen=True):
     number: int
     documents: tuple[bytes, ...]
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from enum import Enum
+
+from msgspec import Struct
 
 from smeg.documents.keys import Secret
 
@@ -16,9 +17,8 @@ class Origin(Enum):
     RESUMED = "resumed"
 
 
-@dataclass(frozen=True, slots=True)
-class Keys:
+class Keys(Struct, frozen=True):
     """The daemon's secret keys that a mesh needs."""
 
-    identity: Secret = field(repr=False)
-    curve: Secret = field(repr=False)
+    identity: Secret
+    curve: Secret

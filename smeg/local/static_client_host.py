@@ -6,8 +6,6 @@ gets tunnels to them. An admin evicts the static clients of any peer, by another
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from smeg import messages as m
 from smeg.commands.declaration import R
 from smeg.commands.devices import ADD_STATIC, DELETE_STATIC, AddedDevice, AddingDevice, DeletedDevice, OneDevice
@@ -27,6 +25,7 @@ from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.device_evictions import MAX_EVICTED, evicted, evictions, read_evictions
 from smeg.model.ipv4 import static_client_address
 from smeg.model.static_clients import LABEL, LIFETIME, StaticClient, body, static_clients, with_client, without_client
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 

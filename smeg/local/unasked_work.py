@@ -8,10 +8,10 @@ are bugs, and still end the actor, because its state may be broken.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 
 from smeg.core import Message
 from smeg.errors import Problem, SmegError
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 RETRY_AFTER_SECONDS = 30.0

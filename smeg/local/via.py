@@ -11,7 +11,8 @@ Until then nothing that a host says can end the join: its refusals only explain 
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.core import Message
@@ -35,8 +36,7 @@ MAX_FAILURES = 16
 """Endpoints that an error message names."""
 
 
-@dataclass(slots=True)
-class _Candidate:
+class _Candidate(Struct):
     """A host that has told its key."""
 
     endpoint: Endpoint

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable
-from dataclasses import dataclass
 
 from immutables import Map
+from msgspec import Struct
 
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey
@@ -22,8 +22,7 @@ from smeg.membership.certificate_store import CertificateStore
 from smeg.membership.replica import Replica
 
 
-@dataclass(frozen=True, slots=True)
-class AdminRemoval:
+class AdminRemoval(Struct, frozen=True):
     """All parts of the `AdminChange` that removes an admin. `change` is the first of them."""
 
     change: AdminChange

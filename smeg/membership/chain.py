@@ -10,7 +10,6 @@ In all methods, `attached` has the certificates that came with a message, by has
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from typing import Self
 
 from immutables import Map
@@ -30,6 +29,7 @@ from smeg.documents.records import CertifiedNode
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.certificate_store import CertificateStore, parents
+from smeg.replacing import replace
 
 USES_SLACK = 64
 """At most twice as many credentials of an invitation are stored as it has uses, plus this many. In a partitioned mesh

@@ -6,8 +6,9 @@ settings are corrected (`settings_watch.py`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from statistics import median_high, median_low
+
+from msgspec import Struct
 
 from smeg.clock import NTP_ADVICE, TOLERATED_SKEW, how_to_set, skew_text
 from smeg.documents.certificates import MAX_TIME
@@ -29,15 +30,13 @@ def time_payload(wall: int) -> bytes:
     return pack(PayloadKind.CLOCK, [wall.to_bytes(_BYTES, "big")])
 
 
-@dataclass(frozen=True, slots=True)
-class _Sample:
+class _Sample(Struct, frozen=True):
     received_at: float
     ahead: int
     """Seconds by which this host's clock was ahead of the other member's."""
 
 
-@dataclass(frozen=True, slots=True)
-class ClockError:
+class ClockError(Struct, frozen=True):
     """Seconds by which this host's clock is ahead of the median of all known clocks, its own included. An even number
     of clocks has two medians."""
 

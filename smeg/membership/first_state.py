@@ -11,7 +11,8 @@ counts at once, and the others when the removals are over.
 from __future__ import annotations
 
 import struct
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
@@ -38,8 +39,7 @@ _FULL_PAYLOAD = MAX_PAYLOAD - 3 * MAX_DOCUMENT
 """In bytes. A smaller payload had room for another record with its certificates, so it is the last one."""
 
 
-@dataclass(frozen=True, slots=True)
-class Part:
+class Part(Struct, frozen=True):
     """The first item of `STATE_PART`."""
 
     state: bytes
@@ -69,8 +69,7 @@ def read_numbers(items: list[bytes]) -> frozenset[int]:
     return frozenset(struct.unpack(f">{len(packed) // 2}H", packed))
 
 
-@dataclass(slots=True)
-class _Transfer:
+class _Transfer(Struct):
     state: bytes | None
     """None if the sender is of an earlier release."""
     received: set[int] = field(default_factory=set)

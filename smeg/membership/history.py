@@ -8,9 +8,10 @@ and leave are known, so the history cannot grow beyond the replica. Admins sign 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from enum import StrEnum
 from hashlib import blake2b
+
+from msgspec import Struct
 
 from smeg.commands.admins import History, HistoryRow
 from smeg.documents.addresses import node_id
@@ -52,8 +53,7 @@ class HistoryEvent(StrEnum):
     """An admin has changed the tags of a node, or has made an invitation with tags."""
 
 
-@dataclass(frozen=True, slots=True)
-class HistoryEntry:
+class HistoryEntry(Struct, frozen=True):
     at: int
     """In seconds since 1970, by the clock of the signer; 0 if the document does not say, as in release 1."""
     what: HistoryEvent

@@ -17,10 +17,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
 from typing import TypeVar
 
 from immutables import Map
+from msgspec import Struct, field
 
 from smeg.allowance import TokenBuckets
 from smeg.documents.admin_documents import is_valid_admin_change
@@ -65,8 +65,7 @@ DOUBLE_COUNTER = "double-counter"
 S = TypeVar("S", bound=Record | Remove | Annex)
 
 
-@dataclass(slots=True)
-class _Batch:
+class _Batch(Struct):
     """The documents of one message by kind, and their effects so far."""
 
     received_at: float | None

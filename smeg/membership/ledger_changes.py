@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from msgspec import Struct, field
 
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
@@ -11,8 +11,7 @@ from smeg.documents.removes import Remove
 from smeg.errors import Problem
 
 
-@dataclass(slots=True)
-class LedgerChanges:
+class LedgerChanges(Struct):
     """The effects that the documents of one message had on a ledger."""
 
     changed: dict[NodeKey, list[Record | Remove]] = field(default_factory=dict)

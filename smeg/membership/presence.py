@@ -14,8 +14,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
 from math import inf
+
+from msgspec import Struct
 
 from smeg.documents.certificates import TERM, AdminCertificate
 from smeg.documents.keys import NodeKey
@@ -97,16 +98,14 @@ class Presence:
         return Sightings(records, expired, admins, ignored)
 
 
-@dataclass(frozen=True, slots=True)
-class _Sighting:
+class _Sighting(Struct, frozen=True):
     """A member has seen a node on `day`. That member has been up since the day `witness_up_since`."""
 
     day: int
     witness_up_since: int
 
 
-@dataclass(frozen=True, slots=True)
-class _Absence:
+class _Absence(Struct, frozen=True):
     """The member `witness` was up from the day `since` to the day `until`, and did not see a node."""
 
     witness: NodeKey

@@ -7,7 +7,8 @@ to last, so no wrong clock can prolong it.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.clock import TOLERATED_SKEW
 from smeg.documents.keys import NodeKey
@@ -22,8 +23,7 @@ TIMED = (enforced_rules.SETTING, ipv4.SETTING)
 """The settings for which times matter. Tags are merged instead."""
 
 
-@dataclass(slots=True)
-class _Timed:
+class _Timed(Struct):
     at: int
     until: int
     """The end of a trial; 0 for other changes. Both are in seconds since 1970."""

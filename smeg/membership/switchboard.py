@@ -7,7 +7,8 @@ ask to join, and answer if this node has dialled it. What a message claims about
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg import messages as m
 from smeg.documents.addresses import MESH_ID
@@ -25,8 +26,7 @@ FROM_THE_DIALLED = frozenset({Channel.WELCOME, Channel.MEMBERSHIP})
 strangers."""
 
 
-@dataclass(frozen=True, slots=True)
-class ConnectionTarget:
+class ConnectionTarget(Struct, frozen=True):
     """How to reach a node: its CURVE key, and the endpoints to dial if there is no connection. Most clients have no
     endpoints."""
 

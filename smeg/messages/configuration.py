@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from ipaddress import IPv6Network
+
+from msgspec import Struct
 
 from smeg.model.hooks import Hooks
 from smeg.model.record_settings import MeshSettings
 from smeg.model.route_policy import RoutePolicy
 
 
-@dataclass(frozen=True, slots=True)
-class Reconfigured:
+class Reconfigured(Struct, frozen=True):
     """The settings for the whole daemon, read again."""
 
     name: str
@@ -20,16 +20,14 @@ class Reconfigured:
     routes: RoutePolicy
 
 
-@dataclass(frozen=True, slots=True)
-class SelfConfigured:
+class SelfConfigured(Struct, frozen=True):
     """The settings for this node's record in a mesh, read again."""
 
     mesh: str
     settings: MeshSettings
 
 
-@dataclass(frozen=True, slots=True)
-class DeviceConfigured:
+class DeviceConfigured(Struct, frozen=True):
     """The settings for the interface of a mesh."""
 
     mesh: str

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
@@ -11,29 +12,25 @@ from smeg.model.device import DeviceState, PeerStats
 from smeg.model.static_clients import StaticClient
 
 
-@dataclass(frozen=True, slots=True)
-class StaticClientsServed:
+class StaticClientsServed(Struct, frozen=True):
     """The static clients, such as phones, that have their tunnel with this node."""
 
     mesh: str
     clients: tuple[StaticClient, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class DialBacksExpected:
+class DialBacksExpected(Struct, frozen=True):
     """WireGuard keys with which other members will try one handshake, to find out whether they reach this node."""
 
     mesh: str
     keys: tuple[bytes, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Resolved:
+class Resolved(Struct, frozen=True):
     """The address of a host name in the underlay is now known."""
 
 
-@dataclass(frozen=True, slots=True)
-class DeviceReady:
+class DeviceReady(Struct, frozen=True):
     """The interface exists and is up."""
 
     mesh: str
@@ -48,8 +45,7 @@ class DeviceReady:
     """The interface with this node's former key, if there is one."""
 
 
-@dataclass(frozen=True, slots=True)
-class DeviceApplied:
+class DeviceApplied(Struct, frozen=True):
     """The interface is now as planned."""
 
     mesh: str
@@ -59,31 +55,27 @@ class DeviceApplied:
     """How many operations of each kind were carried out since the actor started."""
 
 
-@dataclass(frozen=True, slots=True)
-class DeviceFailed:
+class DeviceFailed(Struct, frozen=True):
     """The interface could not be changed as planned. The actor will try again."""
 
     mesh: str
     problem: Problem
 
 
-@dataclass(frozen=True, slots=True)
-class EndpointsWorked:
+class EndpointsWorked(Struct, frozen=True):
     """Endpoints at which WireGuard answered after other endpoints had not, the latest first. The Store keeps them."""
 
     mesh: str
     endpoints: tuple[Endpoint, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class PeerStatsNeeded:
+class PeerStatsNeeded(Struct, frozen=True):
     """Another actor needs to know now from which endpoint a member's packets come. So WireGuard is polled at once."""
 
     mesh: str
 
 
-@dataclass(frozen=True, slots=True)
-class PeerStatsRead:
+class PeerStatsRead(Struct, frozen=True):
     """The state of all tunnels, by WireGuard public key."""
 
     mesh: str

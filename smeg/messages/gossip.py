@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from enum import Enum
+
+from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
@@ -29,8 +30,7 @@ class Channel(bytes, Enum):
     """The answer to a stranger, from the member that it dialled."""
 
 
-@dataclass(frozen=True, slots=True)
-class Received:
+class Received(Struct, frozen=True):
     """A gossip message that passed the transport's checks."""
 
     mesh: str
@@ -45,8 +45,7 @@ class Received:
     """The round-trip time of the connection."""
 
 
-@dataclass(frozen=True, slots=True)
-class SendMember:
+class SendMember(Struct, frozen=True):
     """Send a message to a member, over any connection to it. If none can be made in time, the message is dropped and
     counted."""
 
@@ -56,8 +55,7 @@ class SendMember:
     payload: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Spread:
+class Spread(Struct, frozen=True):
     """Send the same message to several members."""
 
     mesh: str
@@ -66,8 +64,7 @@ class Spread:
     payload: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class SendStranger:
+class SendStranger(Struct, frozen=True):
     """Send a message to a CURVE key that is not a member, or not yet. Both ends use this while a node joins."""
 
     mesh: str
@@ -76,8 +73,7 @@ class SendStranger:
     payload: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Dial:
+class Dial(Struct, frozen=True):
     """Connect to a CURVE key. The endpoints are tried in turn until one answers."""
 
     mesh: str
@@ -87,16 +83,14 @@ class Dial:
     """False if nothing shows yet that the key belongs to the mesh. It may then answer only on the channel `WELCOME`."""
 
 
-@dataclass(frozen=True, slots=True)
-class QueryKeys:
+class QueryKeys(Struct, frozen=True):
     """Ask every address of a place for the CURVE key of the node there."""
 
     mesh: str
     place: Endpoint
 
 
-@dataclass(frozen=True, slots=True)
-class KeyQueried:
+class KeyQueried(Struct, frozen=True):
     """The result of `QueryKeys` for one address: a key that the host claims, or the reason why there is none."""
 
     mesh: str
@@ -105,8 +99,7 @@ class KeyQueried:
     reason: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class MembersFoundAt:
+class MembersFoundAt(Struct, frozen=True):
     """The addresses at which members answered when their short codes were used. These members may not publish them."""
 
     mesh: str
@@ -114,8 +107,7 @@ class MembersFoundAt:
     """By the CURVE key of the member."""
 
 
-@dataclass(frozen=True, slots=True)
-class DialBack:
+class DialBack(Struct, frozen=True):
     """Test whether a member can be dialled at the endpoints in its record."""
 
     mesh: str
@@ -132,8 +124,7 @@ class DialBack:
     """The member's address in the mesh, if it also wants to know whether a ping reaches it there."""
 
 
-@dataclass(frozen=True, slots=True)
-class DialBackResult:
+class DialBackResult(Struct, frozen=True):
     """The protocols by which a member was reached."""
 
     tcp: bool
@@ -144,8 +135,7 @@ class DialBackResult:
     """The address at which it was reached, if it does not publish it."""
 
 
-@dataclass(frozen=True, slots=True)
-class DialledBack:
+class DialledBack(Struct, frozen=True):
     """The result of a `DialBack`."""
 
     mesh: str
@@ -157,16 +147,14 @@ class DialledBack:
     """Whether the member has answered a ping through the mesh."""
 
 
-@dataclass(frozen=True, slots=True)
-class HostsReached:
+class HostsReached(Struct, frozen=True):
     """The addresses at which this node has reached others of a mesh."""
 
     mesh: str
     hosts: frozenset[str]
 
 
-@dataclass(frozen=True, slots=True)
-class LinesMeasured:
+class LinesMeasured(Struct, frozen=True):
     """The round-trip times of slow links."""
 
     mesh: str
@@ -178,8 +166,7 @@ class LinesMeasured:
     """The round-trip time of this host's fastest link, if all of them are slow. New links will hardly be faster."""
 
 
-@dataclass(frozen=True, slots=True)
-class LinkFailed:
+class LinkFailed(Struct, frozen=True):
     """An endpoint that was dialled for a mesh did not answer. The next one is tried."""
 
     mesh: str
@@ -192,8 +179,7 @@ class LinkFailed:
     """Whether a node listens there, but did not let this node in."""
 
 
-@dataclass(frozen=True, slots=True)
-class LinkAccepted:
+class LinkAccepted(Struct, frozen=True):
     """A host that was dialled for a mesh, and does not belong to a member, has accepted a connection. So the round-trip
     time of the link is now known."""
 
@@ -202,8 +188,7 @@ class LinkAccepted:
     line: RoundTrip
 
 
-@dataclass(frozen=True, slots=True)
-class Watched:
+class Watched(Struct, frozen=True):
     """The members whose connections this node watches. If one ends, the member is dialled again at once to find out
     why."""
 
@@ -211,8 +196,7 @@ class Watched:
     members: tuple[NodeKey, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class LinkRefused:
+class LinkRefused(Struct, frozen=True):
     """The host of a watched member refuses connections to the member's port. So its daemon is down, but the host is
     up."""
 
@@ -220,16 +204,14 @@ class LinkRefused:
     member: NodeKey
 
 
-@dataclass(frozen=True, slots=True)
-class LinkSilent:
+class LinkSilent(Struct, frozen=True):
     """The host of a watched member does not answer at all."""
 
     mesh: str
     member: NodeKey
 
 
-@dataclass(frozen=True, slots=True)
-class LinkRestored:
+class LinkRestored(Struct, frozen=True):
     """This node is connected to a watched member again after the connection had ended. The network between them may
     have changed."""
 
@@ -237,8 +219,7 @@ class LinkRestored:
     member: NodeKey
 
 
-@dataclass(frozen=True, slots=True)
-class ListenAt:
+class ListenAt(Struct, frozen=True):
     """The address and port at which this node accepts gossip connections from now on."""
 
     address: str
@@ -247,13 +228,11 @@ class ListenAt:
     """0 for any free port."""
 
 
-@dataclass(frozen=True, slots=True)
-class ControlReady:
+class ControlReady(Struct, frozen=True):
     """This daemon has the socket of the command line. No other daemon of the same user can have it now."""
 
 
-@dataclass(frozen=True, slots=True)
-class GossipReady:
+class GossipReady(Struct, frozen=True):
     """The bound socket accepts connections."""
 
     port: int
@@ -261,8 +240,7 @@ class GossipReady:
     """The IP addresses at which others can probably reach this host."""
 
 
-@dataclass(frozen=True, slots=True)
-class AddressesFound:
+class AddressesFound(Struct, frozen=True):
     """The addresses at which others can probably reach this host have changed."""
 
     local: tuple[str, ...]
@@ -271,8 +249,7 @@ class AddressesFound:
     """The addresses that other members see, if enough of them agree."""
 
 
-@dataclass(frozen=True, slots=True)
-class PortsOpened:
+class PortsOpened(Struct, frozen=True):
     """The endpoints at which a router forwards packets to this node."""
 
     mesh: str
@@ -280,8 +257,7 @@ class PortsOpened:
     """For gossip and for WireGuard; None if the router forwards nothing."""
 
 
-@dataclass(frozen=True, slots=True)
-class GossipCounted:
+class GossipCounted(Struct, frozen=True):
     """Counters of everything that the transport has moved and dropped since it started."""
 
     counters: Mapping[str, int]

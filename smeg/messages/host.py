@@ -2,30 +2,28 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from ipaddress import IPv6Network
+
+from msgspec import Struct
 
 from smeg.errors import Problem
 from smeg.model.enforced_rules import Instead
 from smeg.model.host_plan import Filter, HostSettings
 
 
-@dataclass(frozen=True, slots=True)
-class HostConfigured:
+class HostConfigured(Struct, frozen=True):
     """The settings for exits, shares and forwarding have changed."""
 
     settings: HostSettings
 
 
-@dataclass(frozen=True, slots=True)
-class InterfacesLeft:
+class InterfacesLeft(Struct, frozen=True):
     """The interfaces of an earlier daemon, whose tables are to be removed with them."""
 
     names: frozenset[str]
 
 
-@dataclass(frozen=True, slots=True)
-class ForwardingNeeded:
+class ForwardingNeeded(Struct, frozen=True):
     """Whether this node forwards IPv6 packets between members: as a bridge, for static clients, or as a relay that
     decrypts."""
 
@@ -35,8 +33,7 @@ class ForwardingNeeded:
     """Whether the members of this mesh may reach the other meshes that this node bridges."""
 
 
-@dataclass(frozen=True, slots=True)
-class FilterWanted:
+class FilterWanted(Struct, frozen=True):
     """The table that enforces the rules of a mesh."""
 
     mesh: str
@@ -51,8 +48,7 @@ class FilterWanted:
     """The interface with this node's former key, if there is one. The filter is for both."""
 
 
-@dataclass(frozen=True, slots=True)
-class FilterLoaded:
+class FilterLoaded(Struct, frozen=True):
     """The result of loading the `FilterWanted` with this number and version."""
 
     mesh: str
@@ -63,8 +59,7 @@ class FilterLoaded:
     """The way the host filters after the error."""
 
 
-@dataclass(frozen=True, slots=True)
-class OffersChecked:
+class OffersChecked(Struct, frozen=True):
     """The networks that this host was to set up for the members of a mesh, and those for which that has failed. IPv4
     networks are mapped prefixes, and `::/0` stands for the exit."""
 
@@ -75,8 +70,7 @@ class OffersChecked:
     """Why they have failed, in words for the other members."""
 
 
-@dataclass(frozen=True, slots=True)
-class ExitDnsServed:
+class ExitDnsServed(Struct, frozen=True):
     """The interfaces at which the daemon of this exit answers DNS queries."""
 
     interfaces: frozenset[str]

@@ -2,27 +2,25 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum
+
+from msgspec import Struct
 
 from smeg.errors import Problem
 
 
-@dataclass(frozen=True, slots=True)
-class Tick:
+class Tick(Struct, frozen=True):
     """A timer that the actor has set for itself has run out."""
 
 
-@dataclass(frozen=True, slots=True)
-class Readable:
+class Readable(Struct, frozen=True):
     """Something that the actor watches can be read, or could be read a moment ago."""
 
     descriptors: frozenset[int] = frozenset()
     """The descriptors that can be read. Empty in the simulator."""
 
 
-@dataclass(frozen=True, slots=True)
-class MeshAnnounced:
+class MeshAnnounced(Struct, frozen=True):
     """A mesh of this node, and its state: joining, starting or restarting."""
 
     mesh: str
@@ -30,8 +28,7 @@ class MeshAnnounced:
     state: str
 
 
-@dataclass(frozen=True, slots=True)
-class MeshStarted:
+class MeshStarted(Struct, frozen=True):
     """A mesh works: this node is a member and its record is on disk."""
 
     mesh: str
@@ -42,24 +39,21 @@ class MeshStarted:
     """Whether this node leaves the mesh when its daemon is stopped for good."""
 
 
-@dataclass(frozen=True, slots=True)
-class MeshStopped:
+class MeshStopped(Struct, frozen=True):
     """A mesh has ended on this node, or could not be started. `problem` has the reason."""
 
     mesh: str
     problem: Problem | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class MeshRekeyed:
+class MeshRekeyed(Struct, frozen=True):
     """This node has another WireGuard key in the mesh. It is on disk, and the actors of the mesh have to restart with
     it."""
 
     mesh: str
 
 
-@dataclass(frozen=True, slots=True)
-class ActorState:
+class ActorState(Struct, frozen=True):
     """The state of one actor, as `status` shows it."""
 
     name: str
@@ -68,15 +62,13 @@ class ActorState:
     last_error: str
 
 
-@dataclass(frozen=True, slots=True)
-class SupervisorReport:
+class SupervisorReport(Struct, frozen=True):
     """The states of all actors of the daemon."""
 
     actors: tuple[ActorState, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class ProblemsChanged:
+class ProblemsChanged(Struct, frozen=True):
     """All problems that one actor has now, in one mesh or, if `mesh` is empty, with the daemon."""
 
     mesh: str
@@ -85,8 +77,7 @@ class ProblemsChanged:
     problems: tuple[Problem, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class ActorFailed:
+class ActorFailed(Struct, frozen=True):
     """An actor has raised an exception, and has ended."""
 
     name: str
@@ -94,27 +85,23 @@ class ActorFailed:
     problem: Problem
 
 
-@dataclass(frozen=True, slots=True)
-class ActorStopped:
+class ActorStopped(Struct, frozen=True):
     """An actor has ended after a `Stop`."""
 
     name: str
     actor_id: int
 
 
-@dataclass(frozen=True, slots=True)
-class Release:
+class Release(Struct, frozen=True):
     """Remove everything that the actor holds outside this process, such as the interface, its routes and the socket.
     The mesh or the daemon is ending."""
 
 
-@dataclass(frozen=True, slots=True)
-class Stop:
+class Stop(Struct, frozen=True):
     """End after handling all earlier messages."""
 
 
-@dataclass(frozen=True, slots=True)
-class Reload:
+class Reload(Struct, frozen=True):
     """Read the configuration file again."""
 
 
@@ -128,18 +115,15 @@ class Leftovers(Enum):
     """Also the names in `/etc/hosts` and the ports that a router opens, because the next daemon starts at once."""
 
 
-@dataclass(frozen=True, slots=True)
-class Shutdown:
+class Shutdown(Struct, frozen=True):
     """End the daemon in order."""
 
     stays: Leftovers = Leftovers.NOTHING
 
 
-@dataclass(frozen=True, slots=True)
-class StoppedForGood:
+class StoppedForGood(Struct, frozen=True):
     """This daemon is about to end, and no other one follows. So an ephemeral member leaves its mesh."""
 
 
-@dataclass(frozen=True, slots=True)
-class Restarting:
+class Restarting(Struct, frozen=True):
     """This daemon ends, and the next one takes over its interfaces. So members should learn that the host stays up."""

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.documents.keys import NodeKey, interned
 
 
-@dataclass(frozen=True, slots=True)
-class LivenessChanged:
+class LivenessChanged(Struct, frozen=True):
     """The members that are not alive, as this node sees it. Pruned members stay members, but get no traffic."""
 
     mesh: str
@@ -33,16 +33,14 @@ class LivenessChanged:
         )
 
 
-@dataclass(frozen=True, slots=True)
-class DeathsDated:
+class DeathsDated(Struct, frozen=True):
     """Since when each pruned member is dead, in seconds since 1970."""
 
     mesh: str
     since: Mapping[NodeKey, int]
 
 
-@dataclass(frozen=True, slots=True)
-class ReplicasCompared:
+class ReplicasCompared(Struct, frozen=True):
     """Which of the live members that this node watches have the same replica. A heartbeat only counts if it came
     after the last change of this node's replica."""
 
@@ -55,16 +53,14 @@ class ReplicasCompared:
     """The members with a different replica, and those without such a heartbeat."""
 
 
-@dataclass(frozen=True, slots=True)
-class DetectionTimes:
+class DetectionTimes(Struct, frozen=True):
     """Members that this node watches were pruned. `after` has the seconds since the last sign of life of each."""
 
     mesh: str
     after: tuple[float, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class HostProbeNeeded:
+class HostProbeNeeded(Struct, frozen=True):
     """A client has fallen silent, and nobody can dial it. So the Device has to test whether its host still answers
     through the tunnel."""
 
@@ -72,23 +68,20 @@ class HostProbeNeeded:
     member: NodeKey
 
 
-@dataclass(frozen=True, slots=True)
-class HostProbeAnswered:
+class HostProbeAnswered(Struct, frozen=True):
     """The host from a `HostProbeNeeded` answers."""
 
     mesh: str
     member: NodeKey
 
 
-@dataclass(frozen=True, slots=True)
-class FirstContact:
+class FirstContact(Struct, frozen=True):
     """For the first time since the mesh has started on this node, another member was heard."""
 
     mesh: str
 
 
-@dataclass(frozen=True, slots=True)
-class EpochSeen:
+class EpochSeen(Struct, frozen=True):
     """A new epoch has begun."""
 
     mesh: str

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
@@ -17,8 +18,7 @@ from smeg.model.members import Members
 from smeg.model.standing import NO_CLOCK, SettingsClock
 
 
-@dataclass(frozen=True, slots=True)
-class MembersChanged:
+class MembersChanged(Struct, frozen=True):
     """The members of a mesh."""
 
     mesh: str
@@ -48,8 +48,7 @@ class MembersChanged:
         return self.members if self.unabridged is None else self.unabridged
 
 
-@dataclass(frozen=True, slots=True)
-class AuthorityChanged:
+class AuthorityChanged(Struct, frozen=True):
     """The documents that admins have signed."""
 
     mesh: str
@@ -67,8 +66,7 @@ class AuthorityChanged:
     """With the credentials, they give the uses of invitations: see `documents.tallies`."""
 
 
-@dataclass(frozen=True, slots=True)
-class RecordUpkeep:
+class RecordUpkeep(Struct, frozen=True):
     """Fields that this node's record should have: see `membership.upkeep`."""
 
     mesh: str
@@ -77,16 +75,14 @@ class RecordUpkeep:
     """None if it stays as it is."""
 
 
-@dataclass(frozen=True, slots=True)
-class AnnexesChanged:
+class AnnexesChanged(Struct, frozen=True):
     """All annexes in a mesh's replica, by author and label. This includes authors that are not members now."""
 
     mesh: str
     annexes: Mapping[NodeKey, Mapping[str, Annex]]
 
 
-@dataclass(frozen=True, slots=True)
-class RulesEnforced:
+class RulesEnforced(Struct, frozen=True):
     """The version of the mesh's rules that this host enforces, or should."""
 
     mesh: str
@@ -96,39 +92,34 @@ class RulesEnforced:
     """Why this host cannot enforce rules. Empty if it can."""
 
 
-@dataclass(frozen=True, slots=True)
-class DateChanged:
+class DateChanged(Struct, frozen=True):
     """The date on this host's clock has changed."""
 
     mesh: str
 
 
-@dataclass(frozen=True, slots=True)
-class RoleReason:
+class RoleReason(Struct, frozen=True):
     """Why this node is a peer or a client, for `status`. Only needed if its record does not contain the reason."""
 
     mesh: str
     why: str
 
 
-@dataclass(frozen=True, slots=True)
-class DigestChanged:
+class DigestChanged(Struct, frozen=True):
     """The digest of this replica, 8 bytes. Equal replicas have equal digests."""
 
     mesh: str
     root: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class DigestDiffers:
+class DigestDiffers(Struct, frozen=True):
     """A member's replica has differed from this one for longer than news needs to arrive."""
 
     mesh: str
     member: NodeKey
 
 
-@dataclass(frozen=True, slots=True)
-class Learned:
+class Learned(Struct, frozen=True):
     """Save signed documents that are new on this node. There is no answer."""
 
     mesh: str
@@ -137,15 +128,13 @@ class Learned:
     """The hashes of the documents to delete first."""
 
 
-@dataclass(frozen=True, slots=True)
-class DocumentsLost:
+class DocumentsLost(Struct, frozen=True):
     """The Store actor was replaced, so some documents may be unsaved. The answer is a `Learned` with all of them."""
 
     mesh: str
 
 
-@dataclass(frozen=True, slots=True)
-class Publish:
+class Publish(Struct, frozen=True):
     """Signed documents of this node that are on disk, and may now be sent to others."""
 
     mesh: str
@@ -155,23 +144,20 @@ class Publish:
     command may need them."""
 
 
-@dataclass(frozen=True, slots=True)
-class MayAdmit:
+class MayAdmit(Struct, frozen=True):
     """From now on this node may admit others. `credential` is the hash of its own certificate."""
 
     mesh: str
     credential: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class HistoryAsked:
+class HistoryAsked(Struct, frozen=True):
     """An admin's node asks for the ids of the history's entries, to sign them. The answer is `HistoryKnown`."""
 
     mesh: str
 
 
-@dataclass(frozen=True, slots=True)
-class HistoryKnown:
+class HistoryKnown(Struct, frozen=True):
     """The ids of the entries of the history, 8 bytes each."""
 
     mesh: str

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from enum import Enum
+
+from msgspec import Struct, field
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
@@ -14,8 +15,7 @@ LOCALHOST = "127.0.0.1"
 """The address at which this host's WireGuard finds members whose packets go over TCP."""
 
 
-@dataclass(frozen=True, slots=True)
-class Silence:
+class Silence(Struct, frozen=True):
     """A tunnel that does not answer."""
 
     since: float
@@ -23,8 +23,7 @@ class Silence:
     """Endpoints to which handshakes were sent since then, the latest last."""
 
 
-@dataclass(frozen=True, slots=True)
-class TunnelsSeen:
+class TunnelsSeen(Struct, frozen=True):
     """The result of polling the tunnels: which ones do not answer, and which direct paths do."""
 
     mesh: str
@@ -42,8 +41,7 @@ class TunnelsSeen:
     """Members behind relays with which several handshakes in a row have failed."""
 
 
-@dataclass(frozen=True, slots=True)
-class TunnelsUsed:
+class TunnelsUsed(Struct, frozen=True):
     """The members with which this host exchanges packets in a mesh at this moment. It is a sample."""
 
     mesh: str
@@ -52,8 +50,7 @@ class TunnelsUsed:
     """Endpoints at which the interface may be reached on the networks of this host."""
 
 
-@dataclass(frozen=True, slots=True)
-class PathsInherited:
+class PathsInherited(Struct, frozen=True):
     """The agreements that an earlier daemon had with other members, as far as its interface shows them."""
 
     mesh: str
@@ -62,16 +59,14 @@ class PathsInherited:
     dialled: Mapping[NodeKey, tuple[Endpoint, ...]]
 
 
-@dataclass(frozen=True, slots=True)
-class PathsMeasured:
+class PathsMeasured(Struct, frozen=True):
     """The quality of the paths over which this host exchanges packets at the moment."""
 
     mesh: str
     paths: Mapping[NodeKey, Quality]
 
 
-@dataclass(frozen=True, slots=True)
-class PathsChanged:
+class PathsChanged(Struct, frozen=True):
     """All exceptions from the paths that every node derives from the list of members."""
 
     mesh: str
@@ -91,8 +86,7 @@ class PathsChanged:
     """Members whose packets go over TCP because only small ones get through by UDP."""
 
 
-@dataclass(frozen=True, slots=True)
-class PairMoved:
+class PairMoved(Struct, frozen=True):
     """Two members have agreed that their packets do not use this node as a relay any more."""
 
     mesh: str
@@ -100,8 +94,7 @@ class PairMoved:
     other: NodeKey
 
 
-@dataclass(frozen=True, slots=True)
-class TcpTunnels:
+class TcpTunnels(Struct, frozen=True):
     """Members whose WireGuard packets go over TCP. Each has a port at `LOCALHOST` that stands for
     it."""
 
@@ -125,8 +118,7 @@ class NoKeyReason(Enum):
     OLDER = "an older smeg-node runs there"
 
 
-@dataclass(frozen=True, slots=True)
-class PresharedKey:
+class PresharedKey(Struct, frozen=True):
     """The state of the preshared key of one tunnel."""
 
     since: float | None = None
@@ -138,8 +130,7 @@ class PresharedKey:
     """The reason if there is no key."""
 
 
-@dataclass(frozen=True, slots=True)
-class PresharedKeys:
+class PresharedKeys(Struct, frozen=True):
     """The preshared keys of all tunnels that are in use."""
 
     mesh: str
@@ -148,8 +139,7 @@ class PresharedKeys:
     """The reason if this node agrees on no keys at all."""
 
 
-@dataclass(frozen=True, slots=True)
-class PresharedWanted:
+class PresharedWanted(Struct, frozen=True):
     """The preshared keys that the interface's peers should have, by WireGuard key. All other peers have none."""
 
     mesh: str
@@ -159,8 +149,7 @@ class PresharedWanted:
     """The WireGuard key of the interface to which these keys belong. Another interface starts without any."""
 
 
-@dataclass(frozen=True, slots=True)
-class PresharedApplied:
+class PresharedApplied(Struct, frozen=True):
     """The preshared keys that the interface's peers have."""
 
     mesh: str
@@ -170,8 +159,7 @@ class PresharedApplied:
     daemon."""
 
 
-@dataclass(frozen=True, slots=True)
-class RestartTunnel:
+class RestartTunnel(Struct, frozen=True):
     """Start a new handshake with this WireGuard key at once: its tunnel may be broken, or has just been repaired."""
 
     mesh: str

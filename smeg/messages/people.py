@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any
 
+from msgspec import Struct
+
 from smeg.errors import Problem
 
 
@@ -32,8 +34,7 @@ class Reply:
     problem: Problem | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class NamesServed:
+class NamesServed(Struct, frozen=True):
     """The state of the DNS server: where it answers, and how many questions it got."""
 
     endpoints: tuple[str, ...]
@@ -53,8 +54,7 @@ class ShortNameOwner(Enum):
     UNDECIDED = auto()
 
 
-@dataclass(frozen=True, slots=True)
-class ShortNameClash:
+class ShortNameClash(Struct, frozen=True):
     """A member's short name that has another meaning on this host, or may have one."""
 
     label: str
@@ -63,8 +63,7 @@ class ShortNameClash:
     owner: ShortNameOwner
 
 
-@dataclass(frozen=True, slots=True)
-class ShortNamesDecided:
+class ShortNamesDecided(Struct, frozen=True):
     """The short names of members that clash on this host."""
 
     source: str
@@ -74,15 +73,13 @@ class ShortNamesDecided:
     """Why the meanings of the names are not on disk."""
 
 
-@dataclass(frozen=True, slots=True)
-class MetricsServed:
+class MetricsServed(Struct, frozen=True):
     """The address of the metrics page. Empty while it cannot be served."""
 
     endpoint: str
 
 
-@dataclass(frozen=True, slots=True)
-class MetricsAsked:
+class MetricsAsked(Struct, frozen=True):
     """Somebody has asked for the metrics page."""
 
 

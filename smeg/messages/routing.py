@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
+
+from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
@@ -14,8 +15,7 @@ from smeg.model.shares import Share
 from smeg.model.withheld_offers import Withheld
 
 
-@dataclass(frozen=True, slots=True)
-class RoutesChanged:
+class RoutesChanged(Struct, frozen=True):
     """The routes that were chosen for the interface of one mesh, in addition to the members' own addresses."""
 
     mesh: str
@@ -40,8 +40,7 @@ class RoutesChanged:
         return [*self.ipv4, *(Route(prefix, member) for member, prefix in self.ipv4_addresses.items())]
 
 
-@dataclass(frozen=True, slots=True)
-class AdvertisementsChanged:
+class AdvertisementsChanged(Struct, frozen=True):
     """Everything that this node advertises into a mesh. The last hop of each route is this node's own, and not signed
     yet."""
 
@@ -64,8 +63,7 @@ class AdvertisementsChanged:
     """For how many seconds it has had the number and the ranges that others have published, too."""
 
 
-@dataclass(frozen=True, slots=True)
-class OwnCertificates:
+class OwnCertificates(Struct, frozen=True):
     """The certificates by which this node is a member of a mesh, issuers first. They prove it to nodes outside the
     mesh."""
 
@@ -73,15 +71,13 @@ class OwnCertificates:
     certificates: tuple[bytes, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class UplinkChanged:
+class UplinkChanged(Struct, frozen=True):
     """Whether this node reaches the targets that its user has named as a test of its uplink."""
 
     reached: bool
 
 
-@dataclass(frozen=True, slots=True)
-class NetworksLost:
+class NetworksLost(Struct, frozen=True):
     """Networks that this node is to offer, but to which its host has no route. Those of IPv4 are mapped prefixes."""
 
     networks: frozenset[IPv6Network]

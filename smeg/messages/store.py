@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from msgspec import Struct
 
 from smeg.documents.keys import Secret
 from smeg.errors import Problem
 from smeg.model.stored import Ended, StoredMesh
 
 
-@dataclass(frozen=True, slots=True)
-class Loaded:
+class Loaded(Struct, frozen=True):
     """Everything that was on disk when the daemon started."""
 
-    identity: Secret = field(repr=False)
-    curve: Secret = field(repr=False)
+    identity: Secret
+    curve: Secret
     meshes: tuple[StoredMesh, ...]
     problems: tuple[Problem, ...] = ()
     """The files that were damaged, and what was done about them."""
@@ -22,8 +21,7 @@ class Loaded:
     """Meshes that have ended on this node since it last entered one."""
 
 
-@dataclass(frozen=True, slots=True)
-class SaveMesh:
+class SaveMesh(Struct, frozen=True):
     """Save the keys, the description and the documents of a mesh. The answer is `Saved` or `SaveFailed` with the same
     ticket."""
 
@@ -33,8 +31,7 @@ class SaveMesh:
     """Whether to delete the root key. It has to be in another file already."""
 
 
-@dataclass(frozen=True, slots=True)
-class SaveOwn:
+class SaveOwn(Struct, frozen=True):
     """Save documents of this node, and answer when they are on disk. Only then may they be sent, so that their counter
     never goes back."""
 
@@ -43,8 +40,7 @@ class SaveOwn:
     ticket: int
 
 
-@dataclass(frozen=True, slots=True)
-class ForgetMesh:
+class ForgetMesh(Struct, frozen=True):
     """Delete the keys and documents of a mesh. The answer is `MeshForgotten`."""
 
     mesh: str
@@ -52,72 +48,62 @@ class ForgetMesh:
     """Why the mesh has ended, for `status`. None if this node has left it, or has never got into it."""
 
 
-@dataclass(frozen=True, slots=True)
-class LoadMesh:
+class LoadMesh(Struct, frozen=True):
     """Read one mesh again, so that its actors can be restarted. The answer is `MeshLoaded` or `DiskFailed`."""
 
     mesh: str
 
 
-@dataclass(frozen=True, slots=True)
-class MeshLoaded:
+class MeshLoaded(Struct, frozen=True):
     stored: StoredMesh
 
 
-@dataclass(frozen=True, slots=True)
-class MeshForgotten:
+class MeshForgotten(Struct, frozen=True):
     mesh: str
     kept: str = ""
     """The folder into which the root and admin keys of the mesh were moved, if this node had any."""
 
 
-@dataclass(frozen=True, slots=True)
-class DiskFailed:
+class DiskFailed(Struct, frozen=True):
     """Reading or writing the data of a mesh has failed. The Store actor goes on."""
 
     mesh: str
     problem: Problem
 
 
-@dataclass(frozen=True, slots=True)
-class Saved:
+class Saved(Struct, frozen=True):
     mesh: str
     ticket: int
 
 
-@dataclass(frozen=True, slots=True)
-class SaveFailed:
+class SaveFailed(Struct, frozen=True):
     mesh: str
     ticket: int
     problem: Problem
 
 
-@dataclass(frozen=True, slots=True)
-class TakeBackup:
+class TakeBackup(Struct, frozen=True):
     """Write a backup of everything into one file. The answer is a `Reply` with the name of the file and with the meshes
     of `KeysOnlyHere`."""
 
     ticket: int
 
 
-@dataclass(frozen=True, slots=True)
-class NoteBackup:
+class NoteBackup(Struct, frozen=True):
     """The keys of these meshes are now in a backup. The answer is a `Reply`."""
 
     ticket: int
     meshes: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class NoteExport:
+class NoteExport(Struct, frozen=True):
     """The root key of this mesh is now in a file of the user, too. The answer is a `Reply`."""
 
     ticket: int
     mesh: str
 
 
-@dataclass(frozen=True, slots=True)
-class KeysOnlyHere:
+class KeysOnlyHere(Struct, frozen=True):
     """The meshes whose root or admin key is on this node, but in no backup."""
 
     meshes: frozenset[str]

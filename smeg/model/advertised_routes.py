@@ -11,15 +11,18 @@ from __future__ import annotations
 import struct
 from base64 import b32decode
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv6Network
+
+from msgspec import Struct
 
 from smeg.documents.addresses import MESH_ID, MESH_ID_BYTES, overlay_prefix
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import KEY_BYTES, SIGNATURE_BYTES, NodeKey, Secret, base32, sign, verify
 from smeg.errors import RemoteError
 from smeg.model.load_sharing import DEFAULT, MAX_WEIGHT, PARTS, WHOLE
+from smeg.replacing import replace
 
 MAX_HOPS = 16
 """Hops of a route."""
@@ -34,8 +37,7 @@ _NO_MESH = bytes(MESH_ID_BYTES)
 _DOMAIN = b"smegmesh/1/hop\0"
 
 
-@dataclass(frozen=True, slots=True)
-class Hop:
+class Hop(Struct, frozen=True):
     """A bridge on a route."""
 
     mesh: str
@@ -68,8 +70,7 @@ class Hop:
         return _DOMAIN + to + _mesh_bytes(into) + before + self._signed_fields()
 
 
-@dataclass(frozen=True, slots=True)
-class AdvertisedRoute:
+class AdvertisedRoute(Struct, frozen=True):
     """A route to some parts of a prefix."""
 
     hops: tuple[Hop, ...]

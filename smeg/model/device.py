@@ -8,10 +8,11 @@ interface.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from enum import Enum
 from ipaddress import IPv6Interface, IPv6Network
 from typing import Protocol, runtime_checkable
+
+from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
@@ -38,8 +39,7 @@ class Table(Enum):
     """For packets from the interface's own addresses. These routes come before all others."""
 
 
-@dataclass(frozen=True, slots=True)
-class WgPeer:
+class WgPeer(Struct, frozen=True):
     """One `[Peer]` of an interface."""
 
     public_key: bytes
@@ -53,8 +53,7 @@ class WgPeer:
     """The preshared key, which both ends mix into their handshakes: 32 bytes."""
 
 
-@dataclass(frozen=True, slots=True)
-class DeviceState:
+class DeviceState(Struct, frozen=True):
     """The whole state of an interface. `plan.difference` compares it field by field."""
 
     public_key: bytes
@@ -97,8 +96,7 @@ SESSION_LIFETIME = 180.0
 """Seconds after a handshake for which its session may be used (REJECT_AFTER_TIME of WireGuard)."""
 
 
-@dataclass(frozen=True, slots=True)
-class PeerStats:
+class PeerStats(Struct, frozen=True):
     """WireGuard's counters for one peer, and its endpoint, at this moment."""
 
     endpoint: Endpoint | None
@@ -119,8 +117,7 @@ def has_session(tunnel: PeerStats | None) -> bool:
     return tunnel is not None and tunnel.age is not None and tunnel.age < SESSION_LIFETIME
 
 
-@dataclass(frozen=True, slots=True)
-class Quality:
+class Quality(Struct, frozen=True):
     """The quality of the path to a member, measured with echo requests."""
 
     round_trip: float
@@ -131,8 +128,7 @@ class Quality:
     """Bytes of the largest packet that gets through."""
 
 
-@dataclass(frozen=True, slots=True)
-class SetInterface:
+class SetInterface(Struct, frozen=True):
     """Set the port, the MTU, the mark and the rules, and bring the interface up. The backend already has the private
     key, from `open`."""
 
@@ -142,30 +138,25 @@ class SetInterface:
     """As in `DeviceState`."""
 
 
-@dataclass(frozen=True, slots=True)
-class AddAddress:
+class AddAddress(Struct, frozen=True):
     address: IPv6Interface
 
 
-@dataclass(frozen=True, slots=True)
-class RemoveAddress:
+class RemoveAddress(Struct, frozen=True):
     address: IPv6Interface
 
 
-@dataclass(frozen=True, slots=True)
-class AddRoute:
+class AddRoute(Struct, frozen=True):
     prefix: IPv6Network
     table: Table = Table.MAIN
 
 
-@dataclass(frozen=True, slots=True)
-class RemoveRoute:
+class RemoveRoute(Struct, frozen=True):
     prefix: IPv6Network
     table: Table = Table.MAIN
 
 
-@dataclass(frozen=True, slots=True)
-class SetPeer:
+class SetPeer(Struct, frozen=True):
     """Add a peer, or change an existing one to this. If `endpoint` is None, the endpoint stays as it is."""
 
     peer: WgPeer
@@ -173,8 +164,7 @@ class SetPeer:
     """Whether the peer keeps its allowed IPs and gets these in addition."""
 
 
-@dataclass(frozen=True, slots=True)
-class RemovePeer:
+class RemovePeer(Struct, frozen=True):
     public_key: bytes
 
 
@@ -191,12 +181,11 @@ KINDS: Mapping[type[Operation], str] = {
 """The names of the operations in metrics."""
 
 
-@dataclass(frozen=True, slots=True)
-class InterfaceSpec:
+class InterfaceSpec(Struct, frozen=True):
     """Everything that a backend needs to make an interface, or to adopt the one that a dead daemon left."""
 
     name: str
-    private_key: Secret = field(repr=False)
+    private_key: Secret
     listen_port: int
     mtu: int
     gossip_ports: tuple[int, ...] = ()

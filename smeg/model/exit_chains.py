@@ -13,9 +13,9 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 
 import orjson
+from msgspec import Struct
 
 from smeg.documents.annexes import Annex
 
@@ -26,8 +26,7 @@ MAX_CHAIN = 16
 _NODE_ID = re.compile(r"[a-z2-7]{52}")
 
 
-@dataclass(frozen=True, slots=True)
-class ExitChain:
+class ExitChain(Struct, frozen=True):
     """The way of the traffic that an exit gets. The empty chain is that of an exit whose traffic leaves directly."""
 
     named: tuple[str, ...] = ()

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
+
+from msgspec import Struct, field
 
 from smeg.errors import Problem
 from smeg.model.exits import ExitSwitch
@@ -20,8 +21,7 @@ Sysctls = Mapping[str, str]
 """The values of settings of the kernel, by their path below /proc/sys/net."""
 
 
-@dataclass(frozen=True, slots=True)
-class HostSettings:
+class HostSettings(Struct, frozen=True):
     """The user's wishes, from the configuration and from commands."""
 
     routes: RoutePolicy = field(default_factory=RoutePolicy)
@@ -31,8 +31,7 @@ class HostSettings:
     opens_firewalls: bool = True
 
 
-@dataclass(frozen=True, slots=True)
-class MeshOnHost:
+class MeshOnHost(Struct, frozen=True):
     """One mesh, as far as it matters to the host."""
 
     id: str
@@ -58,8 +57,7 @@ class MeshOnHost:
     """Whether the daemon listens here for the queries of those who use this host as their exit."""
 
 
-@dataclass(frozen=True, slots=True)
-class HostLink:
+class HostLink(Struct, frozen=True):
     """An interface outside the meshes that has an address or a default route."""
 
     name: str
@@ -71,8 +69,7 @@ class HostLink:
     """Whether it is a bridge that connects only containers and virtual machines."""
 
 
-@dataclass(frozen=True, slots=True)
-class HostFacts:
+class HostFacts(Struct, frozen=True):
     """The host as its owner and other programs have set it up."""
 
     links: tuple[HostLink, ...] = ()
@@ -88,8 +85,7 @@ class HostFacts:
     """The id of the user as whom the daemon runs."""
 
 
-@dataclass(frozen=True, slots=True)
-class Filter:
+class Filter(Struct, frozen=True):
     """The contents of a table of nftables."""
 
     chains: str
@@ -100,8 +96,7 @@ class Filter:
     """Whether the daemon holds a second copy, which other programs cannot remove."""
 
 
-@dataclass(frozen=True, slots=True)
-class HostRoute:
+class HostRoute(Struct, frozen=True):
     table: int
     prefix: Network
     interface: str
@@ -110,8 +105,7 @@ class HostRoute:
     kind: RouteKind = "unicast"
 
 
-@dataclass(frozen=True, slots=True)
-class HostPlan:
+class HostPlan(Struct, frozen=True):
     """The wanted state of a host. The IPv6 addresses and routes of an interface belong to the plan of the interface."""
 
     keeps_in: bool = False

@@ -13,11 +13,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import lru_cache
 from hashlib import blake2b
 from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network
 from itertools import chain
+
+from msgspec import Struct
 
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
@@ -47,8 +48,7 @@ _STATIC_CLIENTS = (1 << 14) - 2
 """Addresses for static clients. The first and the last one of the network are left out."""
 
 
-@dataclass(frozen=True, slots=True)
-class MeshNetwork:
+class MeshNetwork(Struct, frozen=True):
     """The IPv4 network of a mesh."""
 
     network: IPv4Network

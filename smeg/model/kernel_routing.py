@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network
 from typing import Literal
+
+from msgspec import Struct
 
 from smeg.model.device import DIRECT_MARK
 
@@ -29,8 +30,7 @@ INTERFACE_RULES = range(21245, 21254)
 ANY = -1
 
 
-@dataclass(frozen=True, slots=True)
-class KernelRoute:
+class KernelRoute(Struct, frozen=True):
     """A route with smegmesh's protocol number."""
 
     table: int
@@ -43,8 +43,7 @@ class KernelRoute:
     kind: RouteKind = "unicast"
 
 
-@dataclass(frozen=True, slots=True, order=True)
-class RoutingRule:
+class RoutingRule(Struct, frozen=True, order=True):
     """A rule of smegmesh, as `ip rule` lists it. One with no `table`, `goto` or `refuses` does nothing."""
 
     priority: int

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from dataclasses import replace
 from hashlib import blake2b
 from ipaddress import IPv6Address
 from itertools import filterfalse
@@ -25,6 +24,7 @@ from smeg.documents.records import Member
 from smeg.model.rings import NOBODY, Rings, sorted_differences
 from smeg.model.role_reasons import METERED
 from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.replacing import replace
 from smeg.wire import CALM_SINCE, END_TO_END_SINCE, EPHEMERAL_SINCE, FORGETTING_SINCE
 
 V = TypeVar("V")

@@ -6,10 +6,10 @@ renewed certificate.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from functools import lru_cache
 
 import orjson
+from msgspec import Struct
 
 from smeg.documents.certificates import FormerKey
 from smeg.documents.exchange_proofs import PROOF_BYTES, proves_keys
@@ -23,20 +23,18 @@ NEW_KEYS_VERSION = 5
 """The first gossip version in which admins sign for another key, and members can still be reached by the former one."""
 
 
-@dataclass(frozen=True, slots=True)
-class PlannedKey:
+class PlannedKey(Struct, frozen=True):
     """The new key of a node, until an admin has signed for it."""
 
-    secret: Secret = field(repr=False)
+    secret: Secret
     overlap: int
     """Seconds for which the present key stays valid after that."""
 
 
-@dataclass(frozen=True, slots=True)
-class KeptKey:
+class KeptKey(Struct, frozen=True):
     """The former key of a node, and the interface that still uses it."""
 
-    secret: Secret = field(repr=False)
+    secret: Secret
     interface: str
     port: int
     """UDP."""
@@ -48,8 +46,7 @@ class KeptKey:
         return x25519_public(self.secret)
 
 
-@dataclass(frozen=True, slots=True)
-class KeyRequest:
+class KeyRequest(Struct, frozen=True):
     """A node's request for a certificate for its new WireGuard key."""
 
     wireguard: bytes

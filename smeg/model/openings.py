@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network
+
+from msgspec import Struct
 
 PACKET_FILTER = "packet-filter"
 """The code of the problem that a firewall drops such packets."""
 
 
-@dataclass(frozen=True, slots=True)
-class Opening:
+class Opening(Struct, frozen=True):
     """The packets of one family, 4 or 6, that pass through the interface of one mesh."""
 
     interface: str

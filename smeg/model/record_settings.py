@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
 from enum import StrEnum
+
+from msgspec import Struct
 
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint
 from smeg.documents.profile import Service
 from smeg.documents.records import OwnRecord
 from smeg.model.role_reasons import CHOSEN, METERED
+from smeg.replacing import replace
 from smeg.wire import VERSION
 
 
@@ -28,8 +30,7 @@ class RoleSetting(StrEnum):
         return self in (RoleSetting.CLIENT, RoleSetting.METERED)
 
 
-@dataclass(frozen=True, slots=True)
-class MeshSettings:
+class MeshSettings(Struct, frozen=True):
     """The settings from the daemon's configuration for this node's record in a mesh."""
 
     name: str

@@ -5,14 +5,13 @@ The estimate is that of TCP (RFC 6298), which the kernel keeps for every connect
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 LEAST_TIMEOUT = 0.2
 """Seconds after which TCP sends a packet again, at least (Linux's TCP_RTO_MIN)."""
 
 
-@dataclass(frozen=True, slots=True)
-class RoundTrip:
+class RoundTrip(Struct, frozen=True):
     """In seconds."""
 
     smoothed: float = 0.0

@@ -5,11 +5,11 @@ from __future__ import annotations
 
 import re
 import zlib
-from dataclasses import dataclass
 from functools import lru_cache
 from hashlib import blake2b
 
 import orjson
+from msgspec import Struct
 
 from smeg.documents.signed_settings import Setting
 from smeg.model.enforced_rules import SETTING
@@ -19,8 +19,7 @@ MAX_UNPACKED = 2 * 1024 * 1024
 _LAST_LINE = re.compile(r"\n# version: [0-9]+\n\Z")
 
 
-@dataclass(frozen=True, slots=True)
-class Summary:
+class Summary(Struct, frozen=True):
     content: bytes
     """Equal for versions that differ only in their numbers and in the end of a trial."""
     until: int = 0

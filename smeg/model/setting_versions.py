@@ -7,8 +7,9 @@ here from the numbers, times and values.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
 from functools import lru_cache
+
+from msgspec import Struct
 
 from smeg.documents.lineage import ChangeId, Original, Seen
 from smeg.documents.records import PREFIX_BYTES
@@ -16,10 +17,10 @@ from smeg.documents.removes import AdminChange
 from smeg.documents.signed_settings import Setting
 from smeg.documents.signing import parse
 from smeg.model.rules_value import summary
+from smeg.replacing import replace
 
 
-@dataclass(frozen=True, slots=True)
-class Version:
+class Version(Struct, frozen=True):
     """A signed version, and the change that it stands for."""
 
     setting: Setting

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from smeg.commands.shares import NewShare
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
 from smeg.model.shares import MAX_SHARES, Share, check, read_shares
+from smeg.replacing import replace
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ and replace each other. Otherwise each member is a site of its own.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import lru_cache
 from hashlib import blake2b
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
@@ -27,6 +27,7 @@ from smeg.errors import LocalError
 from smeg.model import ipv4, seniority
 from smeg.model.annex_table import labelled
 from smeg.model.members import Members
+from smeg.replacing import replace
 
 LABEL = "shares"
 """The label of the annex."""

@@ -12,21 +12,22 @@ trials (`smeg.local.setting_copies`), and from then on the clocks of the members
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
 from functools import cached_property
+
+from msgspec import Struct
 
 from smeg.documents.lineage import ChangeId, Original, has_seen
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.documents.signed_settings import Setting, versions
 from smeg.model.rules_value import summary
 from smeg.model.setting_versions import Version, highest, read_versions
+from smeg.replacing import replace
 
 NamedChange = tuple[str, ChangeId]
 """The name of a setting, and one of its changes."""
 
 
-@dataclass(frozen=True, slots=True)
-class SettingsClock:
+class SettingsClock(Struct, frozen=True):
     """The facts about settings that depend on this host's clock: see `smeg.membership.settings_watch`."""
 
     lapsed: frozenset[NamedChange] = frozenset()
@@ -42,8 +43,7 @@ class SettingsClock:
 NO_CLOCK = SettingsClock()
 
 
-@dataclass(frozen=True, slots=True)
-class Rival:
+class Rival(Struct, frozen=True):
     """A change that no other one has replaced."""
 
     change: Original

@@ -15,12 +15,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv6Address
 from typing import Any
 
 import orjson
+from msgspec import Struct
 
 from smeg.clock import check_clock
 from smeg.dns_labels import LABEL_RULE, did_you_mean
@@ -42,8 +42,7 @@ LIFETIME = 365 * 24 * 3600
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
-@dataclass(frozen=True, slots=True)
-class StaticClient:
+class StaticClient(Struct, frozen=True):
     name: str
     """A DNS label."""
     wireguard: bytes

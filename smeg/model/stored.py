@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from msgspec import Struct
+
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 from smeg.documents.profile import BLANK, NodeProfile
@@ -55,8 +57,7 @@ class StoredMesh:
     """The first 8 bytes of the key of each dead member, and since when it is dead in seconds since 1970."""
 
 
-@dataclass(frozen=True, slots=True)
-class Ended:
+class Ended(Struct, frozen=True):
     """A mesh that has ended on this node without a command of its user: by an eviction, for example."""
 
     mesh: str

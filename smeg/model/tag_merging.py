@@ -8,10 +8,10 @@ Release 3 reads only the list of tags, and its versions count as giving each of 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 import orjson
+from msgspec import Struct
 
 from smeg.documents.keys import base32
 from smeg.documents.lineage import ChangeId, Original, has_seen
@@ -25,8 +25,7 @@ Decisions = Mapping[str, frozenset[ChangeId]]
 """By tag: the changes that have decided about it."""
 
 
-@dataclass(frozen=True, slots=True)
-class Merged:
+class Merged(Struct, frozen=True):
     given: Decisions
     taken: Decisions
     overruled: frozenset[str] = frozenset()

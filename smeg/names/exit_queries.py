@@ -10,7 +10,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_address
 
 import dns.edns
@@ -23,6 +22,7 @@ import dns.rcode
 import dns.rrset
 from dns.rdataclass import RdataClass
 from dns.rdatatype import RdataType
+from msgspec import Struct
 
 from smeg.documents.addresses import overlay_prefix
 from smeg.names.dns_messages import MAX_UDP_SIZE, TTL, error_header, query_flags
@@ -35,8 +35,7 @@ _EXIT_ID = b"smeg-exit "
 _LOOPBACK = {RdataType.A: "127.0.0.1", RdataType.AAAA: "::1"}
 
 
-@dataclass(frozen=True, slots=True)
-class OtherMeshes:
+class OtherMeshes(Struct, frozen=True):
     """The names and addresses that the users in one mesh may not learn from the exit."""
 
     zones: tuple[dns.name.Name, ...] = ()

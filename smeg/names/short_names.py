@@ -8,8 +8,9 @@ know the name, and a name that the resolver knew does not go to a member later, 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from enum import Enum, auto
+
+from msgspec import Struct
 
 from smeg.messages import ShortNameClash, ShortNameOwner
 
@@ -30,8 +31,7 @@ class Lookup(Enum):
     """The resolver does not answer, or it answers every name alike, as a captive portal does."""
 
 
-@dataclass(frozen=True, slots=True)
-class MemberName:
+class MemberName(Struct, frozen=True):
     label: str
     mesh: str
     """The id of the mesh."""
@@ -39,8 +39,7 @@ class MemberName:
     """The name that always works, such as `web.home.smeg`."""
 
 
-@dataclass(frozen=True, slots=True)
-class Decision:
+class Decision(Struct, frozen=True):
     given: Mapping[str, MemberName]
     """The short names that lead to members."""
     clashes: tuple[ShortNameClash, ...]

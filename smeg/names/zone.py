@@ -24,9 +24,10 @@ name of a member, in this order of precedence (`index`). CLIENT is the name of a
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+
+from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.core import Message
@@ -37,6 +38,7 @@ from smeg.documents.profile import Service
 from smeg.model.ipv4 import network_of
 from smeg.model.static_clients import static_clients
 from smeg.names.index import Ipv4Names, MeshNames
+from smeg.replacing import replace
 
 Name = tuple[str, ...]
 """Labels in lower case, without the root."""
@@ -53,23 +55,20 @@ _MAX_TXT_STRING = 255
 """Bytes of one string of a TXT record."""
 
 
-@dataclass(frozen=True, slots=True)
-class ServiceLocation:
+class ServiceLocation(Struct, frozen=True):
     """The data of an SRV record."""
 
     port: int
     target: Name
 
 
-@dataclass(frozen=True, slots=True)
-class Texts:
+class Texts(Struct, frozen=True):
     """The data of a TXT record."""
 
     strings: tuple[bytes, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Target:
+class Target(Struct, frozen=True):
     """The data of a CNAME, NS or PTR record."""
 
     name: Name
@@ -78,8 +77,7 @@ class Target:
 Data = IPv4Address | IPv6Address | ServiceLocation | Texts | Target
 
 
-@dataclass(frozen=True, slots=True)
-class LookupResult:
+class LookupResult(Struct, frozen=True):
     """The records of a name in one of the zones."""
 
     apex: Name

@@ -8,9 +8,10 @@ Device actor probes the direct path. When that works again, `DIRECT` ends the de
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
 from math import inf
 from random import Random
+
+from msgspec import Struct, field
 
 from smeg.backoff import Backoff
 from smeg.core import Message
@@ -18,6 +19,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.paths.context import PathContext
 from smeg.paths.path_messages import Kind, PathMessage, candidate_endpoints
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 HIGHER_KEY_DELAY = 1.0
@@ -33,8 +35,7 @@ MAX_RELAYS_TRIED = 8
 """The most relays that are tried before a pause."""
 
 
-@dataclass(slots=True)
-class PendingRequest:
+class PendingRequest(Struct):
     """A message that waits for its answer."""
 
     kind: Kind
@@ -44,8 +45,7 @@ class PendingRequest:
     until: float
 
 
-@dataclass(slots=True)
-class Detour:
+class Detour(Struct):
     relay: NodeKey | None = None
     """The member through which packets go. None for the path that every node derives."""
     pending: PendingRequest | None = None

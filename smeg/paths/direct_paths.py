@@ -12,7 +12,8 @@ If relays decrypt the packets of the two, their tunnel does not use a relay. The
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.core import Message
 from smeg.documents.certificates import Role
@@ -43,8 +44,7 @@ LONGEST_PAUSE = 3600.0
 MAX_DIRECT_PATHS = 32
 
 
-@dataclass(slots=True)
-class DirectPath:
+class DirectPath(Struct):
     request_number: int = 0
     """The number of the last message that this end wrote about the path."""
     endpoints: tuple[Endpoint, ...] = ()

@@ -8,10 +8,10 @@ their identities, and from what they sent. So it is valid for no other pair and 
 from __future__ import annotations
 
 import hashlib
-from dataclasses import dataclass
 
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+from msgspec import Struct
 
 from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret
 from smeg.errors import RemoteError
@@ -24,8 +24,7 @@ NO_KEY = bytes(NAME_BYTES)
 _DOMAIN = b"smegmesh/1/preshared\0"
 
 
-@dataclass(frozen=True, slots=True)
-class Ends:
+class Ends(Struct, frozen=True):
     """The two members that share a key, and their mesh: the one that asked and the one that answered, each with its
     WireGuard key."""
 

@@ -7,8 +7,9 @@ One of the two members leads: it offers new keys, and says when to change keys. 
 from __future__ import annotations
 
 import struct
-from dataclasses import dataclass
 from enum import Enum
+
+from msgspec import Struct
 
 from smeg.errors import RemoteError
 from smeg.messages.paths import NoKeyReason
@@ -42,8 +43,7 @@ REFUSALS = (None, NoKeyReason.OFF, NoKeyReason.UNSUPPORTED)
 """The values of `KeyMessage.refusal`. A message has the index of one of them."""
 
 
-@dataclass(frozen=True, slots=True)
-class KeyMessage:
+class KeyMessage(Struct, frozen=True):
     step: Step
     key: bytes = NO_KEY
     """The name of a key."""

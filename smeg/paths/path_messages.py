@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
 from enum import Enum
+
+from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.documents.keys import KEY_BYTES, SIGNATURE_BYTES, NodeKey, Secret, sign, verify
 from smeg.errors import RemoteError
+from smeg.replacing import replace
 from smeg.wire import PayloadKind, pack, unpack
 
 MAX_ENDPOINTS = 8
@@ -57,8 +59,7 @@ NOT_ABOUT_PATHS = frozenset({Kind.EVICTED, Kind.GONE, Kind.KEY})
 """Messages that can be passed on without knowing where their author's packets come from."""
 
 
-@dataclass(frozen=True, slots=True)
-class PathMessage:
+class PathMessage(Struct, frozen=True):
     kind: Kind
     author: NodeKey
     to: NodeKey

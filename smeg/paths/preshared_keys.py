@@ -18,7 +18,6 @@ So an attacker who can only stop packets cannot cause this.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import replace
 from itertools import islice
 
 from smeg import messages as m
@@ -33,6 +32,7 @@ from smeg.paths.ml_kem import MlKem
 from smeg.paths.path_messages import Kind, PathMessage
 from smeg.paths.preshared_pairs import KeyRequest, Pair
 from smeg.paths.tunnels_in_use import TunnelsInUse
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 KEYS_SINCE = 5

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from math import inf
+
+from msgspec import Struct
 
 from smeg.documents.keys import NodeKey, Secret
 from smeg.messages.paths import NoKeyReason, PresharedKey
@@ -19,8 +20,7 @@ PAUSE_AFTER_REFUSAL = 3600.0
 """Seconds before a member that does not agree on keys is asked again."""
 
 
-@dataclass(frozen=True, slots=True)
-class KeyRequest:
+class KeyRequest(Struct, frozen=True):
     """A message that waits for its answer."""
 
     step: Step
@@ -30,8 +30,7 @@ class KeyRequest:
     """For an offer: the seed with which the answer is opened."""
 
 
-@dataclass(slots=True)
-class Pair:
+class Pair(Struct):
     """Times are monotonic seconds."""
 
     wireguard: bytes

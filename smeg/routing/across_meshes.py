@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Mapping
-from dataclasses import replace
 
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.model.advertised_routes import MAX_NAME, AdvertisedRoute, Advertisement, memberships
 from smeg.model.exit_chains import ExitChain, chain_through
 from smeg.model.route_policy import RoutePolicy
+from smeg.replacing import replace
 from smeg.routing.routed_mesh import RoutedMesh
 
 

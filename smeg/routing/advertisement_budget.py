@@ -8,9 +8,10 @@ or pretends that nodes beyond it do, only fills its own share.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from ipaddress import IPv6Network
 from itertools import chain, zip_longest
+
+from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
 from smeg.model.advertised_routes import Advertisement, memberships
@@ -19,8 +20,7 @@ Certificates = Mapping[tuple[str, NodeKey], tuple[bytes, ...]]
 """Certificates by mesh and node. They prove that the node is a member of the mesh."""
 
 
-@dataclass(frozen=True, slots=True)
-class Chosen:
+class Chosen(Struct, frozen=True):
     advertisements: Mapping[IPv6Network, Advertisement]
     foreign_proofs: Certificates
     """The certificates for the hops of these advertisements."""

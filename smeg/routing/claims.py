@@ -14,7 +14,8 @@ The later one gives way (`smeg/model/seniority.py`). The first row that applies 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
@@ -31,8 +32,7 @@ LONG_AGO = 10**9
 """Seconds for a claim from before the start whose age is unknown."""
 
 
-@dataclass(slots=True)
-class _Claim:
+class _Claim(Struct):
     since: float | None
     """When this node took it; None until the node has all documents."""
     seconds: int = 0
@@ -41,8 +41,7 @@ class _Claim:
     """Since when the members count a rival as the holder."""
 
 
-@dataclass(frozen=True, slots=True)
-class Contest:
+class Contest(Struct, frozen=True):
     claim: str
     rivals: Collection[NodeKey]
     holder: NodeKey | None

@@ -10,7 +10,6 @@ A newcomer takes a number or a range only when it knows those of the others. If 
 from __future__ import annotations
 
 from collections.abc import Collection, Container, Mapping
-from dataclasses import replace
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 
 from smeg.documents.annexes import Annex
@@ -25,6 +24,7 @@ from smeg.model.route_policy import PrefixFilter
 from smeg.model.seniority import number_claim, range_claim
 from smeg.model.shares import Location, Range, Share
 from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.replacing import replace
 from smeg.routing import problems
 from smeg.routing.claims import Contest, OwnClaims
 

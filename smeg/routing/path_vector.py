@@ -20,10 +20,11 @@ Signatures, and the permissions in certificates, are checked before an advertise
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
 from ipaddress import IPv6Network
 from itertools import pairwise
 from math import inf
+
+from msgspec import Struct, field
 
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
@@ -41,6 +42,7 @@ from smeg.model.load_sharing import (
     shards,
     tie_breaker,
 )
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 HOLD = 1.0
@@ -52,8 +54,7 @@ GLOBAL_UNICAST = IPv6Network("2000::/3")
 _NO_COSTS = (0,) * PARTS
 
 
-@dataclass(frozen=True, slots=True)
-class CandidateRoute:
+class CandidateRoute(Struct, frozen=True):
     """An advertised route that this node can use for some parts of a prefix, and the mesh in which it begins."""
 
     mesh: str
@@ -70,8 +71,7 @@ class CandidateRoute:
         return not self.route.hops[-1].mesh
 
 
-@dataclass(slots=True)
-class _OwnMesh:
+class _OwnMesh(Struct):
     """One of this node's own meshes."""
 
     position: int
@@ -82,8 +82,7 @@ class _OwnMesh:
     """The advertisements of live members, by member."""
 
 
-@dataclass(slots=True)
-class _State:
+class _State(Struct):
     """This node's route to one prefix."""
 
     distance: int | None = None

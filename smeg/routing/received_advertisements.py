@@ -12,7 +12,6 @@ Only nodes that advertise something are checked, so a change among thousands of 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from ipaddress import IPv6Network
 
 from smeg.documents.addresses import node_id
@@ -27,6 +26,7 @@ from smeg.model.exit_chains import ExitChain
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
 from smeg.model.route_policy import MeshPolicy, names_exit
+from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes
 from smeg.routing.member_advertisements import MemberAdvertisements, OwnGrant
 

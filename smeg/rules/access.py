@@ -10,9 +10,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
 from functools import cache, cached_property
 from ipaddress import IPv4Network
+
+from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
 from smeg.model.ipv4 import MESH_LENGTH
@@ -34,8 +35,7 @@ _FEW = 16
 """A rule with more destinations than this is looked at for every destination."""
 
 
-@dataclass(frozen=True, slots=True)
-class ResolvedRule:
+class ResolvedRule(Struct, frozen=True):
     """A rule, with the bitmaps of its sources and destinations."""
 
     rule: Rule
@@ -183,8 +183,7 @@ def indexes(bitmap: int) -> Iterator[int]:
         bitmap ^= lowest
 
 
-@dataclass(frozen=True, slots=True)
-class Target:
+class Target(Struct, frozen=True):
     """A destination that this node protects, and the sources that may reach it."""
 
     networks: tuple[Network, ...]

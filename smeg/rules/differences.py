@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import cache
+
+from msgspec import Struct
 
 from smeg.rules.access import Access, ResolvedRule, indexes
 from smeg.rules.entities import Entity, in_words, with_named_networks
@@ -17,8 +18,7 @@ MAX_RULE_PAIRS = 400
 """With more pairs of old and new rules than this, the changes are listed rule by rule."""
 
 
-@dataclass(frozen=True, slots=True)
-class Change:
+class Change(Struct, frozen=True):
     """Services at some entities that other entities gain or lose."""
 
     gains: bool

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
 from enum import Enum
 from ipaddress import IPv4Network, IPv6Network, ip_network
+
+from msgspec import Struct
 
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.keys import NodeKey, wireguard_text
@@ -20,6 +21,7 @@ from smeg.model.shares import Share, first_sites, held_range, holders, shares
 from smeg.model.static_clients import static_clients
 from smeg.model.tags import tag_documents, tags_of_members
 from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes, networks_behind
 from smeg.rules.network_index import NetworkIndex
 
@@ -41,8 +43,7 @@ class Kind(Enum):
     INTERNET = "internet"
 
 
-@dataclass(frozen=True, slots=True)
-class Entity:
+class Entity(Struct, frozen=True):
     kind: Kind
     id: str
     """Never changes, whatever name the owner gives it. For a network it is its prefix."""

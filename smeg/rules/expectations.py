@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.rules.access import Access
 from smeg.rules.entities import Kind
@@ -12,8 +13,7 @@ from smeg.rules.services import EVERYTHING, listed
 from smeg.rules.verdicts import Judge, is_same_place
 
 
-@dataclass(frozen=True, slots=True)
-class Finding:
+class Finding(Struct, frozen=True):
     line: int
     message: str
     fails: bool = True

@@ -17,11 +17,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field
 from difflib import get_close_matches
 from functools import lru_cache
 from ipaddress import ip_network
 
+from msgspec import Struct, field
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from smeg.config.yaml_causes import BREAK
@@ -51,8 +51,7 @@ _RULE_KEYS = ("from", "to", "ports")
 _TEST_KEYS = ("from", "to", "port", "reach")
 
 
-@dataclass(frozen=True, slots=True)
-class Rule:
+class Rule(Struct, frozen=True):
     line: int
     last: int
     """The last line of the rule."""
@@ -61,8 +60,7 @@ class Rule:
     services: Services = EVERYTHING
 
 
-@dataclass(frozen=True, slots=True)
-class Test:
+class Test(Struct, frozen=True):
     """A connection that the rules must allow, or must not."""
 
     line: int
@@ -73,8 +71,7 @@ class Test:
     reach: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Rules:
+class Rules(Struct, frozen=True):
     allow: tuple[Rule, ...] = ()
     groups: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     tests: tuple[Test, ...] = ()

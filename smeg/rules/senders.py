@@ -9,8 +9,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass
 from ipaddress import IPv4Network
+
+from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
 from smeg.rules.access import Access, Sources, Target, indexes
@@ -18,8 +19,7 @@ from smeg.rules.entities import Entity, Kind, Network, contains
 from smeg.rules.services import EVERYTHING, Service
 
 
-@dataclass(frozen=True, slots=True)
-class Senders:
+class Senders(Struct, frozen=True):
     """In these targets the roles are swapped: `networks` has the sender, and the other fields have destinations."""
 
     phones: tuple[Target, ...] = ()

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass
 from difflib import get_close_matches
 from typing import Literal
+
+from msgspec import Struct
 
 from smeg.notation import short_repr
 from smeg.rules.hints import NEGATION, NO_EXCEPTIONS
@@ -19,8 +20,7 @@ _SEPARATOR = re.compile(r"(?:[\s,;:/|&+]|\band\b|\bor\b|\bports?\b)+")
 _PROTOCOLS = ("tcp", "udp")
 
 
-@dataclass(frozen=True, slots=True, order=True)
-class Service:
+class Service(Struct, frozen=True, order=True):
     """A range of ports of one protocol. ICMP has no ports."""
 
     protocol: Protocol

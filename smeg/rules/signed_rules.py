@@ -12,11 +12,11 @@ from __future__ import annotations
 import zlib
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from functools import cached_property, lru_cache
 
 import orjson
+from msgspec import Struct, field
 
 from smeg.config.yaml_causes import BREAK
 from smeg.dns_labels import label_or_text, readable
@@ -25,6 +25,7 @@ from smeg.documents.signed_settings import LONGEST, Setting
 from smeg.errors import LocalError
 from smeg.model.enforced_rules import SETTING
 from smeg.public_addresses import has_public
+from smeg.replacing import replace
 from smeg.rules.access import Access, Names, indexes
 from smeg.rules.entities import Entity, Kind, Network, as_network, with_named_networks
 from smeg.rules.expectations import run_tests
@@ -41,8 +42,7 @@ Remarks = list[tuple[int, str]]
 """Messages, each with its line."""
 
 
-@dataclass(frozen=True)
-class SignedRules:
+class SignedRules(Struct, frozen=True, dict=True):
     text: str | None
     """None if the mesh has no rules."""
     names: Names = field(default_factory=dict)
@@ -125,8 +125,7 @@ def rules_in(settings: Mapping[str, Setting]) -> SignedRules:
     return rules_of(settings.get(SETTING))
 
 
-@dataclass(frozen=True, slots=True)
-class Checked:
+class Checked(Struct, frozen=True):
     signed: SignedRules
     """The rules with the ids that belong to their names."""
     mistakes: Remarks

@@ -12,12 +12,14 @@ A tag, a site or a private network that nobody has yet gets a stand-in: an entit
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
 from functools import cached_property
 from ipaddress import IPv6Network
 
+from msgspec import Struct
+
 from smeg.documents.keys import NodeKey
 from smeg.public_addresses import has_public
+from smeg.replacing import replace
 from smeg.rules.access import DNS, Access, indexes
 from smeg.rules.entities import Entity, Kind, Network, as_network, contains
 from smeg.rules.network_index import NetworkIndex
@@ -25,8 +27,7 @@ from smeg.rules.reading import ALL, INTERNET, Rule
 from smeg.rules.services import EVERYTHING, Services, shared, united
 
 
-@dataclass(frozen=True, slots=True)
-class End:
+class End(Struct, frozen=True):
     """The source or the destination of a connection."""
 
     entity: Entity
@@ -36,8 +37,7 @@ class End:
     """The address that was asked about. None stands for any address of the entity."""
 
 
-@dataclass(frozen=True, slots=True)
-class Verdict:
+class Verdict(Struct, frozen=True):
     allowed: bool
     reached: Services
     """All services that the source reaches there."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import socket
 from collections.abc import Mapping
-from dataclasses import replace
 from pathlib import Path
 from typing import NotRequired, TypedDict
 
@@ -20,6 +19,7 @@ from smeg.edges.disk.volumes import state_folder
 from smeg.edges.system.user_files import read_text
 from smeg.errors import LocalError
 from smeg.folders import config_files
+from smeg.replacing import replace
 
 
 class TranslatedRow(TypedDict):

@@ -7,7 +7,6 @@ This file gathers the facts: from the host, from the daemon if one runs, and fro
 from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 from pathlib import Path
 from typing import TypedDict
 
@@ -26,6 +25,7 @@ from smeg.edges.system.host_facts import facts as host_facts
 from smeg.edges.wireguard.programs import chosen
 from smeg.edges.wireguard.speed import slow_version
 from smeg.errors import LocalError, Problem, SmegError
+from smeg.replacing import replace
 from smeg.steps.configuring import configured, default_config
 
 _MAX_MEMBER_PORTS = 16

@@ -12,11 +12,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
 from ipaddress import IPv6Network
 from itertools import count
 from math import inf
 from statistics import median_high
+
+from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.core import Message
@@ -121,8 +122,7 @@ class PathMeter:
                 self._route_sizes = sizes
 
 
-@dataclass(frozen=True, slots=True)
-class Echo:
+class Echo(Struct, frozen=True):
     """An echo request to send."""
 
     to: NodeKey
@@ -131,8 +131,7 @@ class Echo:
     """Bytes of the whole packet."""
 
 
-@dataclass(slots=True)
-class _Path:
+class _Path(Struct):
     search: PathSize
     used_at: float
     is_idle: bool = False

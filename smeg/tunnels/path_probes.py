@@ -13,9 +13,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from hashlib import blake2s
 from math import inf
+
+from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret, possession, x25519_public
@@ -41,8 +42,7 @@ MAX_NONCES = 8
 """Only the answers to so many latest probes count."""
 
 
-@dataclass(slots=True)
-class _ProbedMember:
+class _ProbedMember(Struct):
     endpoints: tuple[Endpoint, ...]
     send_key: bytes
     receive_key: bytes

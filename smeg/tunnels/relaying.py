@@ -14,8 +14,9 @@ Source: the WireGuard paper (Donenfeld, 2017), section 5.4.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
 from hashlib import blake2s
+
+from msgspec import Struct
 
 from smeg.allowance import TokenBuckets
 from smeg.documents.endpoints import Endpoint
@@ -47,8 +48,7 @@ MAX_SENDERS = 4096
 """The most neighbours whose rate is tracked."""
 
 
-@dataclass(frozen=True, slots=True)
-class Flow:
+class Flow(Struct, frozen=True):
     """The data packets of one session, in one direction."""
 
     source: Endpoint
@@ -59,8 +59,7 @@ class Flow:
     """The size of the packets in the last transfer of this source, if that went to the same endpoint. Otherwise 0."""
 
 
-@dataclass(slots=True)
-class _Run:
+class _Run(Struct):
     """Large packets from one neighbour that have the same receiver and size."""
 
     to: bytes
@@ -69,8 +68,7 @@ class _Run:
     last_at: float = 0.0
 
 
-@dataclass(slots=True)
-class _Initiation:
+class _Initiation(Struct):
     """A handshake that a neighbour has begun."""
 
     neighbour: bytes
@@ -81,8 +79,7 @@ class _Initiation:
     """Until when an initiation in the opposite direction is dropped."""
 
 
-@dataclass(slots=True)
-class _Session:
+class _Session(Struct):
     """Data packets with one number from one neighbour."""
 
     to: bytes

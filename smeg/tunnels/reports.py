@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from collections.abc import Set as AbstractSet
-from dataclasses import replace
 
 from smeg import messages as m
 from smeg.core import Message
@@ -14,6 +13,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import PeerStats
+from smeg.replacing import replace
 
 RETRIES_BEFORE_REPORT = 3
 """Failed handshakes through a relay before they are reported. The first ones often fail because they cross."""

@@ -15,8 +15,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass, field
 from math import inf
+
+from msgspec import Struct, field
 
 from smeg.backoff import Backoff
 from smeg.device.desired_state import View
@@ -46,8 +47,7 @@ FOLLOW_UPS = (0.05, 0.2, 1.0)
 """Seconds from a test packet until each keepalive."""
 
 
-@dataclass(slots=True)
-class _UdpRetry:
+class _UdpRetry(Struct):
     """The attempts to use UDP again with one member."""
 
     next_at: float

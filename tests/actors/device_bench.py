@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 from functools import cache
 from ipaddress import IPv6Address
 
@@ -32,6 +31,7 @@ from smeg.model.device import (
 )
 from smeg.model.hooks import Hooks
 from smeg.model.members import Members
+from smeg.replacing import replace
 from tests.builders import MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")

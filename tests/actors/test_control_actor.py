@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import replace
 from itertools import permutations
 from pathlib import Path
 from typing import Any
@@ -21,6 +20,7 @@ from smeg.device.desired_state import View, desired_state
 from smeg.errors import Problem
 from smeg.local.settings import Keys
 from smeg.model.members import Members
+from smeg.replacing import replace
 from smeg.requests import Command, decode_reply, encode_request
 from tests.builders import MadeMesh, NodeLedger
 

@@ -7,7 +7,6 @@ keepalive through `apply`, too. So tests that count plans only change peers that
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv6Network
 from itertools import pairwise
 
@@ -30,6 +29,7 @@ from smeg.model.device import (
     WgPeer,
 )
 from smeg.model.members import Members
+from smeg.replacing import replace
 from smeg.tunnels.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
 from tests.actors.device_bench import (
     FEW,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -15,6 +14,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.members import Members
+from smeg.replacing import replace
 
 SEEDS = range(100)
 NOBODY = Members()

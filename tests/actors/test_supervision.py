@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +24,7 @@ from smeg.edges.disk.exit_switch import read_switch
 from smeg.errors import LocalError, Problem
 from smeg.model.exits import ExitSwitch
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.actors.failing import (
     actor_of,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +20,7 @@ from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
 from smeg.edges.system.host_facts import facts
 from smeg.errors import Problem
+from smeg.replacing import replace
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.typed import typed
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.notes import all_notes, shared_name
@@ -14,6 +12,7 @@ from smeg.errors import Problem
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
 from smeg.model.route_policy import RoutePolicy
+from smeg.replacing import replace
 from tests.builders import MadeMesh, NodeLedger, grant, older, secret
 
 PLAIN = RoutePolicy()

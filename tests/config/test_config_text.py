@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import re
 import shlex
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +23,7 @@ from smeg.config.values import endpoint, listening_endpoint, prefix_to_advertise
 from smeg.config.writing import commented, value_text
 from smeg.errors import LocalError
 from smeg.model.hooks import command
+from smeg.replacing import replace
 
 BASE = defaults("host", True, {})
 OLD = """\

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -12,6 +11,7 @@ from actors.switches import SWITCHES, overridden_keys
 from smeg.commands.catalogue import find
 from smeg.config.configuration import Config, parse
 from smeg.errors import LocalError
+from smeg.replacing import replace
 
 PARIS = "p" * 52
 OFFICE = {"network": "10.1.0.0/24", "site": "node", "translated": True}

@@ -9,7 +9,6 @@ import re
 import signal
 import subprocess
 from collections.abc import Iterator
-from dataclasses import replace
 from ipaddress import IPv6Network
 from itertools import pairwise
 from pathlib import Path
@@ -32,6 +31,7 @@ from smeg.documents.keys import Secret, node_key
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from tests.builders import QUICK
 from tests.config.test_config import ALL
 from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh

@@ -12,7 +12,6 @@ import os
 import signal
 import sys
 from collections.abc import Iterable
-from dataclasses import replace
 from ipaddress import IPv6Interface, IPv6Network
 from typing import Any, NoReturn
 
@@ -21,6 +20,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 from smeg.edges.wireguard.backends import open_backend
 from smeg.model.device import DeviceState, InterfaceSpec, WgPeer
+from smeg.replacing import replace
 
 PORT = 51820
 GOSSIP_PORT = 51800

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import NodeKey
 from smeg.local.record import LOST_STEP
 from smeg.membership.core import Membership
+from smeg.replacing import replace
 from tests.daemons.simulated import HB, all_see, core, cut, digests, world
 
 

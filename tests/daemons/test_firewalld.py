@@ -11,13 +11,13 @@ import json
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import replace
 from ipaddress import IPv4Network
 from pathlib import Path
 
 import pytest
 
 from scenarios.real.hosts import Host
+from smeg.replacing import replace
 from tests.edges.gateway import DNS_PORT, HOME, OFFICE, WORK, Gateway, address, network, opening
 from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable
 
 import pytest
+from msgspec.structs import force_setattr
 
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
@@ -48,7 +49,7 @@ def record_devices(host: Host) -> list[DryRunBackend]:
     for actor in host.runtime.actors:
         if actor.name == "node":
             environment = vars(actor)["_factory"].environment
-            object.__setattr__(environment, "open_backend", open_backend)
+            force_setattr(environment, "open_backend", open_backend)
     return opened
 
 

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from actors.device import DeviceActor
 from smeg import messages as m
 from smeg.errors import LocalError
 from smeg.membership.core import Membership
+from smeg.replacing import replace
 from tests.daemons.simulated import HB, core, problems, world
 from tests.standing_mesh import StandingMesh
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv4Network
 
 from scenarios.simulated.simulation import World
@@ -11,6 +10,7 @@ from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
+from smeg.replacing import replace
 from tests.daemons.test_bridged_daemons import annexes
 
 OFFICE = IPv4Network("192.168.1.0/24")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from ipaddress import IPv6Network
 from random import Random
 
@@ -23,6 +22,7 @@ from smeg.model.device import Backend, InterfaceSpec, RemovePeer, SetPeer, WgPee
 from smeg.model.members import Members
 from smeg.model.static_clients import StaticClient
 from smeg.model.tracked_map import TrackedMap
+from smeg.replacing import replace
 from tests.actors.device_bench import CONFIGURED, HOME, OTHER, members
 from tests.builders import WALL
 

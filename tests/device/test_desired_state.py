@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import cache
 from ipaddress import IPv6Interface, IPv6Network
 
@@ -22,6 +21,7 @@ from smeg.model.device import DeviceState
 from smeg.model.load_sharing import WHOLE, prefixes
 from smeg.model.members import Members
 from smeg.model.rings import Rings
+from smeg.replacing import replace
 from tests.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeLedger, grant, older, secret
 from tests.device.test_relays import first_endpoint, no_endpoints
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -11,6 +9,7 @@ from smeg.device.derived_paths import DerivedPaths
 from smeg.device.desired_state import View, desired_state
 from smeg.device.inherited_paths import inherited_paths
 from smeg.documents.keys import NodeKey
+from smeg.replacing import replace
 from tests.builders import QUICK
 from tests.device.test_relays import ANY_AGE, MESH, NOBODY, clients, everybody, first_endpoint, peers
 

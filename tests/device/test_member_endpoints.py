@@ -4,7 +4,6 @@ Endpoints that worked last are tried first, then those at hosts that gossip has 
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import cache
 
 from hypothesis import given
@@ -17,6 +16,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import Member, OwnRecord
 from smeg.model.device import DeviceState, PeerStats, WgPeer
 from smeg.model.members import Members
+from smeg.replacing import replace
 from tests.builders import QUICK, MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")

@@ -4,7 +4,6 @@ prefix from a peer."""
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from ipaddress import IPv6Interface, IPv6Network
 from itertools import chain
 
@@ -30,6 +29,7 @@ from smeg.model.device import (
     Table,
     WgPeer,
 )
+from smeg.replacing import replace
 
 OWN = b"\x01" * 32
 KEYS = [bytes([number]) * 32 for number in range(10, 16)]

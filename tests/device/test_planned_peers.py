@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from smeg.device.desired_state import desired_state
@@ -11,6 +9,7 @@ from smeg.device.plan import difference
 from smeg.documents.certificates import Role
 from smeg.model.device import DeviceState
 from smeg.model.tracked_map import changed_keys
+from smeg.replacing import replace
 from tests.device.changing_mesh import ChangingMesh
 
 ROLES = (Role.PEER, Role.CLIENT)

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Container, Mapping, Sequence
-from dataclasses import replace
 from functools import cache
 from ipaddress import IPv6Address, IPv6Network
 from itertools import permutations
@@ -22,6 +21,7 @@ from smeg.documents.records import MAX_VIA, Member, OwnRecord, Route
 from smeg.model.device import DeviceState
 from smeg.model.members import Members
 from smeg.model.rings import Rings
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.builders import QUICK, MadeMesh, NodeLedger, grant, older, secret
 from tests.device.fabric import Fabric

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv6Address, IPv6Network
 
 from hypothesis import given
@@ -15,6 +14,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model import ipv4
 from smeg.model.device import Table
+from smeg.replacing import replace
 from smeg.tunnels.traffic import members_at, next_hops_to
 from tests.builders import QUICK
 from tests.device.test_inherited_paths import view_of

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import replace
 from itertools import permutations
 
 import pytest
@@ -25,6 +24,7 @@ from smeg.documents.records import CertifiedNode
 from smeg.documents.signing import Document
 from smeg.errors import RemoteError
 from smeg.membership.chain import USES_SLACK, Chain, MissingDocuments
+from smeg.replacing import replace
 from tests.builders import DAY, QUICK, VERIFIER, WALL, Invite, MadeMesh, Node, advertised, grant, secret
 
 MESH = MadeMesh("certificates")

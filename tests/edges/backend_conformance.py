@@ -13,7 +13,6 @@ from __future__ import annotations
 import shutil
 import sys
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from ipaddress import IPv6Network
 
 from smeg.device.plan import difference
@@ -25,6 +24,7 @@ from smeg.model.device import (
     SetPeer,
     WgPeer,
 )
+from smeg.replacing import replace
 from tests.edges.devices import (
     HERE,
     KEY,

@@ -8,7 +8,6 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import replace
 from ipaddress import IPv6Interface, IPv6Network
 from pathlib import Path
 
@@ -18,6 +17,7 @@ from smeg.edges.wireguard.backends import open_backend
 from smeg.edges.wireguard.routes import PROTOCOL
 from smeg.errors import LocalError
 from smeg.model.device import Backend, DeviceState, InterfaceSpec, WgPeer
+from smeg.replacing import replace
 
 NAME = "smeg-test"
 GOSSIP_PORT = 51800

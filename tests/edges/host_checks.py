@@ -8,7 +8,6 @@ import socket
 import subprocess
 import sys
 import threading
-from dataclasses import replace
 from ipaddress import IPv6Interface, IPv6Network
 from pathlib import Path
 
@@ -26,6 +25,7 @@ from smeg.model.device import (
     SetPeer,
     WgPeer,
 )
+from smeg.replacing import replace
 from tests.edges.devices import (
     DEADLINE,
     HERE,

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import subprocess
 from contextlib import closing
-from dataclasses import replace
 from ipaddress import IPv4Network
 from pathlib import Path
 from random import Random
@@ -19,6 +18,7 @@ from smeg.model.forwarding import Mode
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
+from smeg.replacing import replace
 from tests.host.hosts import FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WORK, Case, random_case
 
 NETWORKS = """

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-from dataclasses import replace
 from ipaddress import IPv6Interface, IPv6Network
 
 from smeg.device.plan import difference
@@ -17,6 +16,7 @@ from smeg.model.device import (
     SetInterface,
     Table,
 )
+from smeg.replacing import replace
 from tests.edges.devices import (
     GOSSIP_PORT,
     NAME,

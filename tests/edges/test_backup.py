@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-from dataclasses import replace
 from hashlib import blake2b
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -21,6 +20,7 @@ from smeg.local.authority import create_mesh
 from smeg.messages import Loaded
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
+from smeg.replacing import replace
 from tests.builders import WALL, secret
 
 SHARED = SharedHere((Share(IPv4Network("192.168.1.0/24"), "office"),))

@@ -6,7 +6,6 @@ import json
 import os
 import shutil
 import tempfile
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -14,6 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import wireguard_text
+from smeg.replacing import replace
 from tests.edges.stores import ID, OTHER, codes, everything, keep, load, mesh, seed
 from tests.edges.test_keyfiles import MEMORY
 

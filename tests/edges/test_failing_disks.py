@@ -7,12 +7,12 @@ import random
 import subprocess
 import sys
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from smeg.documents.keys import Secret
+from smeg.replacing import replace
 from tests.edges.stores import keep, load, mesh, seed
 from tests.edges.test_keyfiles import NO_FSYNC, ROOT, run
 

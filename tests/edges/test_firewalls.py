@@ -6,10 +6,10 @@ import re
 import sys
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import replace
 
 import pytest
 
+from smeg.replacing import replace
 from tests.edges.gateway import DNS_PORT, HOME, OFFICE, WORK, Gateway, network, opening
 from tests.left_out import need
 from tests.nodes import make_world, wait_for

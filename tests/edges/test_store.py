@@ -6,7 +6,6 @@ import os
 import random
 import stat
 import traceback
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,6 +16,7 @@ from smeg.documents.tokens import Contact
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
 from smeg.model.stored import Ended, StoredMesh
+from smeg.replacing import replace
 from tests.edges.stores import ID, OTHER, digest, everything, keep, load, mesh, opened, refused, seed
 
 

@@ -7,12 +7,12 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 
 from smeg.documents.keys import new_secret, x25519_public
 from smeg.edges.gossip.events import Connected, Reason
 from smeg.edges.gossip.routers import Limits
+from smeg.replacing import replace
 from tests.edges.transports import MESH, QUICK, Outside, until
 
 NO_STRANGERS = replace(QUICK, max_inbound_for_strangers=-1)

@@ -10,7 +10,6 @@ import subprocess
 import sys
 import time
 from contextlib import ExitStack, closing
-from dataclasses import replace
 
 import pytest
 import zmq
@@ -20,6 +19,7 @@ from smeg.edges.gossip.events import Connected
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.listener import SILENT_FLOOD_SHOWN_FOR
 from smeg.edges.gossip.routers import Limits
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.edges.transports import MESH, QUICK, Node, Outside, drained, resident, server_address, until
 from tests.nodes import GENEROUS

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import errno
 from contextlib import suppress
-from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 
 import pytest
@@ -17,6 +16,7 @@ from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.wireguard.uapi import parse_get, parse_status, render_key, render_peers, render_port
 from smeg.errors import LocalError
 from smeg.model.device import PeerStats, RemovePeer, SetPeer, WgPeer
+from smeg.replacing import replace
 
 NOW = 1_800_000_000.0
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv4Network
 from random import Random
 
@@ -13,6 +12,7 @@ from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
+from smeg.replacing import replace
 from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, UPLINK, Case, random_case
 
 OFFERING = Case(ExitSwitch(offer=True), SharedHere((Share(LAN, "oslo"),), {LAN_6: True}))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv4Interface, IPv4Network, ip_address, ip_interface
 from random import Random
 
@@ -17,6 +16,7 @@ from smeg.model.host_plan import HostFacts, HostLink, HostPlan
 from smeg.model.kernel_routing import MAIN_TABLE
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
+from smeg.replacing import replace
 from tests.host.hosts import ADVERTISED, FAR_LAN, HOME, INSIDE, LAN, LAN_6, UPLINK, WORK, Case, random_case, sysctls
 
 SHARING = Case(shared=SharedHere((Share(LAN, "oslo"),)))

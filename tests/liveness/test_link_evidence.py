@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
-from dataclasses import replace
 from itertools import pairwise
 
 import pytest
@@ -18,6 +17,7 @@ from smeg.documents.keys import x25519_public
 from smeg.liveness.watched_links import QUICK_RETRIES, QUICK_RETRY, RETRY, Outcome, Redial, WatchedLinks
 from smeg.membership.switchboard import Switchboard
 from smeg.model.members import Members
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.actors.test_watched_links import HOME, OBSERVER, PEER, REFUSED, SILENT, members
 from tests.builders import MadeMesh, Node, grant

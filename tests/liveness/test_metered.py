@@ -5,7 +5,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
-from dataclasses import replace
 
 import pytest
 
@@ -16,6 +15,7 @@ from smeg.liveness.core import Detection
 from smeg.liveness.probes import METERED_TIMEOUT
 from smeg.model.members import Members
 from smeg.model.role_reasons import METERED
+from smeg.replacing import replace
 from smeg.wire import CALM_SINCE, VERSION
 from tests.liveness.liveness_bench import Bench, members, sent
 

@@ -4,7 +4,6 @@ them."""
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
 
 import pytest
 
@@ -13,6 +12,7 @@ from smeg.liveness.beat_schedule import TO_ALL_EVERY, TO_ALL_FOR
 from smeg.liveness.watched_member import FIRST_PING_AHEAD, MISSED_AFTER, PRIMARY_OBSERVERS, STAGGER, WatchedMember
 from smeg.model.members import Members
 from smeg.model.rings import RINGS
+from smeg.replacing import replace
 from smeg.wire import PayloadKind
 from tests.liveness.liveness_bench import Bench, members
 

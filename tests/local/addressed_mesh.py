@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import replace
 from ipaddress import IPv4Interface
 from typing import Any
 
@@ -19,6 +18,7 @@ from smeg.documents.keys import NodeKey, new_secret, node_key
 from smeg.membership.ledger import Ledger
 from smeg.model import ipv4
 from smeg.model.route_policy import RoutePolicy
+from smeg.replacing import replace
 
 
 class WatchedHost(Host):

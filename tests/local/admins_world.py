@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 from ipaddress import IPv6Network
 from typing import Any
 
@@ -16,6 +15,7 @@ from smeg.documents.signed_settings import Setting, newest, versions
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.model import tags
 from smeg.model.tag_merging import read_tags
+from smeg.replacing import replace
 from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_in
 from tests.local.worlds import UntracedWorld

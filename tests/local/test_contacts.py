@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -15,6 +13,7 @@ from smeg.documents.tokens import Contact
 from smeg.local.contacts import INTRODUCTION_INTERVAL, MIN_REFRESH_INTERVAL, REFRESH_DELAY, Introduction, StoredContacts
 from smeg.model.members import Members
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.builders import MadeMesh, NodeLedger
 from tests.local.worlds import context_of

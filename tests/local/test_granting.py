@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv6Network
 
 import pytest
@@ -17,6 +16,7 @@ from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.granting import changed_grant
 from smeg.local.renewing import LABEL, Renewing
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.builders import QUICK, MadeMesh, NodeLedger
 from tests.local.worlds import context_of, only_via, quick_mesh, refusal, started_world

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from itertools import count
 from random import Random
 
@@ -23,6 +22,7 @@ from smeg.local.settings import Keys, Origin
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.round_trip import RoundTrip
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack
 from tests.builders import QUICK, WALL, MadeMesh, grant, secret

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from ipaddress import IPv6Network
 from random import Random
 
@@ -21,6 +20,7 @@ from smeg.local.record import OwnRecordWriter
 from smeg.membership.replica import Replica
 from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.members import Members
+from smeg.replacing import replace
 from smeg.routing.received_advertisements import AFTER_START
 from tests.builders import QUICK, MadeMesh, NodeLedger, record_of
 

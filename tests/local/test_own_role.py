@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from smeg import messages as m
@@ -14,6 +12,7 @@ from smeg.local.own_role import OwnRole
 from smeg.local.record import OwnRecordWriter
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.static_clients import StaticClient
+from smeg.replacing import replace
 from tests.builders import MadeMesh, NodeLedger, record_of
 from tests.local.worlds import context_of
 

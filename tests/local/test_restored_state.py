@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -23,6 +22,7 @@ from smeg.local.settings import Keys, Origin
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.static_clients import StaticClient, body
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from tests.builders import QUICK, VERIFIER, WALL, NodeLedger, secret
 
 MESH = "home"

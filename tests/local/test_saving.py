@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from smeg import messages as m
@@ -16,6 +14,7 @@ from smeg.local.saving import RETRY_AFTER, Change, Saving
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.static_clients import StaticClient
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.builders import MadeMesh
 from tests.local.worlds import context_of, quick_mesh

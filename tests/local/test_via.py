@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from smeg import messages as m
@@ -15,6 +13,7 @@ from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
 from smeg.local.joining import JOIN_GIVE_UP_AFTER, Joining, JoinKeys
 from smeg.membership.switchboard import Switchboard
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 from tests.builders import WALL, MadeMesh, Node, NodeLedger, grant, secret

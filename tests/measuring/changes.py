@@ -12,7 +12,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from statistics import median
@@ -30,6 +30,7 @@ from smeg.edges.disk.store import Store
 from smeg.model import enforced_rules, ipv4
 from smeg.model.rings import Rings
 from smeg.model.stored import StoredMesh
+from smeg.replacing import replace
 from smeg.rules.entities import ID_LENGTH
 from smeg.rules.signed_rules import SignedRules, pack
 from tests.measuring.joiner import MESH, PROGRAMS, Daemon, until

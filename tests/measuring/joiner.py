@@ -15,7 +15,6 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +26,7 @@ from smeg.documents.tokens import Contact
 from smeg.edges.disk.store import Store
 from smeg.edges.serving.control import call
 from smeg.errors import LocalError
+from smeg.replacing import replace
 from tests.measuring.neighbours import Neighbours, Person
 from tests.measuring.processes import processor_seconds, resident_mib
 

@@ -20,7 +20,7 @@ import struct
 import threading
 import time
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from types import TracebackType
 from typing import Self
@@ -39,6 +39,7 @@ from smeg.liveness.watched_member import PRIMARY_OBSERVERS
 from smeg.messages import Channel
 from smeg.model.members import Ranks
 from smeg.model.rings import Rings
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 

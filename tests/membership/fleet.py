@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable
-from dataclasses import replace
 from random import Random
 
 from smeg import messages as m
@@ -20,6 +19,7 @@ from smeg.local.record import contents_of
 from smeg.membership.core import Membership
 from smeg.membership.first_state import FirstState
 from smeg.membership.ledger import Ledger
+from smeg.replacing import replace
 from smeg.wire import PayloadKind, chunks
 from tests.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, grant
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import permutations
 
 import pytest
@@ -15,6 +15,7 @@ from smeg.documents.records import CertifiedNode
 from smeg.documents.signing import Document, read
 from smeg.errors import RemoteError
 from smeg.membership.admission import Admission, MembershipEnded
+from smeg.replacing import replace
 from tests.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger, grant, secret
 from tests.membership.replicas import ledger_with
 

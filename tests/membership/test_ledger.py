@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import tracemalloc
 from collections.abc import Iterable
-from dataclasses import replace
 
 from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.membership.ledger import MAX_AUTHORS, Ledger
 from smeg.membership.roster import Roster
+from smeg.replacing import replace
 from smeg.wire import MAX_PAYLOAD, unpack
 from tests.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, grant
 from tests.membership.universe import universe

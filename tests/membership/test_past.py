@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -15,6 +14,7 @@ from smeg.documents.tallies import MAX_COUNTS, Count, Tally, read_tally, uses_by
 from smeg.membership import history
 from smeg.membership.ledger import Ledger
 from smeg.membership.roster import Verdict
+from smeg.replacing import replace
 from smeg.wire import EPHEMERAL_SINCE, PayloadKind, pack, unpack
 from tests.builders import DAY, VERIFIER, Node, grant, record_of
 from tests.membership.fleet import HOUR, STEP, Fleet, Peer

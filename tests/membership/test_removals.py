@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from hashlib import blake2b
 from itertools import permutations
 
@@ -13,6 +12,7 @@ from smeg.documents.certificates import AdminCertificate, new_node
 from smeg.documents.keys import Secret, node_key, x25519_public
 from smeg.documents.removes import HistoryList
 from smeg.membership.roster import Verdict
+from smeg.replacing import replace
 from tests.builders import VERIFIER, WALL, MadeMesh, NodeLedger
 from tests.membership.replicas import ledger_with
 

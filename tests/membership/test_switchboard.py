@@ -3,7 +3,6 @@ messages pass."""
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import cache
 
 import pytest
@@ -19,6 +18,7 @@ from smeg.errors import RemoteError
 from smeg.membership.switchboard import FROM_THE_DIALLED, Switchboard
 from smeg.messages import Channel
 from smeg.model.members import Members
+from smeg.replacing import replace
 from tests.builders import QUICK, MadeMesh, Node, grant
 from tests.membership.replicas import ledger_with
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv6Network
 
 import pytest
@@ -27,6 +26,7 @@ from smeg.model.advertised_routes import (
     unpack_routes,
 )
 from smeg.model.load_sharing import DEFAULT
+from smeg.replacing import replace
 from tests.builders import QUICK, secret
 
 MESHES = [mesh_id(bytes([number]) * 32) for number in range(5)]

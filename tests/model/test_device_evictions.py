@@ -3,8 +3,6 @@ everywhere."""
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import orjson
 import pytest
 from hypothesis import given
@@ -22,6 +20,7 @@ from smeg.model.device_evictions import LABEL, MAX_EVICTED, NOBODY, evicted, evi
 from smeg.model.members import Members
 from smeg.model.static_clients import LABEL as STATIC
 from smeg.model.static_clients import StaticClient, body, static_clients
+from smeg.replacing import replace
 from tests.builders import DAY, QUICK, WALL, MadeMesh, secret
 from tests.daemons.simulated import world
 from tests.names.named_meshes import HOME, alias, members

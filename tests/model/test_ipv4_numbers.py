@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -11,6 +10,7 @@ from smeg.documents.annexes import Annex
 from smeg.model import ipv4, seniority
 from smeg.model.annex_table import AnnexTable, authors, labelled
 from smeg.model.ipv4_numbers import Ipv4Numbers
+from smeg.replacing import replace
 from smeg.wire import IPV4_SINCE
 from tests.actors.device_bench import members
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv4Network
 
 import orjson
@@ -12,6 +11,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
 from smeg.model.shares import FIRST_RANGE, Share, body, holders, range_of, read_body, routes, with_ranges
+from smeg.replacing import replace
 from tests.builders import QUICK
 
 MESH = IPv4Network("10.7.0.0/16")

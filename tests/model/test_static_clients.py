@@ -6,7 +6,6 @@ import io
 import os
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -35,6 +34,7 @@ from smeg.model.static_clients import (
     with_client,
     without_client,
 )
+from smeg.replacing import replace
 from tests.builders import QUICK, WALL
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.loopback import daemon_factory, form_mesh

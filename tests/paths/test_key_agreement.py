@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import subprocess
 import sys
-from dataclasses import replace
 from random import Random
 from types import SimpleNamespace
 
@@ -18,6 +17,7 @@ from smeg.errors import RemoteError
 from smeg.paths.key_agreement import Ends, accept, complete, name_of, offer
 from smeg.paths.key_messages import KeyMessage, Step, pack, read
 from smeg.paths.ml_kem import INSTALLED
+from smeg.replacing import replace
 from tests.paths.key_exchange_bench import Couple
 
 ONE, TWO = (NodeKey(b"1" * 32), b"a" * 32), (NodeKey(b"2" * 32), b"b" * 32)

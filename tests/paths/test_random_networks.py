@@ -6,11 +6,11 @@ The long tests try more networks. With `SMEG_NETWORKS=1000` they try 1000.
 from __future__ import annotations
 
 import os
-from dataclasses import replace
 
 import pytest
 
 from smeg.model.record_settings import MeshSettings
+from smeg.replacing import replace
 from smeg.wire import END_TO_END_SINCE
 from tests.paths.random_networks import RandomNetwork
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from itertools import permutations
 
 import pytest
@@ -18,6 +17,7 @@ from scenarios.simulated.internet import UDP_TEST_PORT
 from scenarios.simulated.wireguard import Tunnel
 from smeg.device.relays import Relays
 from smeg.model.record_settings import MeshSettings
+from smeg.replacing import replace
 from smeg.wire import END_TO_END_SINCE
 from tests.paths.random_networks import started_stage
 

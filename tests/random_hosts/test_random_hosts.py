@@ -5,11 +5,12 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from itertools import combinations, product
 
 import pytest
 
+from smeg.replacing import replace
 from tests.left_out import need
 from tests.nodes import make_world, wait_for, wait_for_value
 from tests.random_hosts.agents import Agents, Comparison

@@ -7,7 +7,7 @@ or `wait`.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from ipaddress import IPv6Address, IPv6Network
 from typing import cast
 
@@ -22,6 +22,7 @@ from smeg.local.annexes import bodies_beside_routes
 from smeg.model.advertised_routes import Advertisement
 from smeg.model.members import Members
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.replacing import replace
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.core import GRACE, RoutingTable
 from smeg.routing.routed_mesh import ROUTES_INTERVAL

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv4Network
 
 import pytest
@@ -14,6 +13,7 @@ from smeg.model.arrival import Arrival
 from smeg.model.members import Members
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import Share
+from smeg.replacing import replace
 from smeg.routing.claims import PATIENCE
 from smeg.routing.core import RoutingTable
 from smeg.routing.mesh_ipv4 import REPORTED_FOR

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from itertools import pairwise
 
 import orjson
@@ -20,6 +19,7 @@ from smeg.model import exit_chains, ipv4
 from smeg.model.exits import ExitSwitch
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import RoutePolicy
+from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
 from tests.answers.test_route_reports import views
 from tests.builders import WALL, grant, secret

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 from ipaddress import IPv6Network
 
 import pytest
@@ -17,6 +16,7 @@ from smeg.documents.keys import NodeKey
 from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.load_sharing import DEFAULT, part_of
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
+from smeg.replacing import replace
 from tests.builders import QUICK, grant
 from tests.routing.routed_meshes import BRIDGE, Daemon, Meshes, bridging, chain, forge
 

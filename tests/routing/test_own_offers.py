@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv4Network, IPv6Network
 from typing import Any
 
@@ -21,6 +20,7 @@ from smeg.model import ipv4, shares, withheld_offers
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.model.shares import Share
+from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
 from smeg.routing.own_offers import NO_ROUTE, NO_UPLINK
 from smeg.routing.problems import exit_gone

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -13,6 +11,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.replacing import replace
 from smeg.routing.core import WITHDRAWN_WITHIN
 from smeg.routing.path_vector import HOLD
 from smeg.routing.received_advertisements import AFTER_RETURN, AFTER_START

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import ip_network
 
 from smeg.documents.keys import NodeKey
+from smeg.replacing import replace
 from smeg.rules.entities import INTERNET_ENTITY, Entity, Kind
 
 MESH = ip_network("fd53::/64")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -15,6 +14,7 @@ from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.errors import LocalError
 from smeg.model.ipv4 import network_of
 from smeg.model.shares import range_of
+from smeg.replacing import replace
 from tests.answers.test_route_reports import views
 from tests.builders import WALL, older, secret
 from tests.rules.test_both_ways import offices

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from ipaddress import IPv4Network
 
 import pytest
@@ -12,6 +11,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.model import ipv4
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import range_of
+from smeg.replacing import replace
 from smeg.rules.access import targets
 from smeg.rules.entities import known_entities
 from smeg.rules.services import Service

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-from dataclasses import replace
 from ipaddress import ip_network
 
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.replacing import replace
 from smeg.rules.access import targets
 from smeg.rules.entities import Entity
 from smeg.rules.named_members import NamedMembers

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from ipaddress import IPv4Network, ip_network
 from itertools import product
 from random import Random
@@ -16,6 +16,7 @@ import pytest
 from smeg.answers.allowed import Question
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
+from smeg.replacing import replace
 from smeg.rules.access import targets
 from smeg.rules.differences import differences
 from smeg.rules.entities import INTERNET_ENTITY, Entity, Kind, Network, contains

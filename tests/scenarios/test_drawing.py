@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import subprocess
 import sys
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -20,6 +19,7 @@ from scenarios.script.values import offset, seconds
 from scenarios.script.writing import duration, write
 from scenarios.searching.drawing import MENDED, draw
 from scenarios.simulated.stage import limits
+from smeg.replacing import replace
 from tests.scenarios.scripts import drawn_scripts
 
 ROOT = Path(__file__).parents[2]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import zlib
 from base64 import b64decode
-from dataclasses import replace
 from pathlib import Path
 from struct import unpack
 from typing import TYPE_CHECKING, Any
@@ -20,6 +19,7 @@ from scenarios.reports.markup import picture
 from scenarios.reports.run import RunData
 from scenarios.run import play
 from scenarios.script.reading import parse
+from smeg.replacing import replace
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 
 import pytest
 
@@ -11,6 +10,7 @@ from scenarios.playing.director import Director
 from scenarios.playing.stage import DaemonView
 from scenarios.script.reading import parse
 from scenarios.simulated.stage import SimulatedStage
+from smeg.replacing import replace
 from tests.scenarios.playing import HOSTS, failed, played, verdict
 
 # At the end.

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
-from dataclasses import replace
 
 from smeg.device.hops import Hops
 from smeg.device.relays import ClientRelays, direct_peers, relays_of
@@ -18,6 +17,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.model.members import Members
+from smeg.replacing import replace
 
 
 def with_older_members(

@@ -17,7 +17,6 @@ import tarfile
 import time
 from collections.abc import Iterator
 from contextlib import closing, suppress
-from dataclasses import replace
 from pathlib import Path
 from shutil import rmtree
 
@@ -39,6 +38,7 @@ from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder
 from smeg.edges.disk.restored_name import write_name
 from smeg.errors import LocalError, RemoteError
 from smeg.local.remembered import about, remember
+from smeg.replacing import replace
 
 MESHES = "meshes"
 STAGED = ".restoring"

@@ -19,7 +19,6 @@ import os
 import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 
 from smeg.documents.endpoints import Endpoint
@@ -46,6 +45,7 @@ from smeg.errors import LocalError, Problem
 from smeg.messages import Loaded
 from smeg.model.restored import REPLACED
 from smeg.model.stored import Ended, StoredMesh
+from smeg.replacing import replace
 
 _MESH_ID = re.compile(r"[a-z2-7]{1,63}")
 _SET_ASIDE = re.compile(r"([a-z2-7]{1,63})\.damaged-\d+")

@@ -21,7 +21,8 @@ import socket
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.frames import count_traffic
@@ -57,8 +58,7 @@ BATCH = 64
 """Datagrams that are read before others get their turn."""
 
 
-@dataclass(slots=True)
-class _Inbound:
+class _Inbound(Struct):
     """The state for receiving datagrams from one member."""
 
     curve: bytes
@@ -72,8 +72,7 @@ class _Inbound:
     """The contents of the datagram with that counter."""
 
 
-@dataclass(slots=True)
-class _Outbound:
+class _Outbound(Struct):
     """The state for sending datagrams to one member."""
 
     number: bytes

@@ -14,7 +14,8 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Callable, Collection, Container, Iterator
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.edges.gossip.descriptors import answer, end, measure, own_address, round_trip, source
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
@@ -33,8 +34,7 @@ _PING_BYTES_RATE = 64.0
 """Bytes a second that may arrive without being delivered: the ZeroMQ pings and pongs of older versions never are."""
 
 
-@dataclass(slots=True)
-class _Connection:
+class _Connection(Struct):
     since: float
     delivered: int = 0
     curve: bytes = b""
@@ -43,8 +43,7 @@ class _Connection:
     """Also known from its first message on."""
 
 
-@dataclass(frozen=True, slots=True)
-class Ended:
+class Ended(Struct, frozen=True):
     """A connection that had proved a key has ended, and this node did not cut it."""
 
     curve: bytes

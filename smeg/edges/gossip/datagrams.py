@@ -12,7 +12,8 @@ import socket
 import struct
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
@@ -42,8 +43,7 @@ Send = Callable[[str, NodeKey, bytes], bool]
 """Hands a payload to the connection with a member of a mesh. Returns whether a connection took it."""
 
 
-@dataclass(slots=True)
-class _MemberSocket:
+class _MemberSocket(Struct):
     """The socket that represents one member of one mesh."""
 
     socket: socket.socket

@@ -12,8 +12,9 @@ import socket
 import struct
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
+
+from msgspec import Struct
 
 from smeg.edges.system.sockets import parse_address
 from smeg.model.round_trip import UNKNOWN, RoundTrip
@@ -27,8 +28,7 @@ _LINK_BITS = 64
 """An IPv6 host may use all addresses that begin with the same 64 bits."""
 
 
-@dataclass(frozen=True, slots=True)
-class Measured:
+class Measured(Struct, frozen=True):
     """The kernel's figures about a connection. They are zero if it has none."""
 
     round_trip: RoundTrip = UNKNOWN

@@ -12,7 +12,6 @@ import socket
 import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import replace
 
 import zmq
 
@@ -23,6 +22,7 @@ from smeg.edges.gossip.proven_endpoints import proven_endpoints, read_local_netw
 from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.pings import Echo
 from smeg.edges.system.sockets import family_of, underlay_socket
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.tunnels.initiation import ENTROPY, answered, initiation
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
+
+from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.model.round_trip import RoundTrip
@@ -30,55 +31,48 @@ class Reason(StrEnum):
     TOO_MANY = "too many connections are kept already"
 
 
-@dataclass(frozen=True, slots=True)
-class TcpConnected:
+class TcpConnected(Struct, frozen=True):
     """A host has accepted a TCP connection to the holder of `curve`. The handshake takes some more round trips."""
 
     curve: bytes
     line: RoundTrip
 
 
-@dataclass(frozen=True, slots=True)
-class InboundOpened:
+class InboundOpened(Struct, frozen=True):
     """The holder of `curve` has sent its first message over a connection that it made to this node."""
 
     curve: bytes
     line: RoundTrip
 
 
-@dataclass(frozen=True, slots=True)
-class Connected:
+class Connected(Struct, frozen=True):
     """The holder of `curve` has answered at `endpoint`. Messages can be sent to it."""
 
     curve: bytes
     endpoint: Endpoint
 
 
-@dataclass(frozen=True, slots=True)
-class Disconnected:
+class Disconnected(Struct, frozen=True):
     """A connection that had been answered has ended. It is tried again."""
 
     curve: bytes
     endpoint: Endpoint
 
 
-@dataclass(frozen=True, slots=True)
-class InboundClosed:
+class InboundClosed(Struct, frozen=True):
     """The last connection that the holder of `curve` made to this node has ended, and this node did not end it."""
 
     curve: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class ClosedIdle:
+class ClosedIdle(Struct, frozen=True):
     """A connection was closed because nothing went over it. It is not tried again until it is dialled."""
 
     curve: bytes
     endpoint: Endpoint
 
 
-@dataclass(frozen=True, slots=True)
-class ConnectFailed:
+class ConnectFailed(Struct, frozen=True):
     """An attempt has failed. The next endpoint is tried."""
 
     curve: bytes
@@ -86,8 +80,7 @@ class ConnectFailed:
     reason: Reason
 
 
-@dataclass(frozen=True, slots=True)
-class AddressReported:
+class AddressReported(Struct, frozen=True):
     """The holder of `curve`, which this node dialled, reports from which address it sees this node: 4 or 16 bytes."""
 
     curve: bytes

@@ -10,7 +10,8 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.edges.system.sockets import parse_address
 from smeg.errors import RemoteError
@@ -40,8 +41,7 @@ _KINDS = {channel.value: channel.name.lower() for channel in Channel}
 _MESH = re.compile(rb"[a-z2-7]{1,64}")
 
 
-@dataclass(frozen=True, slots=True)
-class Frames:
+class Frames(Struct, frozen=True):
     """A well-formed message. `mesh` is empty for HELLO and its answer only."""
 
     mesh: str

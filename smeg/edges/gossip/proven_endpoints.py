@@ -12,8 +12,9 @@ know the address from which it connects, so it is dialled at that address and th
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
+
+from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
@@ -22,8 +23,7 @@ from smeg.edges.system.underlay import leads_into_mesh, reachable
 from smeg.public_addresses import is_public
 
 
-@dataclass(frozen=True, slots=True)
-class LocalNetwork:
+class LocalNetwork(Struct, frozen=True):
     links: LocalNetworks
     is_routed: Callable[[Endpoint], bool]
     """Whether the kernel has a route to an endpoint."""
@@ -35,8 +35,7 @@ def read_local_network() -> LocalNetwork:
     return LocalNetwork(read_local_networks(), reachable, leads_into_mesh)
 
 
-@dataclass(frozen=True, slots=True)
-class ProvenEndpoints:
+class ProvenEndpoints(Struct, frozen=True):
     endpoints: tuple[Endpoint, ...]
     conclusive: bool
     """Whether the member cannot be dialled at all if nothing answers at `endpoints`. Otherwise it may still be at an

@@ -9,14 +9,15 @@ import ctypes
 import os
 import struct
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
 
 import zmq
+from msgspec import Struct
 
 from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.gossip.frames import MAX_FRAME
 from smeg.model.exits import GOSSIP_DSCP
 from smeg.model.round_trip import RoundTrip
+from smeg.replacing import replace
 
 ZAP_DOMAIN = b"smegmesh"
 _BACKLOG = 256
@@ -32,8 +33,7 @@ _FILES_PER_OUTBOUND = 2
 """File descriptors that libzmq needs for each connection that it makes."""
 
 
-@dataclass(frozen=True, slots=True)
-class Limits:
+class Limits(Struct, frozen=True):
     """The limits of one transport. Times are in seconds, rates in 1/s, queues in messages per connection, sizes in
     bytes."""
 
@@ -221,8 +221,7 @@ class RouterInbox:
         return head, parts
 
 
-@dataclass(frozen=True, slots=True)
-class MonitorEvent:
+class MonitorEvent(Struct, frozen=True):
     """One event of a socket monitor."""
 
     kind: int

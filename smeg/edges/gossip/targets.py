@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from ipaddress import IPv6Address, ip_address
+
+from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.events import Reason
@@ -14,8 +15,7 @@ RETRIED_WITHIN = 0.02
 """Seconds after a failure within which libzmq reports a retry. Without that report, the connection was refused."""
 
 
-@dataclass(slots=True)
-class Attempt:
+class Attempt(Struct):
     """One `connect`, until it fails or its connection is closed. Times are monotonic seconds."""
 
     routing_id: bytes
@@ -57,8 +57,7 @@ class Attempt:
         return Reason.NO_ANSWER if self.handshake_done else Reason.HANDSHAKE_TIMEOUT
 
 
-@dataclass(slots=True)
-class Target:
+class Target(Struct):
     """A key that is dialled."""
 
     curve: bytes

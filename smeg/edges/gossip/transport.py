@@ -14,9 +14,9 @@ from __future__ import annotations
 import random
 from collections import Counter
 from collections.abc import Callable, Collection, Container, Iterable
-from dataclasses import dataclass, replace
 
 import zmq
+from msgspec import Struct
 
 from smeg.allowance import TokenBucket
 from smeg.documents.endpoints import Endpoint
@@ -48,13 +48,13 @@ from smeg.edges.gossip.socket_poller import SocketPoller
 from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.round_trip import UNKNOWN, RoundTrip
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 _ZAP_BATCH = 64
 
 
-@dataclass(frozen=True, slots=True)
-class Inbound:
+class Inbound(Struct, frozen=True):
     """A message that passed the checks."""
 
     curve: bytes
@@ -68,8 +68,7 @@ class Inbound:
     """The round-trip time of the connection, if the channel needs it."""
 
 
-@dataclass(frozen=True, slots=True)
-class Batch:
+class Batch(Struct, frozen=True):
     """The result of one `receive`."""
 
     messages: tuple[Inbound, ...]

@@ -8,8 +8,9 @@ most `MAX_DELAY`.
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass
 from math import inf
+
+from msgspec import Struct
 
 MIN_WINDOW = 32 * 1024
 """Bytes that may be in flight, however long that takes."""
@@ -22,8 +23,7 @@ RTT_PERIOD = 10.0
 _NUMBERS = 2**32
 
 
-@dataclass(frozen=True, slots=True)
-class _Sent:
+class _Sent(Struct, frozen=True):
     number: int
     size: int
     at: float

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from contextlib import closing
-from dataclasses import replace
 from pathlib import Path
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
@@ -27,6 +26,7 @@ from smeg.host.nft_text import contents
 from smeg.host.outcome import EXIT_STAYS, Applied
 from smeg.host.packet_path import TABLE
 from smeg.model.host_plan import Filter, HostFacts, HostPlan
+from smeg.replacing import replace
 
 BOOT_FILE = "exit.nft"
 """In the state folder. `smeg-exit.service` loads it before there is a network."""

@@ -10,9 +10,10 @@ import select
 import socket
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 from ipaddress import IPv6Address
+
+from msgspec import Struct
 
 from smeg.edges.serving.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUERY_BYTES, UDP_BATCH
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, bind_to_interface, source_address
@@ -22,8 +23,7 @@ _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
 """Bytes of a `struct in6_pktinfo` as ancillary data."""
 
 
-@dataclass(frozen=True, slots=True)
-class ReceivedQuery:
+class ReceivedQuery(Struct, frozen=True):
     raw: bytes
     client: Address
     tcp: bool

@@ -6,8 +6,9 @@ from __future__ import annotations
 import select
 import socket
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address, ip_address
+
+from msgspec import Struct, field
 
 from smeg.schedule import Schedule
 
@@ -24,8 +25,7 @@ _BACKLOG = 64
 Address = IPv4Address | IPv6Address
 
 
-@dataclass(slots=True)
-class Connection:
+class Connection(Struct):
     socket: socket.socket
     client: Address
     since: float

@@ -6,15 +6,15 @@ import os
 import shutil
 import subprocess
 from collections.abc import Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 TIMEOUT = 5.0
 SBIN = ":/usr/local/sbin:/usr/sbin:/sbin"
 """The PATH of ordinary users often lacks these folders, which have the administration tools."""
 
 
-@dataclass(frozen=True, slots=True)
-class CommandResult:
+class CommandResult(Struct, frozen=True):
     """The result of a program."""
 
     output: str

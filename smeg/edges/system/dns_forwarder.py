@@ -14,11 +14,11 @@ import secrets
 import select
 import socket
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
 
 import dns.exception
 import dns.message
 import dns.rcode
+from msgspec import Struct, field
 
 from smeg.edges.system.nameservers import Server
 from smeg.schedule import Schedule
@@ -41,8 +41,7 @@ OnAnswer = Callable[[bytes | None], None]
 """Takes the answer, which has another id than the query. None if no resolver has answered."""
 
 
-@dataclass(slots=True, eq=False)
-class _Lookup:
+class _Lookup(Struct, eq=False):
     query: dns.message.Message
     raw: bytes
     tcp: bool
@@ -55,8 +54,7 @@ class _Lookup:
     """The last answer with one of `_FAILURES`. It is passed on if no better one comes."""
 
 
-@dataclass(slots=True, eq=False)
-class _Attempt:
+class _Attempt(Struct, eq=False):
     lookup: _Lookup
     server: Server
     socket: socket.socket

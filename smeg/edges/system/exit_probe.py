@@ -17,11 +17,11 @@ import socket
 import time
 from collections.abc import Collection
 from contextlib import suppress
-from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 
 import dns.exception
 import dns.message
+from msgspec import Struct
 
 from smeg.edges.system.nameservers import nameservers
 from smeg.edges.system.route_lookup import way_to
@@ -51,8 +51,7 @@ _NO_NAMES = Problem(
 Address = IPv4Address | IPv6Address
 
 
-@dataclass(frozen=True, slots=True)
-class _Target:
+class _Target(Struct, frozen=True):
     address: Address
     interface: str = ""
     """The only interface by which packets may leave. Empty for a socket like that of any program."""

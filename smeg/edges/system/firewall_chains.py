@@ -16,6 +16,7 @@ from functools import partial
 from typing import Any
 
 import orjson
+from msgspec import Struct
 
 from smeg.edges.system.commands import find_program, run
 from smeg.edges.system.interfaces import MESH_PREFIX
@@ -31,8 +32,7 @@ _COUNTED = re.compile(r'"packets":\d+,"bytes":\d+')
 _COMMENT = re.compile(r'--comment (?:"([^"]*)"|(\S+))')
 
 
-@dataclass(frozen=True, slots=True)
-class FilterRule:
+class FilterRule(Struct, frozen=True):
     text: str
     """The rule as nftables prints it in JSON, or as iptables prints it."""
     comment: str = ""

@@ -5,20 +5,21 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
 from ipaddress import IPv4Network, IPv6Network
+
+from msgspec import Struct
 
 from smeg.edges.system.firewall_chains import FilterChain, FilterRule
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.model.openings import Opening
+from smeg.replacing import replace
 
 COMMENT_PREFIX = "smegmesh "
 """Marks a rule as one of smegmesh's. The interface follows, and then all that tells the rule from its others."""
 _ACCEPTS = re.compile(r'"accept"|-j ACCEPT')
 
 
-@dataclass(frozen=True, slots=True)
-class AcceptRule:
+class AcceptRule(Struct, frozen=True):
     """One rule that accepts packets. It names a mesh interface."""
 
     comment: str

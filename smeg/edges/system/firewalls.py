@@ -12,7 +12,8 @@ import re
 import socket
 import time
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from smeg.edges.system import firewalld
 from smeg.edges.system.commands import run
@@ -40,8 +41,7 @@ Fingerprint = tuple[int | str, ...]
 """The generation of nftables, and the rules of legacy iptables. It stays equal while no firewall has changed."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Request:
+class _Request(Struct, frozen=True):
     """The arguments of `ensure`, and the mesh interfaces that exist."""
 
     openings: tuple[Opening, ...]

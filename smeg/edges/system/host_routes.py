@@ -11,10 +11,11 @@ import struct
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from enum import IntEnum
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from pathlib import Path
+
+from msgspec import Struct
 
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file
@@ -50,8 +51,7 @@ class Reach(IntEnum):
     WHOLE = 3
 
 
-@dataclass(frozen=True, slots=True)
-class HostRoute:
+class HostRoute(Struct, frozen=True):
     prefix: IPv6Network
     """IPv4 prefixes are mapped."""
     interface: str

@@ -14,6 +14,8 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 from pathlib import Path
 from typing import Generic, TypeVar
 
+from msgspec import Struct
+
 from smeg.edges.system.sysctls import read_kernel_file
 
 MESH_PREFIX = "smeg-"
@@ -86,8 +88,7 @@ def _ipv6_address(row: list[str]) -> HostAddress[IPv6Address]:
     )
 
 
-@dataclass(frozen=True, slots=True)
-class LocalNetworks:
+class LocalNetworks(Struct, frozen=True):
     """The addresses of this host, and the networks that it reaches without a router."""
 
     own: frozenset[str]

@@ -9,15 +9,15 @@ import os
 import signal
 import time
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec import Struct
 
 _PAUSE_SECONDS = 0.02
 """Seconds between two checks whether the process has ended."""
 
 
-@dataclass(frozen=True, slots=True)
-class OtherProcess:
+class OtherProcess(Struct, frozen=True):
     """The process with this PID that started at this time."""
 
     pid: int

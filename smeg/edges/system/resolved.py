@@ -10,8 +10,9 @@ import os
 import shutil
 import socket
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec import Struct
 
 from smeg.edges.system.command_sequence import CommandSequence
 from smeg.errors import Problem
@@ -55,8 +56,7 @@ def is_asked(configuration: Path = Path("/etc/resolv.conf"), path: Path = SOCKET
     return configuration.resolve() == path.parent / "stub-resolv.conf" and _has_program() and _is_running(path)
 
 
-@dataclass(slots=True)
-class _Link:
+class _Link(Struct):
     interface: str
     domains: tuple[str, ...]
     registered: Generation | None = None

@@ -8,8 +8,9 @@ from __future__ import annotations
 import socket
 import struct
 from collections.abc import Iterator
-from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
+
+from msgspec import Struct
 
 from smeg.edges.system.interfaces import MESH_PREFIX
 
@@ -24,8 +25,7 @@ _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_MARK = 1, 4, 5, 16
 _MAX_ANSWER = 8192
 
 
-@dataclass(frozen=True, slots=True)
-class Way:
+class Way(Struct, frozen=True):
     interface: str
     gateway: IPv4Address | IPv6Address | None = None
 

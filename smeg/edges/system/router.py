@@ -10,9 +10,10 @@ import socket
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from ipaddress import IPv6Address
 from typing import Protocol
+
+from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.host_routes import default_routes
@@ -28,8 +29,7 @@ TIMEOUTS = (0.25, 0.5, 1.0, 2.0)
 _MAX_PACKET = 1100
 
 
-@dataclass(frozen=True, slots=True)
-class Opened:
+class Opened(Struct, frozen=True):
     """A port of the router that is forwarded to this host."""
 
     endpoint: Endpoint

@@ -11,10 +11,11 @@ import socket
 import time
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from pathlib import Path
 from threading import Lock, Thread
+
+from msgspec import Struct, field
 
 from smeg.names.short_names import Lookup
 from smeg.names.zone import SHORT
@@ -32,8 +33,7 @@ Address = IPv4Address | IPv6Address
 _NO_SUCH_NAME = (socket.EAI_NONAME, getattr(socket, "EAI_NODATA", socket.EAI_NONAME))
 
 
-@dataclass(slots=True)
-class _Questions:
+class _Questions(Struct):
     """The lookups under one configuration of the resolver."""
 
     configuration: str

@@ -10,13 +10,14 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from html import escape
 from http.client import HTTPConnection, HTTPException
 from ipaddress import IPv4Address
 from itertools import chain
 from urllib.parse import urljoin, urlsplit
 from xml.etree import ElementTree
+
+from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.router import Opened, OwnPort, own_address
@@ -152,8 +153,7 @@ class ServiceError(Exception):
         self.code = code
 
 
-@dataclass(frozen=True, slots=True)
-class Service:
+class Service(Struct, frozen=True):
     router: str
     kind: str
     url: str

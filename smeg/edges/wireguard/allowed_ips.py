@@ -14,12 +14,12 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 from ipaddress import IPv4Network, IPv6Network
 
 from smeg.documents.keys import KEY_BYTES
 from smeg.model.device import RemovePeer, SetPeer, WgPeer
 from smeg.model.ipv4 import EVERYTHING, is_private, plain
+from smeg.replacing import replace
 
 
 class AllowedIps:

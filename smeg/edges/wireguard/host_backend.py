@@ -5,9 +5,10 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, closing
-from dataclasses import dataclass, replace
 from ipaddress import IPv6Network
 from pathlib import Path
+
+from msgspec import Struct
 
 from smeg.device.plan import batches
 from smeg.documents.keys import x25519_public
@@ -30,12 +31,12 @@ from smeg.model.device import (
     SetPeer,
     Table,
 )
+from smeg.replacing import replace
 
 _CAP_NET_ADMIN = 12
 
 
-@dataclass(slots=True)
-class OpenInterface:
+class OpenInterface(Struct):
     """An interface that a backend has created or adopted."""
 
     spec: InterfaceSpec

@@ -10,7 +10,6 @@ from __future__ import annotations
 import struct
 import time
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from socket import AF_INET, AF_INET6, if_indextoname, if_nametoindex
 
@@ -38,6 +37,7 @@ from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError
 from smeg.model.device import DIRECT_MARK, DeviceState, InterfaceSpec, PeerStats, RemovePeer, SetPeer, WgPeer
 from smeg.model.ipv4 import mapped, plain
+from smeg.replacing import replace
 
 MESSAGE_BYTES = 32 << 10
 """The approximate size of a message with peers in bytes. The length of an attribute has only 16 bits."""

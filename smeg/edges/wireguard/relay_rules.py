@@ -20,8 +20,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
+
+from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.rtnetlink import Link
@@ -39,8 +40,7 @@ _ELEMENT = re.compile(r"(\S+) \. (\d+) \. (0x[0-9a-f]+) : goto to-(\S+)-(\d+)")
 """An element of a map, as nftables prints it, or the comment of a rule that stands for one."""
 
 
-@dataclass(frozen=True, slots=True)
-class Route:
+class Route(Struct, frozen=True):
     """The way from this host to an endpoint."""
 
     link: Link
@@ -49,8 +49,7 @@ class Route:
     mtu: int
 
 
-@dataclass(frozen=True, slots=True)
-class Contents:
+class Contents(Struct, frozen=True):
     """The contents of the table."""
 
     links: Mapping[Link, bool]

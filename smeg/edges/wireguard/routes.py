@@ -22,7 +22,6 @@ answers must be routed as if there were no mesh: by a main table without routes 
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping
-from dataclasses import replace
 from ipaddress import IPv6Interface, IPv6Network
 from socket import IPPROTO_TCP
 from threading import Lock
@@ -43,6 +42,7 @@ from smeg.model.kernel_routing import (
     order_of_adding,
 )
 from smeg.model.load_sharing import is_part_of_default
+from smeg.replacing import replace
 
 OVERLAY_TABLE = DIRECT_MARK + (1 << 24)
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable
-from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_address
 from pathlib import Path
 from socket import AF_INET, AF_INET6, NETLINK_ROUTE
 
+from msgspec import Struct
 from pyroute2.netlink import nlmsg, rtnl
 from pyroute2.netlink.exceptions import NetlinkDecodeError
 from pyroute2.netlink.rtnl.fibmsg import fibmsg
@@ -43,8 +43,7 @@ from smeg.model.kernel_routing import KernelRoute, RoutingRule
 _UNICAST = rtnl.rt_type["unicast"]
 
 
-@dataclass(frozen=True, slots=True)
-class Link:
+class Link(Struct, frozen=True):
     """An interface as the kernel lists it."""
 
     index: int
@@ -55,8 +54,7 @@ class Link:
     up: bool
 
 
-@dataclass(frozen=True, slots=True)
-class NextHop:
+class NextHop(Struct, frozen=True):
     index: int
     """The index of the link."""
     neighbour: IPv4Address | IPv6Address

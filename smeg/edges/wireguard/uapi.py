@@ -13,10 +13,11 @@ import socket
 import struct
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from ipaddress import IPv6Network, ip_address
 from pathlib import Path
 from time import monotonic
+
+from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
@@ -33,8 +34,7 @@ MAX_ANSWER = 64 << 20
 _GET = b"get=1\n\n"
 
 
-@dataclass(frozen=True, slots=True)
-class UapiDevice:
+class UapiDevice(Struct, frozen=True):
     """The answer to a `get`."""
 
     public_key: bytes
@@ -47,8 +47,7 @@ class UapiDevice:
     handshakes: dict[bytes, PeerStats]
 
 
-@dataclass(slots=True)
-class _Section:
+class _Section(Struct):
     """One peer while its lines are being read."""
 
     prefixes: list[IPv6Network]

@@ -13,7 +13,6 @@ import signal
 import subprocess
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 
 from smeg.documents.keys import x25519_public
 from smeg.edges.system.other_process import OtherProcess
@@ -39,6 +38,7 @@ from smeg.model.device import (
     RemovePeer,
     SetPeer,
 )
+from smeg.replacing import replace
 
 START_SECONDS = 10.0
 STOP_SECONDS = 3.0

@@ -7,8 +7,9 @@ peer asks the client to choose another relay. If that does not help, the peer lo
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from math import inf
+
+from msgspec import Struct, field
 
 from smeg.backoff import Backoff
 from smeg.core import Message
@@ -25,8 +26,7 @@ AVOID_FOR = 3600.0
 """Seconds for which a client does not return to such a relay."""
 
 
-@dataclass(slots=True)
-class _Asked:
+class _Asked(Struct):
     """A client that was asked to choose another relay."""
 
     at: float = -inf
