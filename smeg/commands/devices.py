@@ -39,6 +39,26 @@ ADD_STATIC = Command(
 )
 
 
+class DeviceWishes(OneDevice):
+    expires: NotRequired[Annotated[int, Value("duration", 1, MAX_STATIC_LIFETIME, example=2592000)] | None]
+    """How long it may connect. Default: until it is removed."""
+    exit: NotRequired[bool]
+    """Whether all of its traffic goes to the internet by way of its peer."""
+    spare: NotRequired[str | None]
+    """The name or id of another peer, for a second file."""
+
+
+class AddingWithDetails(DeviceWishes):
+    wireguard: str
+    """Its public key."""
+
+
+ADD_DEVICE = Command(
+    "add-device", AddingWithDetails, AddedDevice, "Let a device connect to this node, with names and an IPv4 address.",
+    by="mesh", effect="makes",
+)  # fmt: skip
+
+
 class DeletedDevice(Changed):
     name: str
 

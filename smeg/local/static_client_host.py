@@ -8,7 +8,16 @@ from __future__ import annotations
 
 from smeg import messages as m
 from smeg.commands.declaration import R
-from smeg.commands.devices import ADD_STATIC, DELETE_STATIC, AddedDevice, AddingDevice, DeletedDevice, OneDevice
+from smeg.commands.devices import (
+    ADD_DEVICE,
+    ADD_STATIC,
+    DELETE_STATIC,
+    AddedDevice,
+    AddingDevice,
+    AddingWithDetails,
+    DeletedDevice,
+    OneDevice,
+)
 from smeg.commands.members import Evicted
 from smeg.core import Message
 from smeg.dns_labels import label_or_text
@@ -21,10 +30,21 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 from smeg.membership.device_names import find_device
+from smeg.model.device_details import DeviceDetails
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.device_evictions import MAX_EVICTED, evicted, evictions, read_evictions
 from smeg.model.ipv4 import static_client_address
-from smeg.model.static_clients import LABEL, LIFETIME, StaticClient, body, static_clients, with_client, without_client
+from smeg.model.static_clients import (
+    LABEL,
+    LIFETIME,
+    NEVER,
+    StaticClient,
+    bodies,
+    body,
+    static_clients,
+    with_client,
+    without_client,
+)
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -35,6 +55,8 @@ class StaticClientHost(Behaviour):
         self._saving = context.saving
         self._may_be_evicted = False
         """Whether members or annexes have changed since the last `act`."""
+        self._labels: frozenset[str] = frozenset()
+        """The labels of the annexes that `announce` has set."""
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.MembersChanged | m.AnnexesChanged):
@@ -43,22 +65,39 @@ class StaticClientHost(Behaviour):
     def announce(self) -> list[Message]:
         """Publish the static clients that are on disk, and ask for tunnels to them."""
         clients = self._saving.stored.statics
-        self._context.publishing.annexes.set(LABEL, body(clients) if clients else b"")
+        wanted = bodies(clients)
+        for label in sorted(self._labels | wanted.keys()):
+            self._context.publishing.annexes.set(label, wanted.get(label, b""))
+        self._labels = frozenset(wanted)
         return [m.StaticClientsServed(self._context.mesh, clients)]
 
     @carries_out(ADD_STATIC)
     def add(self, arguments: AddingDevice) -> Change[AddedDevice]:
-        self._check_is_peer()
-        mesh, publishing, wall = self._context.mesh, self._context.publishing, self._context.wall()
+        publishing, wall = self._context.publishing, self._context.wall()
         # A member may stay after its certificate has ended.
         until = publishing.certified.expires if publishing.certified.expires > wall else wall + TERM
-        name, expires = label_or_text(arguments["name"]), min(wall + (arguments.get("expires") or LIFETIME), until)
+        return self._added(self._with_client(arguments, min(wall + (arguments.get("expires") or LIFETIME), until)))
+
+    @carries_out(ADD_DEVICE)
+    def add_device(self, arguments: AddingWithDetails) -> Change[AddedDevice]:
+        lifetime = arguments.get("expires")
+        *others, added = self._with_client(arguments, self._context.wall() + lifetime if lifetime else NEVER)
+        details = DeviceDetails(added.wireguard, exit=arguments.get("exit", False))
+        return self._added((*others, replace(added, details=details)))
+
+    def _with_client(self, arguments: AddingDevice | AddingWithDetails, expires: int) -> tuple[StaticClient, ...]:
+        """The static clients of this node with one more, which comes last. Raises `LocalError`."""
+        self._check_is_peer()
+        name, wall = label_or_text(arguments["name"]), self._context.wall()
         clients = with_client(self._saving.stored.statics, name, arguments["wireguard"], wall, expires)
-        if not publishing.annexes.fits(LABEL, body(clients)):
+        if not self._context.publishing.annexes.fits(LABEL, body(clients)):
             message = f"this peer has no room for another device beside its {len(clients) - 1}"
             hint = "remove one with `smeg-cli delete-static`, or use another peer"
             raise LocalError("too-many-static", message, hint)
-        added = clients[-1]
+        return clients
+
+    def _added(self, clients: tuple[StaticClient, ...]) -> Change[AddedDevice]:
+        mesh, publishing, added = self._context.mesh, self._context.publishing, clients[-1]
         answer: AddedDevice = {
             "name": added.name,
             "address": str(overlay_address(mesh, added.wireguard)),

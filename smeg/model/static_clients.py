@@ -14,7 +14,7 @@ the address of a member. A static client stops counting when
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from functools import lru_cache
 from ipaddress import IPv6Address
 from typing import Any
@@ -29,9 +29,12 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import MAX_TIME, Role
 from smeg.documents.keys import KEY_BYTES, NodeKey, from_wireguard_text, wireguard_text
 from smeg.errors import LocalError
+from smeg.model import device_details
 from smeg.model.annex_table import labelled
+from smeg.model.device_details import DeviceDetails, read_details
 from smeg.model.device_evictions import evicted
 from smeg.model.members import Members
+from smeg.replacing import replace
 
 LABEL = "static"
 """The label of the annex."""
@@ -39,6 +42,8 @@ MAX_STATIC = 64
 """Static clients of one peer."""
 LIFETIME = 365 * 24 * 3600
 """Seconds for which a static client is valid by default."""
+NEVER = 253_370_764_800
+"""The expiry of a device that does not expire: the year 9999, which every program can still show as a date."""
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
@@ -49,6 +54,7 @@ class StaticClient(Struct, frozen=True):
     """Its WireGuard public key, 32 bytes."""
     expires: int
     """In seconds since 1970."""
+    details: DeviceDetails | None = None
 
     def __post_init__(self) -> None:
         """Raises `ValueError`."""
@@ -58,16 +64,20 @@ class StaticClient(Struct, frozen=True):
             raise ValueError("its WireGuard key is not valid")
         if type(self.expires) is not int or not 0 <= self.expires <= MAX_TIME:
             raise ValueError("its expiry time is not valid")
+        if self.details is not None and self.details.wireguard != self.wireguard:
+            raise ValueError("its details are those of another device")
 
     def fields(self) -> dict[str, Any]:
-        return {"name": self.name, "wireguard": wireguard_text(self.wireguard), "expires": self.expires}
+        listed = {"name": self.name, "wireguard": wireguard_text(self.wireguard), "expires": self.expires}
+        return listed if self.details is None else {**listed, "details": self.details.fields()}
 
 
 def read_client(value: object) -> StaticClient:
     """Inverse of `fields`. Raises `ValueError`."""
     match value:
-        case {"name": str(name), "wireguard": str(key), "expires": int(expires)}:
-            return StaticClient(name, from_wireguard_text(key), expires)
+        case {"name": str(name), "wireguard": str(key), "expires": int(expires), **rest}:
+            details = None if rest.get("details") is None else read_details(rest["details"])
+            return StaticClient(name, from_wireguard_text(key), expires, details)
     raise ValueError("a static client lacks a field")
 
 
@@ -82,8 +92,14 @@ def read_clients(value: object) -> tuple[StaticClient, ...]:
 
 
 def body(clients: Iterable[StaticClient]) -> bytes:
-    """The body of the annex."""
-    return orjson.dumps([client.fields() for client in clients])
+    """The body of the annex. It has no details."""
+    return orjson.dumps([replace(client, details=None).fields() for client in clients])
+
+
+def bodies(clients: Collection[StaticClient]) -> dict[str, bytes]:
+    """The bodies of all annexes for the static clients of a peer, by label."""
+    details = {device_details.label(each.name): device_details.body(each.details) for each in clients if each.details}
+    return {**details, LABEL: body(clients)} if clients else {}
 
 
 @lru_cache(maxsize=1024)
@@ -114,8 +130,14 @@ def static_clients(
             address = overlay_address(mesh, client.wireguard)
             counts = client.expires > wall and client.wireguard not in gone
             if counts and address not in found and members.at(address) is None:
-                found[address] = node, client
+                found[address] = node, _with_details(client, annexes[node])
     return found
+
+
+def _with_details(client: StaticClient, annexes: Mapping[str, Annex]) -> StaticClient:
+    annex = annexes.get(device_details.label(client.name))
+    details = None if annex is None else device_details.read_body(annex.body)
+    return replace(client, details=details if details and details.wireguard == client.wireguard else None)
 
 
 def with_client(

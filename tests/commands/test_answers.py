@@ -32,6 +32,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "put-description", {"description": "the shop"}
     yield "set-service", {"service": {"name": "http", "port": 80}}
     yield "add-static", {"name": "phone", "wireguard": KEY}
+    yield "add-device", {"name": "tablet", "wireguard": b64encode(b"t" * 32).decode(), "exit": False}
     yield "grant", {"node": "two", "tags": ["server"], "exit": True}
     yield "set-ipv4", {"range": "10.20.0.0/16"}
     yield "ipv4", {"on": True}
@@ -59,6 +60,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "admin-remove", {"node": "two"}
     yield "unshare", {"network": "192.0.2.0/24"}
     yield "delete-static", {"name": "phone"}
+    yield "delete-static", {"name": "tablet"}
     yield "delete-service", {"name": "http"}
     admin.configure(keepAliveWg=17)
     yield "reload", {}

@@ -1,0 +1,57 @@
+"""The details of a device that `device add` has made: everything beyond its name, key and expiry.
+
+Its peer publishes them in one annex for each device. So the list of all its devices (`static_clients.py`) stays as
+short as release 3 reads it. A device from `export --static` has no details.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Any
+
+import msgspec
+from msgspec import Struct
+
+LABEL_PREFIX = "device/"
+"""The label of the annex is this, and the name of the device."""
+
+
+class DeviceDetails(Struct, frozen=True, omit_defaults=True):
+    """This is stored and published as JSON. Readers ignore fields that they do not know."""
+
+    wireguard: bytes
+    """The key of the device. Details of an earlier device with the same name do not count."""
+    exit: bool = False
+    """Whether its file sends all traffic to the peer."""
+    spare: bytes = b""
+    """The node key of the peer in its second file, if it has one."""
+
+    def fields(self) -> dict[str, Any]:
+        fields: dict[str, Any] = msgspec.to_builtins(self)
+        return fields
+
+
+def read_details(value: object) -> DeviceDetails:
+    """The inverse of `fields`. Raises `ValueError`."""
+    try:
+        return msgspec.convert(value, DeviceDetails)
+    except msgspec.ValidationError as error:
+        raise ValueError(f"the details of a device are not valid: {error}") from error
+
+
+def label(name: str) -> str:
+    return LABEL_PREFIX + name
+
+
+def body(details: DeviceDetails) -> bytes:
+    """The body of the annex."""
+    return msgspec.json.encode(details)
+
+
+@lru_cache(maxsize=4096)
+def read_body(text: bytes) -> DeviceDetails | None:
+    """The inverse of `body`. None if it cannot be read."""
+    try:
+        return msgspec.json.decode(text, type=DeviceDetails)
+    except (msgspec.DecodeError, ValueError, RecursionError):
+        return None
