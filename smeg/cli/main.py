@@ -73,6 +73,7 @@ COMMANDS = {
         Listed("history", "history", "List who was admitted, changed, evicted or made an admin."),
     ),
     "Devices without smeg-node": (
+        Listed("device", "devices", "Add, list or remove phones and computers with the WireGuard app."),
         Listed("export", "exporting", "Export a wg-quick file for a phone or another device."),
         Listed("delete-static", "exporting", "Remove a device that `export --static` has added."),
     ),

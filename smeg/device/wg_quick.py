@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from msgspec import Struct
+
 from smeg.commands.devices import AddedDevice
 from smeg.commands.routes import InterfacePlan
 
@@ -68,6 +70,38 @@ def static_client(
         f"PersistentKeepalive = {KEEPALIVE}",
     ]
     return "\n".join([*lines, ""])
+
+
+class DeviceFile(Struct, frozen=True):
+    """The parts that both files of a device have in common."""
+
+    name: str
+    addresses: tuple[str, ...]
+    domain: str
+    """`MESH.ZONE`, in which it looks for short names."""
+    networks: tuple[str, ...]
+    mtu: int
+    private_key: str | None
+    """In base64. None if only the device has it."""
+
+    def text(self, peer: str, public_key: str, address: str, endpoint: str) -> str:
+        """The file that leads to this peer, for `wg-quick` and the WireGuard apps. `address` is the peer's in the mesh.
+        Each line makes the QR code larger, and the code should fit into 80 columns."""
+        lines = [
+            f"# {self.name} via {peer}",
+            "[Interface]",
+            f"PrivateKey = {self.private_key}" if self.private_key else "# Add the device's PrivateKey line here.",
+            f"Address = {', '.join(self.addresses)}",
+            f"DNS = {address}, {self.domain}",
+            f"MTU = {self.mtu}",
+            "",
+            "[Peer]",
+            f"PublicKey = {public_key}",
+            f"AllowedIPs = {', '.join(self.networks)}",
+            f"Endpoint = {endpoint}",
+            f"PersistentKeepalive = {KEEPALIVE}",
+        ]
+        return "\n".join([*map(_line, lines), ""])
 
 
 def _endpoint(endpoints: list[str] | None) -> str:

@@ -6,13 +6,14 @@ import os
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from ipaddress import IPv4Network, ip_network
+from typing import Any, NotRequired, cast
 
 from smeg.commands.declaration import Ask
-from smeg.commands.devices import ADD_STATIC
+from smeg.commands.devices import ADD_DEVICE, ADD_STATIC, DeviceWishes
 from smeg.commands.routes import PLAN, InterfacePlan
 from smeg.commands.shares import SHARES
 from smeg.commands.values import Changed
-from smeg.device.wg_quick import static_client
+from smeg.device.wg_quick import DeviceFile, static_client
 from smeg.dns_labels import label_or_text
 from smeg.documents.keys import new_secret, wireguard_text, x25519_public
 from smeg.errors import LocalError
@@ -60,3 +61,37 @@ def _shared_networks(ask: Ask, plan: InterfacePlan, endpoints: Iterable[str]) ->
             excluded.append(IPv4Network(endpoint.rpartition(":")[0]))
     ipv4 = sorted(network for network in networks if isinstance(network, IPv4Network))
     return [str(network) for network in ipv4 if not any(map(network.overlaps, excluded))]
+
+
+class NewDevice(NewClient):
+    ipv4: str
+    configuration: str
+    spare_configuration: NotRequired[str]
+
+
+def add_device(ask: Ask, wishes: DeviceWishes, public_key: str | None) -> NewDevice:
+    """Add a device, and make its files."""
+    key = new_secret(os.urandom)
+    plan = ask(PLAN({"mesh": wishes["mesh"]}))
+    added = ask(ADD_DEVICE({**wishes, "wireguard": public_key or wireguard_text(x25519_public(key))}))
+    (mesh,) = (each for each in ask(SHARES({}))["meshes"] if each["id"] == plan["mesh"]["id"])
+    plan["ipv4"] = mesh["ipv4_network"]
+    networks = ("fd00::/8", plan["ipv4"], *_shared_networks(ask, plan, added["endpoints"]))
+    file = DeviceFile(
+        added["name"],
+        (f"{added['address']}/128", f"{added['ipv4']}/32"),
+        f"{mesh['name']}.{_dns_zone()}",
+        ("0.0.0.0/0", "::/0") if wishes.get("exit") else networks,
+        plan["mtu"],
+        None if public_key else wireguard_text(key.reveal()),
+    )
+    text = file.text("its peer", plan["public_key"], plan["addresses"][0].partition("/")[0], added["endpoints"][0])
+    made = NewDevice(
+        name=added["name"], address=added["address"], ipv4=added["ipv4"], expires=added["expires"], changed=True,
+        configuration=text,
+    )  # fmt: skip
+    if spare := cast("Any", added).get("spare"):
+        made["spare_configuration"] = file.text(
+            spare["name"], spare["wireguard"], spare["address"], spare["endpoints"][0]
+        )
+    return made
