@@ -32,6 +32,8 @@ SENIORITY_SINCE = 7
 """Nodes with a lower version give an IPv4 address that two members have published to the lower key."""
 FORGETTING_SINCE = 7
 """Nodes with a lower version keep the members that an admin has forgotten."""
+DEVICE_NUMBERS_SINCE = 7
+"""Nodes know the IPv4 addresses of devices, and their tags."""
 EPHEMERAL_SINCE = 7
 """Nodes with a lower version neither hide ephemeral members nor drop their documents, and do not know `LONG_DEAD`."""
 MAX_VERSION = 65_535

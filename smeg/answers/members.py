@@ -7,6 +7,7 @@ from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Network
 from typing import Literal
 
+from smeg.answers.device_files import DeviceFiles
 from smeg.answers.exits import offers_exit
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
@@ -19,10 +20,12 @@ from smeg.documents.certificates import Grant, Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.model.device import PeerStats
+from smeg.model.device_numbers import device_addresses, why_without_ipv4
 from smeg.model.ipv4 import plain
 from smeg.model.role_reasons import role_reason
 from smeg.model.shares import Share, member_addresses, shares
-from smeg.model.tags import tags_of_members
+from smeg.model.standing import standings
+from smeg.model.tags import tags_of_device, tags_of_members
 from smeg.model.versions import version_of
 
 
@@ -90,16 +93,20 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
     return [row(member, state) for member, state in view.member_states() if state in states]
 
 
-def static_client_rows(view: MeshView, own: NodeKey, wall: int) -> list[DeviceRow]:
+def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> list[DeviceRow]:
     """The static clients, which run no daemon."""
     clients = view.static_clients(wall)
     if not clients:
         return []
-    paths = PathReport(view, own)
+    paths, network, settings = PathReport(view, own), view.ipv4.network, standings(view.admin_documents)
+    ipv4 = device_addresses(network, clients)
     return [
         {
             "name": client.name,
             "address": str(address),
+            "ipv4": str(ipv4[address]) if address in ipv4 else None,
+            "ipv4_problem": "" if address in ipv4 else why_without_ipv4(network, client),
+            "tags": sorted(tags_of_device(peer, client, settings)),
             "state": (state := _static_client_state(view, own, peer, client.wireguard)),
             "condition": "unreachable" if paths.condition(peer) == "unreachable" else state,
             "via": view.display_name(peer),

@@ -20,6 +20,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.membership.device_names import find_device
+from smeg.model.device_numbers import device_addresses
 from smeg.model.ipv4 import EVERYTHING, mapped, plain
 from smeg.model.load_sharing import DEFAULT, part_of
 from smeg.model.shares import shares
@@ -65,7 +66,11 @@ class Tracer:
         return answer
 
     def _why_ipv4(self, to: IPv4Address) -> Trace:
-        """The steps to a member's IPv4 address, to a machine in a shared network, or through an exit."""
+        """The steps to a member or a device, to a machine in a shared network, or through an exit."""
+        for view in self._views.values():
+            for device, address in device_addresses(view.ipv4.network, view.static_clients(self._wall)).items():
+                if address == to:
+                    return {**self._why_ipv6(device, self._name_at(device)), "destination": str(to)}
         routes = [
             (network.prefixlen, view.id, network, route.via)
             for view in self._views.values()
@@ -145,7 +150,8 @@ class Tracer:
             key = view.table.at_current_or_former(to)
             if key is not None:
                 return f"{view.display_name(key)} in {view.name}"
-        return ""
+        device = self._resolve_static_client(self._views, str(to))
+        return "" if device is None else device[1]
 
     def _steps_within(self, view: MeshView, to: IPv6Address) -> list[Step]:
         """The steps to an address inside one of this node's meshes."""

@@ -33,7 +33,7 @@ def grant(
     """Give a member tags or more rights, such as being an exit.
 
     Run this on an admin. NODE keeps its address and its tunnels. If NODE is offline, the change applies when it is
-    back. Tags apply at once.
+    back. Tags apply at once. NODE can also be a device, which can only have tags.
     """
     if not (prefixes or exit_ or role or tags):
         raise click.UsageError("say what to allow: --prefix, --exit, --role or --tag")
@@ -74,4 +74,6 @@ def _show_rights(result: RightsOfNode, with_tags: bool) -> None:
     can = "can" if result.get("exit") is True else "cannot"
     if with_tags and "tags" in result:
         report("done", f"the tags of {result.get('name')}: {', '.join(result['tags']) or 'none'}")
+    if result.get("device"):
+        return
     report("done", f"{result.get('name')} is a {result.get('role')}, may advertise {prefixes}, and {can} be an exit")

@@ -113,6 +113,8 @@ class ChangingRights(Granting):
 class RightsOfNode(NodeName, MemberRights, Changed):
     tags: list[str]
     """All its tags."""
+    device: bool
+    """True for a device without a daemon. Then `node` is the id of its peer."""
     already: bool
 
 

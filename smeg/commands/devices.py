@@ -1,9 +1,11 @@
 """The commands that add and remove static clients, which are devices without a daemon."""
 
-from typing import Annotated, NotRequired
+from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, InMesh, Value
+from smeg.commands.invitations import Tags
+from smeg.commands.members import DeviceRow
+from smeg.commands.values import Changed, InMesh, MeshName, Value
 
 MAX_STATIC_LIFETIME = 10 * 365 * 24 * 3600
 """Seconds for which a static client can be valid."""
@@ -44,6 +46,8 @@ class DeviceWishes(OneDevice):
     """How long it may connect. Default: until it is removed."""
     exit: NotRequired[bool]
     """Whether all of its traffic goes to the internet by way of its peer."""
+    tags: NotRequired[Tags]
+    """Tags by which rules can name it. Only an admin can give them."""
     spare: NotRequired[str | None]
     """The name or id of another peer, for a second file."""
 
@@ -52,10 +56,14 @@ class AddingWithDetails(DeviceWishes):
     wireguard: str
     """Its public key."""
 
+    domain: NotRequired[str]
+    """Like `networks`, as in its file."""
+    networks: NotRequired[list[str]]
+
 
 ADD_DEVICE = Command(
     "add-device", AddingWithDetails, AddedDevice, "Let a device connect to this node, with names and an IPv4 address.",
-    by="mesh", effect="makes",
+    by="mesh", effect="makes", needs=("documents",),
 )  # fmt: skip
 
 
@@ -66,4 +74,35 @@ class DeletedDevice(Changed):
 DELETE_STATIC = Command(
     "delete-static", OneDevice, DeletedDevice, "Remove a device that this node has added.",
     by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/devices/{name}", "delete_device"),
+)  # fmt: skip
+
+
+class FileTemplate(TypedDict):
+    mesh: MeshName
+    name: str
+    """Like `address` and `wireguard`, that of this node."""
+    address: str
+    wireguard: str
+    mtu: int
+    domain: str
+    """`MESH.ZONE`."""
+    ipv4_network: str
+    networks: list[str]
+    """The networks that members lead to, beside those of the meshes."""
+
+
+DEVICE_TEMPLATE = Command(
+    "device-template", InMesh, FileTemplate, "The parts of a new file that are the same for all devices of this node.",
+    by="control", who="viewers", needs=("members", "interface"),
+)  # fmt: skip
+
+
+class DeviceList(TypedDict):
+    mesh: MeshName
+    devices: list[DeviceRow]
+
+
+LIST_DEVICES = Command(
+    "list-devices", InMesh, DeviceList, "The devices without a daemon of all peers, and which of them need a new file.",
+    by="control", who="viewers", needs=("members",), http=Http("GET /meshes/{mesh}/devices"),
 )  # fmt: skip

@@ -127,6 +127,11 @@ class MemberRow(NodeName, Card, Traffic, PathFields, Offers, OtherAddresses):
 class DeviceRow(Traffic):
     name: str
     address: str
+    ipv4: str | None
+    """Its own IPv4 address. A device from `export --static` has none: its peer translates."""
+    ipv4_problem: str
+    """The reason why the IPv4 address in its file does not count, so that it needs a new file. Otherwise empty."""
+    tags: list[str]
     state: Literal[MemberState, "never-connected"]
     """If its peer is not alive, the peer's state. `unknown`: only the peer knows whether it connected."""
     condition: Literal[Condition, "never-connected"]
@@ -138,6 +143,11 @@ class DeviceRow(Traffic):
     wireguard: str
     expires: int
     """In seconds since 1970."""
+
+    uses_exit: bool
+    """Whether its file sends all traffic to its peer."""
+    outdated: list[str]
+    """The reasons why it needs a new file."""
 
 
 class ChoosingMembers(InMesh):

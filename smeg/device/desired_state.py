@@ -67,6 +67,8 @@ class View(Struct, frozen=True, dict=True):
     the Host actor makes the routes."""
     ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
     """The same for the IPv4 address of each other member."""
+    device_ipv4: Mapping[IPv6Network, IPv6Network] = field(default_factory=dict)
+    """The IPv4 addresses of devices, by their IPv6 addresses. Both take the same tunnel."""
     detours: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
     """The paths that this node has agreed on (`PathsChanged.hops`): member → the neighbour that gets its packets. For a
     direct path that is the member itself."""
@@ -182,15 +184,23 @@ def _address_holders(view: View) -> Iterable[Member]:
 
 def _static_client_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
     """The tunnels with static clients. `taken` are the WireGuard keys of members."""
-    assigned: set[IPv6Network] = set()
-    for key in (client.wireguard for client in view.static_clients):
+    assigned = set(view.device_ipv4.values()) if view.static_clients else set()
+    for client in view.static_clients:
+        key = client.wireguard
         prefix = host_prefix(overlay_address(view.mesh, key))
         if key in taken or not _is_free(prefix, view):
+            continue
+        if client.details is not None:
+            yield key, WgPeer(key, (*_ipv4_of_device(view, prefix), prefix), None, 0)
             continue
         address = ipv4.mapped(IPv4Network(ipv4.static_client_address(view.mesh, key)))
         prefixes = (address, prefix) if (view.ipv4 or view.ipv4_addresses) and address not in assigned else (prefix,)
         assigned.add(address)
         yield key, WgPeer(key, prefixes, None, 0)
+
+
+def _ipv4_of_device(view: View, device: IPv6Network) -> tuple[IPv6Network, ...]:
+    return (view.device_ipv4[device],) if device in view.device_ipv4 else ()
 
 
 def _is_free(prefix: IPv6Network, view: View) -> bool:
@@ -216,8 +226,9 @@ def routes_of(
     behind: dict[NodeKey, list[IPv6Network]] = {}
     if hops.default is not None and hops.default in neighbours:
         behind[hops.default] = [overlay]
+    of_devices = set(view.device_ipv4.values())
     for route in view.ipv4:
-        if route.via in neighbours and _takes_ipv4(view, hops, route.via):
+        if route.via in neighbours and _takes_ipv4(view, hops, route.via) and route.prefix not in of_devices:
             behind.setdefault(route.via, []).append(route.prefix)
     if not view.routes and not view.own_routes:
         return tables, behind
@@ -234,6 +245,7 @@ def routes_of(
                 if prefix.prefixlen == IPV6LENGTH and prefix not in assigned and _is_free(prefix, view):
                     assigned.add(prefix)
                     behind.setdefault(hop, []).append(prefix)
+                    behind[hop] += _ipv4_of_device(view, prefix) if _takes_ipv4(view, hops, via) else ()
                 continue
             if prefix not in assigned:
                 assigned.add(prefix)

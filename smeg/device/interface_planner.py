@@ -102,6 +102,7 @@ class InterfacePlanner:
                 self.is_outdated |= self.endpoints.set_code_endpoints(message.endpoints, view.members)
             case m.RoutesChanged():
                 view = replace(view, routes=message.routes, own_routes=message.own_routes)
+                view = replace(view, device_ipv4=message.device_ipv4)
                 self._set_view(replace(view, ipv4=message.ipv4, ipv4_addresses=message.ipv4_addresses))
             case m.DeviceConfigured():
                 self._set_view(replace(view, mtu=message.mtu, keepalive=message.keepalive, behind=message.behind))

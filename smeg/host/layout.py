@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from smeg.errors import Problem
 from smeg.model.host_plan import Address, HostFacts, HostLink, HostSettings, MeshOnHost
-from smeg.model.ipv4 import is_private
+from smeg.model.ipv4 import is_private, last_quarter
 from smeg.model.kernel_routing import Network
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.shares import Share, range_of
@@ -204,7 +204,7 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
             mesh = replace(mesh, has_ipv4_exit=False, shared=ipv6, shares=(), phones=None)
         else:
             if mesh.phones is not None and _contains_any(mesh.phones, taken):
-                mesh = replace(mesh, phones=None)
+                mesh = replace(mesh, phones=last_quarter(mesh.address.network) if mesh.numbered else None)
             taken += [mesh.address.network] if mesh.address is not None else []
         result.append(mesh)
     return result, clashes

@@ -18,6 +18,7 @@ from smeg.model import ipv4
 from smeg.model.host_plan import HostSettings, MeshOnHost
 from smeg.model.load_sharing import DEFAULT, OVERLAY_BITS, is_part_of_default
 from smeg.model.members import Members
+from smeg.model.static_clients import StaticClient
 from smeg.replacing import replace
 from smeg.routing.problems import exit_gone
 
@@ -30,6 +31,8 @@ class _Mesh(Struct):
     exits: tuple[NodeKey, ...] = ()
     """The exits that this node uses there."""
     awaited: frozenset[type[Message]] = _ALL_INPUTS
+    clients: tuple[StaticClient, ...] = ()
+    routes: m.RoutesChanged | None = None
 
 
 class HostMeshes:
@@ -83,11 +86,12 @@ class HostMeshes:
                 mesh.on_host = replace(mesh.on_host, interface=message.interface)
                 self.interfaces |= {message.interface, message.former_interface} - {""}
             case m.RoutesChanged():
-                mesh.on_host = _with_routes(mesh.on_host, message)
+                mesh.routes = message
+                mesh.on_host = _with_phones(_with_routes(mesh.on_host, message), mesh.clients, message)
                 mesh.exits = tuple(route.via for route in message.routes if route.prefix == DEFAULT)
             case m.StaticClientsServed():
-                phones = ipv4.static_client_network(message.mesh) if message.clients else None
-                mesh.on_host = replace(mesh.on_host, phones=phones)
+                mesh.clients = message.clients
+                mesh.on_host = _with_phones(mesh.on_host, mesh.clients, mesh.routes)
             case m.ForwardingNeeded():
                 forwards, bridges = message.between_members, message.bridges
                 mesh.on_host = replace(mesh.on_host, forwards_between_members=forwards, is_bridged=bridges)
@@ -137,6 +141,20 @@ def _with_routes(mesh: MeshOnHost, chosen: m.RoutesChanged) -> MeshOnHost:
         shares=chosen.shares,
         forbidden=tuple(map(ipv4.plain, sorted(chosen.forbidden))),
     )
+
+
+def _with_phones(mesh: MeshOnHost, clients: Collection[StaticClient], chosen: m.RoutesChanged | None) -> MeshOnHost:
+    if not clients:
+        return replace(mesh, phones=None, numbered=(), older=())
+    has_old_file = any(client.details is None for client in clients)
+    if has_old_file or mesh.address is None:
+        mesh = replace(mesh, phones=ipv4.static_client_network(mesh.id))
+    else:
+        mesh = replace(mesh, phones=ipv4.last_quarter(mesh.address.network))
+    if chosen is None:
+        return mesh
+    numbered = map(ipv4.plain, sorted(chosen.device_ipv4.values()))
+    return replace(mesh, numbered=tuple(numbered), older=chosen.older_ipv4)
 
 
 def _mesh_of(part: IPv6Network) -> IPv6Network:

@@ -32,7 +32,7 @@ from collections.abc import Iterator
 
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
-from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, TableForBothFamilies, only
+from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, TableForBothFamilies, collapsed, only
 from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.exits import ANY_DNS_SERVER, DNS_PORT, GOSSIP_DSCP
 from smeg.model.host_plan import MeshOnHost
@@ -294,11 +294,7 @@ def _translate_sources(layout: Layout) -> Chains:
     )
     rules = [
         *as_range,
-        *(
-            f'ip saddr {mesh.phones} iifname "{mesh.interface}" oifname "{mesh.interface}" masquerade'
-            for mesh in layout.meshes
-            if mesh.phones is not None
-        ),
+        *(rule for mesh in layout.meshes if mesh.phones is not None for rule in _translate_phones(mesh)),
         f"iifname @inside saddr != @invited {_TO_MESH} masquerade",
         f"daddr @translated {_FROM_MESH} oifname != {MESHES} masquerade",
         # This host asks its own range.
@@ -306,6 +302,17 @@ def _translate_sources(layout: Layout) -> Chains:
         f"daddr != @near {_FROM_MESH} oifname != {MESHES} masquerade" if layout.is_exit else "",
     ]
     yield "sources", "nat hook postrouting priority srcnat - 5", rules
+
+
+def _translate_phones(mesh: MeshOnHost) -> Iterator[str]:
+    """A device keeps its own address, except towards release 3. Files from `export --static` are always translated."""
+    passing = f'iifname "{mesh.interface}" oifname "{mesh.interface}"'
+    numbered, older = (", ".join(map(str, collapsed(each, 4))) for each in (mesh.numbered, mesh.older))
+    if numbered and older:
+        yield f"ip saddr {{ {numbered} }} ip daddr {{ {older} }} {passing} masquerade"
+    if numbered:
+        yield f"ip saddr {{ {numbered} }} {passing} accept"
+    yield f"ip saddr {mesh.phones} {passing} masquerade"
 
 
 def _keep_in(layout: Layout) -> Chains:

@@ -2,6 +2,7 @@
 
 The role and the rights are in the member's certificate. So `renewing` offers the member a new certificate in an annex,
 and the member adopts it (`own_certificate`). Tags, by which rules name members, are a setting of the mesh.
+A device can have only tags (`device_identity`).
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
+from smeg.local.device_identity import grant_to_device
 from smeg.local.renewing import Renewing
 from smeg.local.saving import Change
 from smeg.model import tags
@@ -31,6 +33,8 @@ class Granting:
     def grant(self, arguments: ChangingRights) -> Change[RightsOfNode]:
         context = self._context
         admin, _ = context.authority.admin()
+        if (of_device := grant_to_device(context, arguments)) is not None:
+            return of_device
         member = context.directory.find_any(arguments["node"])
         if member.record.protocol < 2:
             hint = "upgrade smeg-node there, or let it join again with a new token"
@@ -43,6 +47,7 @@ class Granting:
             "node": node_id(member.key),
             **grant_as_json(after),
             "tags": all_tags,
+            "device": False,
             "already": after == before and not documents,
             "changed": after != before or bool(documents),
         }

@@ -27,12 +27,14 @@ from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
+from smeg.local.device_identity import change_tags, with_address
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 from smeg.membership.device_names import find_device
 from smeg.model.device_details import DeviceDetails
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.device_evictions import MAX_EVICTED, evicted, evictions, read_evictions
+from smeg.model.device_numbers import address_in_file
 from smeg.model.ipv4 import static_client_address
 from smeg.model.static_clients import (
     LABEL,
@@ -83,7 +85,9 @@ class StaticClientHost(Behaviour):
         lifetime = arguments.get("expires")
         *others, added = self._with_client(arguments, self._context.wall() + lifetime if lifetime else NEVER)
         details = DeviceDetails(added.wireguard, exit=arguments.get("exit", False))
-        return self._added((*others, replace(added, details=details)))
+        added = replace(added, details=with_address(self._context, details))
+        documents, _ = change_tags(self._context, self._context.directory.own, added, arguments.get("tags", ()))
+        return self._added((*others, added), documents)
 
     def _with_client(self, arguments: AddingDevice | AddingWithDetails, expires: int) -> tuple[StaticClient, ...]:
         """The static clients of this node with one more, which comes last. Raises `LocalError`."""
@@ -96,18 +100,18 @@ class StaticClientHost(Behaviour):
             raise LocalError("too-many-static", message, hint)
         return clients
 
-    def _added(self, clients: tuple[StaticClient, ...]) -> Change[AddedDevice]:
+    def _added(self, clients: tuple[StaticClient, ...], documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
         mesh, publishing, added = self._context.mesh, self._context.publishing, clients[-1]
         answer: AddedDevice = {
             "name": added.name,
             "address": str(overlay_address(mesh, added.wireguard)),
-            "ipv4": str(static_client_address(mesh, added.wireguard)),
+            "ipv4": str(address_in_file(added) or static_client_address(mesh, added.wireguard)),
             "prefix": str(overlay_prefix(mesh)),
             "expires": added.expires,
             "endpoints": [str(endpoint) for endpoint in publishing.record.wireguard],
             "changed": True,
         }
-        return self._change_to(clients, answer)
+        return replace(self._change_to(clients, answer), documents=documents)
 
     @carries_out(DELETE_STATIC)
     def delete(self, arguments: OneDevice) -> Change[DeletedDevice]:

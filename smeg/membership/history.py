@@ -143,6 +143,7 @@ def _tag_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
             by, found = ledger.chain.issuer(setting.by), signed_tags(setting.value)
             if by is not None and (setting.lineage is None or setting.lineage.original is None):
                 detail = f"tags: {', '.join(sorted(found))}" if found else "no tags"
+                detail = f"for one of its devices, {detail}" if tags.is_of_device(name) else detail
                 yield HistoryEntry(setting.at, HistoryEvent.TAGS_CHANGED, owner, by.key, detail, setting.version)
 
 

@@ -34,6 +34,10 @@ class RoutesChanged(Struct, frozen=True):
     """The offers of this node that its certificate or `exportRoutes` do not allow here. IPv4 networks are mapped."""
     ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
     """The IPv4 address of each other member, as a mapped prefix. Empty if this node has none."""
+    device_ipv4: Mapping[IPv6Network, IPv6Network] = field(default_factory=dict)
+    """The IPv4 address of each device that has one of its own, as a mapped prefix, by the device's IPv6 address."""
+    older_ipv4: tuple[IPv4Network, ...] = ()
+    """The destinations that do not know these addresses. Empty if there are no such devices."""
 
     def all_ipv4(self) -> list[Route]:
         """The routes to IPv4 networks, and those to the addresses of members."""

@@ -12,6 +12,8 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
+from smeg.model.device_files import FileFacts
+
 LABEL_PREFIX = "device/"
 """The label of the annex is this, and the name of the device."""
 
@@ -21,10 +23,15 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
 
     wireguard: bytes
     """The key of the device. Details of an earlier device with the same name do not count."""
+    ipv4: str = ""
+    """The IPv4 address in its file (`device_numbers.py`)."""
+    added: int = 0
+    """When its peer chose that address, in seconds since 1970."""
     exit: bool = False
     """Whether its file sends all traffic to the peer."""
     spare: bytes = b""
     """The node key of the peer in its second file, if it has one."""
+    file: FileFacts | None = None
 
     def fields(self) -> dict[str, Any]:
         fields: dict[str, Any] = msgspec.to_builtins(self)

@@ -51,6 +51,10 @@ class MeshOnHost(Struct, frozen=True):
     """The offers of this host that it may not make here. `::/0` stands for the exit."""
     phones: IPv4Network | None = None
     """The network of the static clients that connect to this host."""
+    numbered: tuple[Network, ...] = ()
+    """The addresses of all devices that have one of their own. Empty if no static client connects to this host."""
+    older: tuple[IPv4Network, ...] = ()
+    """The destinations that do not know those addresses."""
     forwards_between_members: bool = False
     is_bridged: bool = False
     answers_dns: bool = False

@@ -93,10 +93,14 @@ def is_private(network: IPv4Network) -> bool:
 
 
 def static_client_network(mesh: str) -> IPv4Network:
-    """The addresses of static clients: the last quarter of the network that follows from the id of the mesh.
-    A static client keeps its address if an admin gives the mesh another network. Its peer translates it, so no other
-    node sees it."""
-    return list(_default(mesh).subnets(2))[-1]
+    """The addresses in files from `export --static`: the last quarter of the network that follows from the id of the
+    mesh. They stay if an admin gives the mesh another network. Their peer translates them, so no other node sees them.
+    `device_numbers.py` has the addresses of other devices."""
+    return last_quarter(_default(mesh))
+
+
+def last_quarter(network: IPv4Network) -> IPv4Network:
+    return list(network.subnets(2))[-1]
 
 
 def static_client_address(mesh: str, wireguard: bytes) -> IPv4Address:

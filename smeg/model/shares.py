@@ -26,6 +26,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model import ipv4, seniority
 from smeg.model.annex_table import labelled
+from smeg.model.device_numbers import has_numbered_devices
 from smeg.model.members import Members
 from smeg.replacing import replace
 
@@ -144,8 +145,10 @@ def may_share(grant: Grant, share: Share) -> bool:
 
 
 def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> bool:
-    """Whether all members need IPv4 addresses, because a member that may share networks has published the annex. With
-    an empty list it only asks for IPv4."""
+    """Whether all members need IPv4 addresses, because a device has one, or because a member that may share networks
+    has published the annex. With an empty list it only asks for IPv4."""
+    if has_numbered_devices(members, annexes):
+        return True
     asking = (members.get(node) for node, annex in labelled(annexes, LABEL).items() if annex.body)
     return any(may_ask_for_ipv4(member.certified.grant) for member in asking if member is not None)
 

@@ -134,6 +134,12 @@ def static_clients(
     return found
 
 
+def listed_by_anybody(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> list[StaticClient]:
+    """The static clients that any node has published, whether or not they count now."""
+    lists = labelled(annexes, LABEL).items()
+    return [_with_details(client, annexes[node]) for node, annex in lists for client in read_body(annex.body)]
+
+
 def _with_details(client: StaticClient, annexes: Mapping[str, Annex]) -> StaticClient:
     annex = annexes.get(device_details.label(client.name))
     details = None if annex is None else device_details.read_body(annex.body)

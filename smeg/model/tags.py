@@ -4,6 +4,9 @@ Only admins give tags. They sign them as settings of the mesh, for a member or f
 invitation. So a change counts at once, whether the member is up or not. A member that was evicted and is invited again
 has only the tags of its new invitation.
 
+The tags of a device are signed for its key, the peer that has added it, and the time of that. So they count neither for
+another peer that lists the same key, nor after the device is removed and added again.
+
 If admins change a member's tags without knowing of each other, `tag_merging` decides about each tag.
 """
 
@@ -19,9 +22,11 @@ from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.errors import LocalError
 from smeg.model.standing import Standing, standings
+from smeg.model.static_clients import StaticClient
 from smeg.model.tag_merging import Merged, merge, read_tags, write_tags
 
 _PREFIX = "tags:"
+_OF_DEVICE = _PREFIX + "device:"
 MAX_TAGS = 32
 """Tags of one member."""
 NONE: frozenset[str] = frozenset()
@@ -37,8 +42,33 @@ def of_invitation(invite: bytes) -> str:
     return _PREFIX + "invitation:" + base32(invite)
 
 
+def of_device(peer: NodeKey, client: StaticClient) -> str:
+    """The name of the setting with the tags of a device that this peer has added."""
+    return f"{_OF_DEVICE}{base32(client.wireguard)}:{node_id(peer)}"
+
+
+def is_of_device(setting: str) -> bool:
+    return setting.startswith(_OF_DEVICE)
+
+
+def entrance_of(client: StaticClient) -> bytes:
+    """For a device, this takes the place of a member's invitation."""
+    return str(client.expires if client.details is None else client.details.added).encode()
+
+
+def merged_device_tags(client: StaticClient, standing: Standing | None) -> Merged:
+    found = merge(standing.rivals, entrance_of(client)) if standing is not None else None
+    return found or Merged({}, {})
+
+
+def tags_of_device(peer: NodeKey, client: StaticClient, settings: Mapping[str, Standing]) -> frozenset[str]:
+    """`peer` has added the device."""
+    return merged_device_tags(client, settings.get(of_device(peer, client))).tags
+
+
 def owner_of(setting: str) -> bytes:
-    """The key of the member whose tags a setting has, or the beginning of the invitation's hash. Empty for others."""
+    """The key of the member whose tags a setting has, that of a device's peer, or the beginning of the invitation's
+    hash. Empty for other settings."""
     if not setting.startswith(_PREFIX):
         return b""
     kind, _, text = setting.removeprefix(_PREFIX).rpartition(":")
@@ -46,7 +76,7 @@ def owner_of(setting: str) -> bytes:
         found = b32decode(text + "=" * (-len(text) % 8), casefold=True)
     except ValueError:
         return b""
-    return found[:PREFIX_BYTES] if kind else found
+    return found[:PREFIX_BYTES] if kind and not is_of_device(setting) else found
 
 
 def value(tags: Iterable[str]) -> bytes:

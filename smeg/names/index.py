@@ -206,6 +206,10 @@ class Ipv4Names:
     def of_members(self, keys: Collection[NodeKey]) -> tuple[IPv4Address, ...]:
         return tuple(self._network[self._numbers[key]] for key in keys if key in self._numbers)
 
+    def member_at(self, address: IPv4Address) -> NodeKey | None:
+        publishers = self._all_numbers.publishers.get(int(address) - int(self._network.network_address), ())
+        return next((key for key in publishers if key in self._numbers), None)
+
     def of_machine(self, label: str, site: str) -> IPv4Address | None:
         """The label `192-168-1-20` is the machine 192.168.1.20 at a site. The result is in the range of that site, so
         it also works where 192.168.1.20 is another machine."""

@@ -7,10 +7,10 @@ The configuration may name another zone instead of `smeg`.
 | `LABEL.MESH.smeg` | AAAA; TXT with the description |
 | `LABEL.MESH.smeg`, while the mesh has IPv4 | A |
 | `192-168-1-20.SITE.MESH.smeg` | A of a machine in a shared network |
-| `CLIENT.MESH.smeg`, `CLIENT.LABEL.MESH.smeg` | AAAA of a static client; LABEL is its peer |
+| `CLIENT.MESH.smeg`, `CLIENT.LABEL.MESH.smeg` | AAAA and A of a static client; LABEL is its peer |
 | `_SERVICE._PROTOCOL.LABEL.MESH.smeg` | SRV; TXT with the texts of the service |
 | `_SERVICE._PROTOCOL.MESH.smeg` | SRV of all members that offer the service |
-| an address of the overlay in `ip6.arpa` | PTR |
+| the address of a member or static client in `ip6.arpa` or `in-addr.arpa` | PTR |
 | `ns.smeg`, `_ns.MESH.smeg` | this server's addresses |
 | `LABEL._short.smeg` | CNAME to `LABEL.MESH.smeg`, if the short name LABEL means nothing else on this host |
 
@@ -32,12 +32,10 @@ from msgspec import Struct, field
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
-from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import Service
 from smeg.model.ipv4 import network_of
-from smeg.model.static_clients import static_clients
-from smeg.names.index import Ipv4Names, MeshNames
+from smeg.names.named_mesh import NamedMesh
 from smeg.replacing import replace
 
 Name = tuple[str, ...]
@@ -47,6 +45,7 @@ APEX: Name = ("smeg",)
 SHORT = "_short"
 """The search domain that completes short names is `_short.smeg`."""
 _REVERSE: Name = ("ip6", "arpa")
+_REVERSE_IPV4: Name = ("in-addr", "arpa")
 _ADDRESS_LABELS = 32
 """Labels of an address in `ip6.arpa`: one for each hexadecimal digit."""
 _PREFIX_LABELS = 16
@@ -91,35 +90,6 @@ class LookupResult(Struct, frozen=True):
     """The name whose records to use instead."""
 
 
-class _Mesh:
-    """The names of one mesh, and what they are made from."""
-
-    def __init__(self, mesh_id: str) -> None:
-        self.id = mesh_id
-        self.name = ""
-        self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
-        self.index = MeshNames()
-        self.ipv4 = Ipv4Names(mesh_id)
-
-    @property
-    def networks(self) -> tuple[IPv6Network, IPv4Network]:
-        return overlay_prefix(self.id), self.ipv4.mesh.network
-
-    def addresses(self, keys: tuple[NodeKey, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The addresses of these members, IPv6 first."""
-        return (*(self.index.members[key].address for key in keys), *self.ipv4.of_members(keys))
-
-    def read_annexes(self, wall: int) -> bool:
-        """Update the IPv4 addresses and the static clients. Returns whether they have changed."""
-        ipv4_changed = self.ipv4.update(self.index.members, self.annexes)
-        static_clients_changed = self.read_static_clients(wall)
-        return ipv4_changed or static_clients_changed
-
-    def read_static_clients(self, wall: int) -> bool:
-        """Update the static clients. Returns whether they have changed."""
-        return self.index.static_clients.take(static_clients(self.id, self.index.members, self.annexes, wall))
-
-
 class Zone:
     """`addresses` are those of the server itself. `wall` returns seconds since 1970. A mesh is left out
     until it has started."""
@@ -130,8 +100,8 @@ class Zone:
         self.apex = apex
         self._server_records = _address_records(tuple(addresses))
         self._wall = wall
-        self._meshes: dict[str, _Mesh] = {}
-        self._started: dict[str, _Mesh] = {}
+        self._meshes: dict[str, NamedMesh] = {}
+        self._started: dict[str, NamedMesh] = {}
         """The meshes that have started, by id, in the order of their start."""
         self._short_names: Mapping[str, str] = {}
         self.version = 0
@@ -172,9 +142,9 @@ class Zone:
         if changed:
             self.version += 1
 
-    def _mesh(self, mesh_id: str) -> _Mesh:
+    def _mesh(self, mesh_id: str) -> NamedMesh:
         if mesh_id not in self._meshes:
-            self._meshes[mesh_id] = _Mesh(mesh_id)
+            self._meshes[mesh_id] = NamedMesh(mesh_id)
         return self._meshes[mesh_id]
 
     def remove_expired(self) -> None:
@@ -197,7 +167,7 @@ class Zone:
             return self._find_by_name(name[: -len(self.apex)])
         if name[-2:] == _REVERSE:
             return self._reverse(name[:-2])
-        return None
+        return self._reverse_ipv4(name) if name[4:] == _REVERSE_IPV4 else None
 
     def names(self) -> list[Name]:
         """All names with records, except those of the server itself."""
@@ -248,7 +218,7 @@ class Zone:
                 yield label, mesh_label, mesh.addresses(index.called(label))
             for label in sorted(index.static_clients.labels()):
                 if found := index.static_clients_called(label):
-                    yield label, mesh_label, found
+                    yield label, mesh_label, mesh.with_ipv4(found)
 
     # Forward look-ups.
 
@@ -273,7 +243,7 @@ class Zone:
             return LookupResult(self.apex, cname=(label, self._mesh_label(mesh), *self.apex))
         return LookupResult(self.apex, exists=False)
 
-    def _in_mesh(self, mesh: _Mesh, name: Name) -> LookupResult:
+    def _in_mesh(self, mesh: NamedMesh, name: Name) -> LookupResult:
         index = mesh.index
         match name:
             case ():
@@ -285,7 +255,7 @@ class Zone:
             case (label,):
                 if keys := index.called(label):
                     return self._member_records(mesh, keys)
-                return self._static_client_records(index.static_clients_called(label))
+                return self._static_client_records(mesh.with_ipv4(index.static_clients_called(label)))
             case (service, protocol) if protocol in ("_tcp", "_udp"):
                 return self._service_records(
                     mesh, index.offering((service[1:], protocol[1:])), service, protocol, ("SRV",)
@@ -296,15 +266,17 @@ class Zone:
             case (machine, label):
                 if address := mesh.ipv4.of_machine(machine, site=label):
                     return LookupResult(self.apex, records={"A": (address,)})
-                return self._static_client_records(index.static_clients_of(machine, index.called(label)))
+                return self._static_client_records(
+                    mesh.with_ipv4(index.static_clients_of(machine, index.called(label)))
+                )
             case (service, protocol, label):
                 return self._service_records(mesh, index.called(label), service, protocol, ("SRV", "TXT"))
         return LookupResult(self.apex, exists=False)
 
-    def _static_client_records(self, addresses: tuple[IPv6Address, ...]) -> LookupResult:
+    def _static_client_records(self, addresses: tuple[IPv4Address | IPv6Address, ...]) -> LookupResult:
         return LookupResult(self.apex, exists=bool(addresses), records=_address_records(addresses))
 
-    def _member_records(self, mesh: _Mesh, keys: tuple[NodeKey, ...]) -> LookupResult:
+    def _member_records(self, mesh: NamedMesh, keys: tuple[NodeKey, ...]) -> LookupResult:
         records = _address_records(mesh.addresses(keys))
         descriptions = [text.encode() for key in keys if (text := mesh.index.members[key].record.profile.description)]
         if descriptions:
@@ -312,7 +284,7 @@ class Zone:
         return LookupResult(self.apex, records=records)
 
     def _service_records(
-        self, mesh: _Mesh, keys: tuple[NodeKey, ...], service: str, protocol: str, kinds: tuple[str, ...]
+        self, mesh: NamedMesh, keys: tuple[NodeKey, ...], service: str, protocol: str, kinds: tuple[str, ...]
     ) -> LookupResult:
         index = mesh.index
         services: list[tuple[NodeKey, Service]] = [
@@ -333,7 +305,7 @@ class Zone:
         additional = {target: index.members[key].address for key, target in targets.items()}
         return LookupResult(self.apex, records={kind: records[kind] for kind in kinds}, additional=additional)
 
-    def _mesh_called(self, label: str) -> _Mesh | None:
+    def _mesh_called(self, label: str) -> NamedMesh | None:
         """The mesh with this id or name. A name that two meshes have leads to neither. So a mesh that is joined later
         cannot silently take over the names of another one."""
         if label in self._started:
@@ -341,7 +313,7 @@ class Zone:
         called = [mesh for mesh in self._started.values() if mesh.name == label]
         return called[0] if len(called) == 1 else None
 
-    def _mesh_label(self, mesh: _Mesh) -> str:
+    def _mesh_label(self, mesh: NamedMesh) -> str:
         """A label that leads only to this mesh."""
         return mesh.name if self._mesh_called(mesh.name) is mesh else mesh.id
 
@@ -364,11 +336,19 @@ class Zone:
             beginning = int(digits, 16)
             addresses = (*(member.address for member in index.members.table.values()), *index.static_clients)
             return LookupResult(apex, exists=any(int(each) >> missing_bits == beginning for each in addresses))
-        address = IPv6Address(int(digits, 16))
-        key = index.members.at(address)
-        labels = (index.canonical(key),) if key is not None else index.static_client_labels(address)
-        if not labels:
-            return LookupResult(apex, exists=False)
+        return self._pointer(mesh, IPv6Address(int(digits, 16)), apex) or LookupResult(apex, exists=False)
+
+    def _reverse_ipv4(self, name: Name) -> LookupResult | None:
+        """Other networks may have the same private addresses. So each address in use is a zone of its own."""
+        try:
+            address = IPv4Address(".".join(reversed(name[:4])))
+        except ValueError:
+            return None
+        return next(filter(None, (self._pointer(mesh, address, name) for mesh in self._started.values())), None)
+
+    def _pointer(self, mesh: NamedMesh, address: IPv4Address | IPv6Address, apex: Name) -> LookupResult | None:
+        if not (labels := mesh.labels_at(address)):
+            return None
         return LookupResult(apex, records={"PTR": (Target((*labels, self._mesh_label(mesh), *self.apex)),)})
 
 

@@ -1,7 +1,7 @@
 """IPv4 in one mesh: this node's address, the addresses of the others, and the networks that members share.
 
 Unless an admin has given all members IPv4 addresses, a member has one only while it uses an exit for IPv4 or is one, or
-while any member shares a network or asks for IPv4.
+while any member shares a network or asks for IPv4, or while a device has an IPv4 address.
 
 A newcomer takes a number or a range only when it knows those of the others. If two members have the same all the same,
 `claims` decides which one gives way.

@@ -13,14 +13,16 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.documents.verifier import Verifier
 from smeg.model.advertised_routes import Advertisement, may_advertise
+from smeg.model.device_numbers import device_addresses
 from smeg.model.exit_chains import ExitChain
-from smeg.model.ipv4 import network_of, plain
+from smeg.model.ipv4 import mapped_host, network_of, plain
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
 from smeg.model.static_clients import static_clients
 from smeg.model.withheld_offers import Withheld
 from smeg.routing.mesh_ipv4 import MeshIpv4
+from smeg.routing.older_destinations import OlderDestinations
 from smeg.routing.own_offers import OwnOffers, Reached
 from smeg.routing.path_vector import PathVector
 from smeg.routing.received_advertisements import ReceivedAdvertisements
@@ -65,6 +67,8 @@ class RoutedMesh:
         """Prefixes behind this node that its certificate does not allow."""
         self._static_client_routes: Routes = {}
         """Routes to static clients, through the peers that vouch for them."""
+        self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
+        self._older = OlderDestinations()
         self.ipv4 = MeshIpv4(mesh, own)
         self.ipv4_network = network_of(mesh)
         self._routes: Routes = {}
@@ -96,8 +100,10 @@ class RoutedMesh:
             for address, (via, _) in found.items()
             if via != self._own
         }
-        if routes != self._static_client_routes:
-            self._static_client_routes = routes
+        addresses = device_addresses(self.ipv4_network.network, found)
+        device_ipv4 = {host_prefix(device): mapped_host(int(address)) for device, address in addresses.items()}
+        if (routes, device_ipv4) != (self._static_client_routes, self._device_ipv4):
+            self._static_client_routes, self._device_ipv4 = routes, device_ipv4
             self._routes_changed = True
 
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
@@ -108,6 +114,8 @@ class RoutedMesh:
         own_changed, routes_changed = self.ipv4.update(
             self.ipv4_network, members, annexes, pruned, wanted, needed, wall, now
         )
+        if self._device_ipv4:
+            routes_changed |= self._older.update(members, self.ipv4.addresses(), self.ipv4.routes(()))
         if own_changed:
             self.must_publish = True
         if own_changed or routes_changed:
@@ -124,7 +132,7 @@ class RoutedMesh:
     @property
     def may_expire(self) -> bool:
         """Whether routes depend on certificates that may expire."""
-        return self.received.may_expire or bool(self._static_client_routes)
+        return self.received.may_expire or bool(self._static_client_routes or self._device_ipv4)
 
     def update_own_table(self, behind: Iterable[IPv6Network], has_other_addresses: bool) -> None:
         """Keep a separate table for this node's address in this mesh, if it also has addresses in other meshes."""
@@ -259,6 +267,8 @@ class RoutedMesh:
             self.ipv4.beyond(),
             self._forbidden,
             self.ipv4.addresses(),
+            self._device_ipv4,
+            self._older.networks if self._device_ipv4 else (),
         )
 
 

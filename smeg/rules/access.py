@@ -209,7 +209,7 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     phones = access.where(lambda entity: entity.kind is Kind.PHONE and own in entity.via)
     of_all_hosts = frozenset(part for network in mesh_networks for part in _of_hosts(network))
 
-    others_phones = access.where(lambda entity: entity.kind is Kind.PHONE) & ~phones
+    others_phones = access.where(lambda entity: entity.is_translated) & ~phones
     members = (entity for entity in access.entities if entity.kind is Kind.MEMBER) if others_phones else ()
     ipv4_of = {
         node: [each for each in member.networks if each.version == 4] for member in members for node in member.via
@@ -218,7 +218,7 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     @cache
     def addresses(bitmap: int, with_peers: bool) -> Sources:
         """If all members and phones are among the entities, the networks of the mesh replace their addresses.
-        `with_peers`: a phone also has the IPv4 address of its peer, as `senders.py` explains."""
+        `with_peers`: a translated phone also has the IPv4 address of its peer, as `senders.py` explains."""
         peers = (
             node for at in indexes(bitmap & others_phones if with_peers else 0) for node in access.entities[at].via
         )

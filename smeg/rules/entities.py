@@ -14,12 +14,14 @@ from smeg.documents.records import Member
 from smeg.documents.removes import AdminDocument
 from smeg.model import ipv4
 from smeg.model.annex_table import Annexes, authors
+from smeg.model.device_numbers import device_addresses
 from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
 from smeg.model.shares import Share, first_sites, held_range, holders, shares
+from smeg.model.standing import standings
 from smeg.model.static_clients import static_clients
-from smeg.model.tags import tag_documents, tags_of_members
+from smeg.model.tags import tag_documents, tags_of_device, tags_of_members
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes, networks_behind
@@ -61,6 +63,8 @@ class Entity(Struct, frozen=True):
     """Whether the plain addresses of this IPv4 network stand for another site, where they come through the mesh."""
     is_part: bool = False
     """Whether this is a part of a shared network, and only an entity because rules name it."""
+    is_translated: bool = False
+    """Whether other members see this phone with the IPv4 address of its peer."""
 
     @property
     def can_initiate(self) -> bool:
@@ -130,7 +134,7 @@ class KnownEntities:
         self.of_members = self.of_members.change(entities)
         advertisers = {key: annexes[key] for key in authors(annexes, is_for_routes) if key in members}
         self.others = (
-            *_phones(self._mesh, members, annexes, wall),
+            *_phones(self._mesh, network, members, annexes, admin_documents, wall),
             *_networks(network, shares(members, annexes), advertisers),
             replace(
                 INTERNET_ENTITY, via=frozenset(key for key, own in advertisers.items() if DEFAULT in advertised(own))
@@ -138,12 +142,32 @@ class KnownEntities:
         )
 
 
-def _phones(mesh: str, members: Members, annexes: Annexes, wall: int) -> Iterable[Entity]:
-    for address, (peer, client) in static_clients(mesh, members, annexes, wall).items():
-        alias = f"{client.name}.{members[peer].record.name}"
-        # Only the phone's peer sees this IPv4 address. Other members see the address of the peer instead.
-        own = IPv6Network(address), IPv4Network(ipv4.static_client_address(mesh, client.wireguard))
-        yield Entity(Kind.PHONE, wireguard_text(client.wireguard), client.name, own, frozenset((peer,)), alias)
+def _phones(
+    mesh: str,
+    network: IPv4Network,
+    members: Members,
+    annexes: Annexes,
+    admin_documents: Collection[AdminDocument],
+    wall: int,
+) -> Iterable[Entity]:
+    devices = static_clients(mesh, members, annexes, wall)
+    numbered = device_addresses(network, devices)
+    taken, settings = set(numbered.values()), standings(admin_documents) if devices else {}
+    for address, (peer, client) in devices.items():
+        own = numbered.get(address)
+        # Only the phone's peer sees a hashed address. Other members see the address of the peer instead.
+        if client.details is None and (hashed := ipv4.static_client_address(mesh, client.wireguard)) not in taken:
+            own = hashed
+        yield Entity(
+            Kind.PHONE,
+            wireguard_text(client.wireguard),
+            client.name,
+            (IPv6Network(address),) if own is None else (IPv6Network(address), IPv4Network(own)),
+            frozenset((peer,)),
+            f"{client.name}.{members[peer].record.name}",
+            tags_of_device(peer, client, settings),
+            is_translated=client.details is None,
+        )
 
 
 def _addresses(mesh: str, member: Member, wall: int) -> Iterable[IPv6Network]:

@@ -1,8 +1,8 @@
 """The IPv4 destinations that the phones of this node may reach, and those that the node itself may.
 
-Other members do not know a phone's IPv4 address. Its peer translates it, so they let in the peer's address wherever the
-peer or one of its phones is allowed. Only the peer can tell these packets apart. So it judges them before it translates
-them, and its own ones, too.
+Other members do not know the IPv4 address of a phone from `export --static`. Its peer translates it, so they let in the
+peer's address wherever the peer or one of these phones is allowed. Towards release 3, the peer translates every phone.
+Only the peer can tell these packets apart. So it judges them before it translates them, and its own ones, too.
 """
 
 from __future__ import annotations

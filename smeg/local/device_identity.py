@@ -1,0 +1,62 @@
+"""Gives a new device its IPv4 address, and signs the tags of devices."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from smeg.commands.admins import ChangingRights, RightsOfNode
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.errors import LocalError
+from smeg.local.context import MeshContext
+from smeg.local.saving import Change
+from smeg.membership.device_names import find_device
+from smeg.model import tags
+from smeg.model.device_details import DeviceDetails
+from smeg.model.device_numbers import choose_address
+from smeg.model.ipv4 import network_of
+from smeg.model.static_clients import StaticClient, listed_by_anybody, static_clients
+from smeg.replacing import replace
+
+
+def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
+    """The details of a new device of this node, with a free IPv4 address. Raises `LocalError`."""
+    directory = context.directory
+    network = network_of(context.mesh, directory.admin_documents.values()).network
+    others = (*context.saving.stored.statics, *listed_by_anybody(directory.annexes))
+    address = choose_address(context.mesh, network, details.wireguard, others)
+    return replace(details, ipv4=str(address), added=context.settings.time())
+
+
+def grant_to_device(context: MeshContext, arguments: ChangingRights) -> Change[RightsOfNode] | None:
+    """`grant` and `revoke` for a device. None if `node` does not name one. Raises `LocalError`."""
+    directory = context.directory
+    devices = static_clients(context.mesh, directory.members, directory.annexes, context.wall())
+    address = find_device(devices, directory.members, arguments["node"])
+    if address is None:
+        return None
+    peer, client = devices[address]
+    if arguments.get("prefixes") or arguments.get("exit") or arguments.get("role"):
+        raise LocalError("bad-argument", f"{client.name} is a device, so it can only have tags", "give only --tag")
+    documents, all_tags = change_tags(context, peer, client, arguments.get("tags", ()), arguments.get("revoke") is True)
+    if not documents:
+        context.saving.check_written()
+    answer = RightsOfNode(
+        name=client.name, node=node_id(peer), role="client", prefixes=[], exit=False, device=True, tags=all_tags,
+        already=not documents, changed=bool(documents),
+    )  # fmt: skip
+    return Change(documents=documents, answer=answer)
+
+
+def change_tags(
+    context: MeshContext, peer: NodeKey, client: StaticClient, named: Iterable[str], revoke: bool = False
+) -> tuple[tuple[bytes, ...], list[str]]:
+    """The documents that give tags to a device or take them away, and all tags that it has then. `peer` has added the
+    device. Raises `LocalError`, also if this node is no admin and something changes."""
+    standing = context.directory.setting(tags.of_device(peer, client))
+    before, checked = tags.merged_device_tags(client, standing), tags.checked(named)
+    after = tags.changed(before.tags, checked, revoke)
+    if not checked or (after == before.tags and not before.overruled):
+        return (), sorted(after)
+    value = before.next_value(after, tags.entrance_of(client))
+    return context.settings.change(standing, lambda _: value).documents, sorted(after)

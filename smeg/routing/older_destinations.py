@@ -1,0 +1,55 @@
+"""The IPv4 destinations at members of release 3. These know no addresses of devices, so a device's peer translates."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from ipaddress import IPv4Network, IPv6Network
+
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Route
+from smeg.model.ipv4 import plain
+from smeg.model.members import Members
+from smeg.model.tracked_map import changed_keys
+from smeg.wire import DEVICE_NUMBERS_SINCE
+
+
+class OlderDestinations:
+    """Follows one snapshot after another, and looks only at the members that have changed."""
+
+    def __init__(self) -> None:
+        self._members = Members()
+        self._addresses: Mapping[NodeKey, IPv6Network] = {}
+        self._older: dict[NodeKey, IPv6Network] = {}
+        """The older members that have an IPv4 address."""
+        self._routes: Sequence[Route] = ()
+        self.networks: tuple[IPv4Network, ...] = ()
+
+    def update(self, members: Members, addresses: Mapping[NodeKey, IPv6Network], routes: Sequence[Route]) -> bool:
+        """`addresses` are those of the members, and `routes` lead to shared networks. Both have mapped prefixes.
+        Returns whether `networks` has changed."""
+        changed = members.changed_since(self._members) | changed_keys(self._addresses, addresses)
+        before = {key: self._older.pop(key) for key in changed if key in self._older}
+        older = (key for key in changed if key in members and members[key].record.protocol < DEVICE_NUMBERS_SINCE)
+        after = {key: addresses[key] for key in older if key in addresses}
+        self._older |= after
+        is_same = before == after and routes == self._routes
+        self._members, self._addresses, self._routes = members, addresses, routes
+        if is_same:
+            return False
+        networks = map(plain, sorted((*self._older.values(), *self._shared())))
+        last, self.networks = self.networks, tuple(each for each in networks if isinstance(each, IPv4Network))
+        return last != self.networks
+
+    def _shared(self) -> Iterator[IPv6Network]:
+        """The networks behind older members, without the narrower ones that newer members share."""
+        newer = [route.prefix for route in self._routes if route.via not in self._older]
+        for network in (route.prefix for route in self._routes if route.via in self._older):
+            yield from _without(network, (each for each in newer if each.subnet_of(network)))
+
+
+def _without(network: IPv6Network, holes: Iterable[IPv6Network]) -> list[IPv6Network]:
+    parts = [network]
+    for hole in holes:
+        left = (each for each in parts if not each.subnet_of(hole))
+        parts = [rest for each in left for rest in (each.address_exclude(hole) if hole.subnet_of(each) else [each])]
+    return parts
