@@ -268,5 +268,5 @@ test-packages: | python-packages
 	@($(call need,ip:iproute2 ping:iputils-ping unshare:util-linux mount:mount hostname:hostname ps:procps \
 	  wireguard-go:wireguard-go wg:wireguard-tools nft:nftables ip6tables:iptables dbus-daemon:dbus-daemon \
 	  traceroute:traceroute dig:bind9-dnsutils dnsmasq:dnsmasq-base dot:graphviz curl:curl miniupnpd:miniupnpd \
-	  tayga:tayga ethtool:ethtool)) || true
+	  tayga:tayga ethtool:ethtool zbarimg:zbar-tools)) || true
 	@($(call need,chromium:chromium)) || true

@@ -65,7 +65,9 @@ class ControlActor(Actor):
         self._path = config.control_socket
         self._group = config.control_group
         node, run = node_key(keys.identity), runtime.entropy(8).hex()
-        self._dashboard = Dashboard(node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run)
+        self._dashboard = Dashboard(
+            node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run, config.dns_zone
+        )
         self._exit_checker = exit_check.ExitChecker(self._dashboard, config.has_interfaces)
         self._server: ControlServer | None = None
         # An answer to a request of an earlier Control actor must not match a ticket of this one.

@@ -156,7 +156,7 @@ class ReloadHandler:
         for kind in outdated_actors(before, self._factory.environment):
             self._supervisor.replace((kind, ""), now)
         self._supervisor.tell(_HOST_ACTOR, m.HostConfigured(host_settings(config)))
-        out: list[Message] = [m.Reconfigured(config.name, config.keep_alive_wg, config.routes)]
+        out: list[Message] = [m.Reconfigured(config.name, config.keep_alive_wg, config.routes, config.dns_zone)]
         out.append(m.ListenAt(*config.gossip_endpoint))
         for entry in self._meshes.values():
             out += [self._factory.self_configured(entry.stored), self._factory.device_configured(entry.stored)]

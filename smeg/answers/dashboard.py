@@ -52,11 +52,20 @@ class Dashboard:
     """A mesh is known from `MeshAnnounced` until `MeshStopped`."""
 
     def __init__(
-        self, node: NodeKey, name: str, started: float, policy: RoutePolicy, keepalive: int, run: str = ""
+        self,
+        node: NodeKey,
+        name: str,
+        started: float,
+        policy: RoutePolicy,
+        keepalive: int,
+        run: str = "",
+        zone: str = "smeg",
     ) -> None:
         """`keepalive` is in seconds, as in the configuration. `run` is different after each start."""
         self.node = node
         self.policy = policy
+        self.zone = zone
+        """The DNS zone of all meshes."""
         self.meshes: dict[str, MeshView] = {}
         """By id."""
         self._keepalive = keepalive
@@ -95,6 +104,7 @@ class Dashboard:
                 self._name = message.name
                 self._keepalive = message.keepalive
                 self.policy = message.routes
+                self.zone = message.zone
             case m.GossipReady():
                 self._gossip_port = message.port
             case m.UplinkChanged():
@@ -148,7 +158,8 @@ class Dashboard:
     def members(self, text: str, states: Collection[MemberState] = (), wall: int = 0, now: float = 0.0) -> MemberList:
         """All members, or those in one of these states. Raises `LocalError`."""
         view = self.find(text)
-        statics = [row for row in static_client_rows(view, self.node, wall) if not states or row["state"] in states]
+        devices = static_client_rows(view, self.node, wall, self.zone)
+        statics = [row for row in devices if not states or row["state"] in states]
         members = member_rows(view, self.node, states or STATES, now, wall)
         for row in members:
             if not row["tags"]:

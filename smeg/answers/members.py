@@ -99,7 +99,7 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> li
     if not clients:
         return []
     paths, network, settings = PathReport(view, own), view.ipv4.network, standings(view.admin_documents)
-    ipv4 = device_addresses(network, clients)
+    ipv4, files = device_addresses(network, clients), DeviceFiles(view, own, zone)
     return [
         {
             "name": client.name,
@@ -113,6 +113,8 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> li
             "peer": node_id(peer),
             "wireguard": wireguard_text(client.wireguard),
             "expires": client.expires,
+            "uses_exit": client.details is not None and client.details.exit,
+            "outdated": files.outdated(peer, client, address in ipv4),
             **_traffic(view.handshakes.get(client.wireguard)),
         }
         for address, (peer, client) in clients.items()

@@ -31,7 +31,7 @@ from smeg.replacing import replace
 
 def describe(view: MeshView, operations: list[OperationRow]) -> InterfacePlan:
     """The interface as `wg showconf` shows it, with the names of the members. Raises `LocalError`."""
-    plan, names, routes = _applied(view), _names(view), view.routes
+    plan, names, routes = applied_plan(view), _names(view), view.routes
     described: InterfacePlan = {
         "mesh": view.reference,
         "interface": view.interface,
@@ -63,7 +63,7 @@ def changes(
 ) -> list[OperationRow]:
     """The operations that these routes would cause on the interface, if the nodes in `without` were gone. Raises
     `LocalError`."""
-    applied = _applied(view)
+    applied = applied_plan(view)
     inputs = View(view.id, own, view.table, view.pruned | without, (), applied.listen_port, applied.mtu, keepalive)
     inputs = replace(inputs, behind=applied.behind, rekeyed=_rekeyed(view, own, applied))
     if routes is not None:
@@ -82,7 +82,8 @@ def changes(
     return [_operation_row(operation, applied, names) for operation in difference(applied, desired, endpoints)]
 
 
-def _applied(view: MeshView) -> DeviceState:
+def applied_plan(view: MeshView) -> DeviceState:
+    """Raises `LocalError`."""
     if view.plan is None:
         raise LocalError("no-plan", f"the interface of {view.name} is not set up yet", "see `smeg-cli status`")
     return view.plan

@@ -12,9 +12,11 @@ from msgspec import Struct
 
 from smeg.answers.convergence import convergence
 from smeg.answers.dashboard import Dashboard
+from smeg.answers.device_files import DeviceFiles
 from smeg.answers.exits import exits as exits_answer
+from smeg.answers.members import static_client_rows
 from smeg.answers.shares import shares_answer
-from smeg.commands import exits, members, meshes, node, routes, rules, shares
+from smeg.commands import devices, exits, members, meshes, node, routes, rules, shares
 from smeg.commands.declaration import A, Command, R
 from smeg.commands.values import InAnyMesh, InMesh, Nothing
 from smeg.documents.addresses import node_id
@@ -80,6 +82,17 @@ def _converge(query: Query, arguments: InMesh) -> meshes.Convergence:
 @answers(members.MEMBERS)
 def _members(query: Query, arguments: members.ChoosingMembers) -> members.MemberList:
     return query.board.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
+
+
+@answers(devices.LIST_DEVICES)
+def _list_devices(query: Query, arguments: InMesh) -> devices.DeviceList:
+    board, view = query.board, query.board.find(arguments["mesh"])
+    return {"mesh": view.reference, "devices": static_client_rows(view, board.node, query.wall, board.zone)}
+
+
+@answers(devices.DEVICE_TEMPLATE)
+def _device_template(query: Query, arguments: InMesh) -> devices.FileTemplate:
+    return DeviceFiles(query.board.find(arguments["mesh"]), query.board.node, query.board.zone).template()
 
 
 @answers(exits.EXITS)

@@ -8,13 +8,13 @@ from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
-from smeg.api.qr import WantsQr, WithQr, with_qr
+from smeg.api.qr import WantsQr, WithQr, svg, with_qr
 from smeg.commands.declaration import Http
-from smeg.commands.devices import TimedDevice
+from smeg.commands.devices import DeviceWishes, TimedDevice
 from smeg.commands.routes import PLAN
 from smeg.commands.values import InMesh, Value
 from smeg.device.wg_quick import wg_quick
-from smeg.steps.devices import NewClient, add_static_client
+from smeg.steps.devices import NewClient, NewFiles, add_static_client, new_device
 
 router = APIRouter()
 
@@ -34,10 +34,34 @@ class MadeDevice(NewClient, Configuration, WithQr):
 
 @operation(router, Http("POST /meshes/{mesh}/devices", status=201, query=("qr",)))
 def add_device(daemon: Daemon, arguments: NewDevice) -> MadeDevice:
-    """Add a device that cannot run smeg-node, behind this node. The answer has the only copy of its private key."""
+    """Add a device as `export --static` does, without names. The answer has the only copy of its private key."""
     mesh, name, expires = arguments["mesh"], arguments["name"], arguments.get("expires")
     client, text = add_static_client(daemon.ask, mesh, name, expires, arguments.get("dns", ()))
     return {**client, "configuration": text, **with_qr(arguments, text)}
+
+
+class WantedFiles(DeviceWishes, WantsQr):
+    public_key: NotRequired[Annotated[str, Value(high=64)]]
+    """A key that was made on the device. Then the files have no private key, and there are no QR codes."""
+
+
+class FilesWithQr(NewFiles, WithQr):
+    spare_qr: NotRequired[str | None]
+    """The file for the spare peer as a QR code in SVG; only on request."""
+
+
+@operation(router, Http("POST /meshes/{mesh}/device-files", status=201, query=("qr",)))
+def device_add(daemon: Daemon, arguments: WantedFiles) -> FilesWithQr:
+    """Add a phone or a computer with the WireGuard app. The answer has the only copy of its private key."""
+    wishes = WantedFiles(**arguments)
+    wants_codes, public_key = wishes.pop("qr", False), wishes.pop("public_key", None)
+    with new_device(daemon.ask, wishes, public_key) as made:
+        files = FilesWithQr(**made)
+        if wants_codes and made["has_private_key"]:
+            files["qr"] = svg(made["configuration"])
+            if "spare_configuration" in made:
+                files["spare_qr"] = svg(made["spare_configuration"])
+        return files
 
 
 @operation(router, Http("GET /meshes/{mesh}/wg-quick"))

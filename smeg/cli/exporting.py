@@ -67,13 +67,12 @@ def export(
     qr: bool,
     config_file: Path | None,
 ) -> None:
-    """Export a wg-quick file for a phone or another device.
+    """Export the interface of this node as a file for wg-quick.
 
-    --static NAME adds such a device to MESH. It connects to this node, which relays its traffic, and all members can
-    reach it. Its private key is in the printed file and nowhere else.
+    Before you use the file with the private key on another machine, stop smeg-node here.
 
-    Without --static, the file has the current configuration of this node. Before you use it with the private key on
-    another machine, stop smeg-node here.
+    --static NAME instead adds a device to MESH, and prints its file, which has the only copy of its private key. Prefer
+    `smeg-cli device add NAME`, whose devices also get names, an IPv4 address of their own, and exits.
     """
     if static is not None:
         _export_static(settings, mesh, static, expires, dns, output, qr)

@@ -74,7 +74,7 @@ COMMANDS = {
     ),
     "Devices without smeg-node": (
         Listed("device", "devices", "Add, list or remove phones and computers with the WireGuard app."),
-        Listed("export", "exporting", "Export a wg-quick file for a phone or another device."),
+        Listed("export", "exporting", "Export the interface of this node as a file for wg-quick."),
         Listed("delete-static", "exporting", "Remove a device that `export --static` has added."),
     ),
     "Configuration and backup": (

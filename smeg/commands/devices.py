@@ -55,7 +55,6 @@ class DeviceWishes(OneDevice):
 class AddingWithDetails(DeviceWishes):
     wireguard: str
     """Its public key."""
-
     domain: NotRequired[str]
     """Like `networks`, as in its file."""
     networks: NotRequired[list[str]]

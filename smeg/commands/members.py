@@ -143,7 +143,6 @@ class DeviceRow(Traffic):
     wireguard: str
     expires: int
     """In seconds since 1970."""
-
     uses_exit: bool
     """Whether its file sends all traffic to its peer."""
     outdated: list[str]

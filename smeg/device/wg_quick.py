@@ -14,6 +14,9 @@ from smeg.commands.routes import InterfacePlan
 
 KEEPALIVE = 25
 """Seconds. Most NATs keep a mapping for longer than that."""
+ALL_MESHES = "fd00::/8"
+"""The network of each mesh is within this one, also of a mesh that is bridged later."""
+EVERYTHING = ("0.0.0.0/0", "::/0")
 _NO_KEY = "# The private key is missing; add it with --with-private-key"
 
 

@@ -77,7 +77,7 @@ class Rekeying(Behaviour):
             return Change(answer={**self._answer(stored.planned), "already": True, "changed": False})
         if stored.statics:
             message = f"{len(stored.statics)} devices without smeg-node connect to this node by its present key"
-            hint = "remove them first (`smeg-cli delete-static`), and give them new configurations afterwards"
+            hint = "remove them first (`smeg-cli device remove`), and give them new configurations afterwards"
             raise LocalError("has-devices", message, hint)
         if stored.former is not None and stored.former.until > self._wall():
             message = (

@@ -27,6 +27,7 @@ from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
+from smeg.local.device_files import with_file
 from smeg.local.device_identity import change_tags, with_address
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
@@ -49,6 +50,8 @@ from smeg.model.static_clients import (
 )
 from smeg.replacing import replace
 from smeg.schedule import Schedule
+
+_PEERS_SHOWN = 8
 
 
 class StaticClientHost(Behaviour):
@@ -85,6 +88,7 @@ class StaticClientHost(Behaviour):
         lifetime = arguments.get("expires")
         *others, added = self._with_client(arguments, self._context.wall() + lifetime if lifetime else NEVER)
         details = DeviceDetails(added.wireguard, exit=arguments.get("exit", False))
+        details = with_file(self._context, details, arguments)
         added = replace(added, details=with_address(self._context, details))
         documents, _ = change_tags(self._context, self._context.directory.own, added, arguments.get("tags", ()))
         return self._added((*others, added), documents)
@@ -96,7 +100,7 @@ class StaticClientHost(Behaviour):
         clients = with_client(self._saving.stored.statics, name, arguments["wireguard"], wall, expires)
         if not self._context.publishing.annexes.fits(LABEL, body(clients)):
             message = f"this peer has no room for another device beside its {len(clients) - 1}"
-            hint = "remove one with `smeg-cli delete-static`, or use another peer"
+            hint = "remove one with `smeg-cli device remove`, or use another peer"
             raise LocalError("too-many-static", message, hint)
         return clients
 
@@ -122,7 +126,9 @@ class StaticClientHost(Behaviour):
     def _check_is_peer(self) -> None:
         publishing = self._context.publishing
         if publishing.certified.role is not Role.PEER or not publishing.record.wireguard:
-            hint = "do this on a peer of the mesh"
+            members = self._context.directory.members.values()
+            peers = sorted(member.record.name for member in members if member.role is Role.PEER)
+            hint = f"run this on a peer: {', '.join(peers[:_PEERS_SHOWN]) or 'the mesh has none at the moment'}"
             raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
 
     def act(self, schedule: Schedule) -> list[Message]:

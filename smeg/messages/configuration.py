@@ -18,6 +18,8 @@ class Reconfigured(Struct, frozen=True):
     keepalive: int
     """In seconds; only clients use it."""
     routes: RoutePolicy
+    zone: str = "smeg"
+    """The DNS zone of all meshes."""
 
 
 class SelfConfigured(Struct, frozen=True):

@@ -157,10 +157,10 @@ def with_client(
     except ValueError as error:
         raise LocalError("bad-argument", f"cannot add the device: {error}", "choose another name") from error
     if any(each.name == name for each in clients):
-        hint = f"choose another name, or remove that device with `smeg-cli delete-static {name}`"
+        hint = f"choose another name, or remove that device with `smeg-cli device remove {name}`"
         raise LocalError("name-taken", f"this node already has a device called {name}", hint)
     if len(clients) >= MAX_STATIC:
-        hint = "remove one with `smeg-cli delete-static`"
+        hint = "remove one with `smeg-cli device remove`"
         raise LocalError("too-many-static", f"a peer can have at most {MAX_STATIC} devices", hint)
     return (*clients, client)
 

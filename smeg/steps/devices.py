@@ -1,22 +1,37 @@
-"""Adds a static client, and writes its file for wg-quick."""
+"""Adds devices without a daemon and writes their files for wg-quick, and removes them."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from ipaddress import IPv4Network, ip_network
-from typing import Any, NotRequired, cast
+from typing import NotRequired
 
 from smeg.commands.declaration import Ask
-from smeg.commands.devices import ADD_DEVICE, ADD_STATIC, DeviceWishes
+from smeg.commands.devices import (
+    ADD_DEVICE,
+    ADD_STATIC,
+    DELETE_STATIC,
+    DEVICE_TEMPLATE,
+    LIST_DEVICES,
+    AddedDevice,
+    AddingWithDetails,
+    DeletedDevice,
+    DeviceWishes,
+    FileTemplate,
+)
+from smeg.commands.members import EVICT, DeviceRow
+from smeg.commands.node import STATUS
 from smeg.commands.routes import PLAN, InterfacePlan
 from smeg.commands.shares import SHARES
 from smeg.commands.values import Changed
-from smeg.device.wg_quick import DeviceFile, static_client
+from smeg.device.wg_quick import ALL_MESHES, EVERYTHING, DeviceFile, static_client
 from smeg.dns_labels import label_or_text
-from smeg.documents.keys import new_secret, wireguard_text, x25519_public
-from smeg.errors import LocalError
+from smeg.documents.endpoints import is_private, parse_endpoint
+from smeg.documents.keys import from_wireguard_text, new_secret, wireguard_text, x25519_public
+from smeg.errors import LocalError, SmegError
+from smeg.model.device_files import best_endpoint
 from smeg.steps.configuring import configured
 
 
@@ -63,35 +78,127 @@ def _shared_networks(ask: Ask, plan: InterfacePlan, endpoints: Iterable[str]) ->
     return [str(network) for network in ipv4 if not any(map(network.overlaps, excluded))]
 
 
-class NewDevice(NewClient):
+class NewFiles(NewClient):
     ipv4: str
+    via: str
+    """The name of this node."""
+    has_private_key: bool
     configuration: str
+    """The file for the WireGuard app."""
+    spare: NotRequired[str]
+    """The name of the spare peer."""
     spare_configuration: NotRequired[str]
+    remarks: list[str]
+    """Limits of these files, for their user."""
 
 
-def add_device(ask: Ask, wishes: DeviceWishes, public_key: str | None) -> NewDevice:
-    """Add a device, and make its files."""
+@contextmanager
+def new_device(ask: Ask, wishes: DeviceWishes, public_key: str | None) -> Iterator[NewFiles]:
+    """Add a device, and yield its files. Without `public_key`, they have the only copy of a new private key. So the
+    device is removed again if the block fails to hand them over."""
     key = new_secret(os.urandom)
-    plan = ask(PLAN({"mesh": wishes["mesh"]}))
-    added = ask(ADD_DEVICE({**wishes, "wireguard": public_key or wireguard_text(x25519_public(key))}))
-    (mesh,) = (each for each in ask(SHARES({}))["meshes"] if each["id"] == plan["mesh"]["id"])
-    plan["ipv4"] = mesh["ipv4_network"]
-    networks = ("fd00::/8", plan["ipv4"], *_shared_networks(ask, plan, added["endpoints"]))
-    file = DeviceFile(
-        added["name"],
-        (f"{added['address']}/128", f"{added['ipv4']}/32"),
-        f"{mesh['name']}.{_dns_zone()}",
-        ("0.0.0.0/0", "::/0") if wishes.get("exit") else networks,
-        plan["mtu"],
-        None if public_key else wireguard_text(key.reveal()),
-    )
-    text = file.text("its peer", plan["public_key"], plan["addresses"][0].partition("/")[0], added["endpoints"][0])
-    made = NewDevice(
-        name=added["name"], address=added["address"], ipv4=added["ipv4"], expires=added["expires"], changed=True,
-        configuration=text,
-    )  # fmt: skip
-    if spare := cast("Any", added).get("spare"):
-        made["spare_configuration"] = file.text(
-            spare["name"], spare["wireguard"], spare["address"], spare["endpoints"][0]
-        )
-    return made
+    template = ask(DEVICE_TEMPLATE({"mesh": wishes["mesh"]}))
+    arguments: AddingWithDetails = {
+        **wishes,
+        "name": label_or_text(wishes["name"]),
+        "wireguard": wireguard_text(x25519_public(key)) if public_key is None else _checked_key(public_key),
+        "domain": template["domain"],
+        "networks": template["networks"],
+    }
+    added = ask(ADD_DEVICE(arguments))
+    try:
+        private_key = wireguard_text(key.reveal()) if public_key is None else None
+        yield _files(template, added, wishes.get("exit", False), private_key)
+    except BaseException:
+        ask(DELETE_STATIC({"mesh": wishes["mesh"], "name": added["name"]}))
+        raise
+
+
+def _checked_key(text: str) -> str:
+    """Raises `LocalError`, which does not repeat the text: it may be a private key."""
+    with suppress(ValueError):
+        if any(key := from_wireguard_text(text.strip())):
+            return wireguard_text(key)
+    hint = "copy the public key from the app: 44 characters, of which the last is ="
+    raise LocalError("bad-argument", "this is not a public key of WireGuard", hint)
+
+
+def _files(template: FileTemplate, added: AddedDevice, uses_exit: bool, private_key: str | None) -> NewFiles:
+    addresses = (f"{added['address']}/128", f"{added['ipv4']}/32")
+    networks = EVERYTHING if uses_exit else (ALL_MESHES, template["ipv4_network"], *template["networks"])
+    file = DeviceFile(added["name"], addresses, template["domain"], networks, template["mtu"], private_key)
+    endpoint = best_endpoint(map(parse_endpoint, added["endpoints"]))
+    files: NewFiles = {
+        "name": added["name"],
+        "address": added["address"],
+        "ipv4": added["ipv4"],
+        "expires": added["expires"],
+        "via": template["name"],
+        "has_private_key": private_key is not None,
+        "configuration": file.text(template["name"], template["wireguard"], template["address"], endpoint),
+        "remarks": _remarks_on(endpoint),
+        "changed": True,
+    }
+    if spare := added.get("spare"):
+        endpoint = best_endpoint(map(parse_endpoint, spare["endpoints"]))
+        files["spare"] = spare["name"]
+        files["spare_configuration"] = file.text(spare["name"], spare["wireguard"], spare["address"], endpoint)
+        by_hand = f"the device does not switch by itself: while {template['name']} is down, turn on the spare tunnel"
+        files["remarks"] += [*_remarks_on(endpoint), by_hand]
+    return files
+
+
+def _remarks_on(endpoint: str) -> list[str]:
+    advice = "if a router forwards the port, set `publicEndpoint` there and add the device again"
+    is_local = is_private(parse_endpoint(endpoint).host)
+    return [f"{endpoint} is reached only from its own network; {advice}"] if is_local else []
+
+
+class RemovedDevice(DeletedDevice):
+    evicted: bool
+    """Whether it was the device of another peer. Then its key never counts again."""
+
+
+def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
+    """Remove a device of this node, or else evict that of another peer. `text` is its name, `NAME.PEER` or an
+    address."""
+    name = ".".join(map(label_or_text, text.split(".")))
+    if removed := _remove_own(ask, mesh, name):
+        return removed
+    row = _find(ask(LIST_DEVICES({"mesh": mesh}))["devices"], name)
+    if row["first_peer"] == ask(STATUS({}))["name"] and (removed := _remove_own(ask, mesh, row["name"])):
+        return removed
+    try:
+        evicted = ask(EVICT({"mesh": mesh, "node": row["address"]}))
+    except SmegError as error:
+        if error.problem.code != "not-an-admin":
+            raise
+        message = f"{row['name']} is a device of {row['first_peer']}, and this node is not an admin"
+        hint = f"run `smeg-cli device remove {mesh} {row['name']}` on {row['first_peer']}, or on an admin"
+        raise LocalError("not-an-admin", message, hint) from None
+    return {"name": row["name"], "evicted": True, "changed": evicted["changed"]}
+
+
+def _remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
+    """None if this node has no such device."""
+    try:
+        return {**ask(DELETE_STATIC({"mesh": mesh, "name": name})), "evicted": False}
+    except SmegError as error:
+        if error.problem.code not in ("unknown-static", "static-needs-peer"):
+            raise
+    return None
+
+
+def _find(rows: Iterable[DeviceRow], name: str) -> DeviceRow:
+    """Raises `LocalError` unless exactly one device is meant."""
+    found = [row for row in rows if name in (row["name"], _with_peer(row), row["address"], row.get("ipv4"))]
+    if not found:
+        raise LocalError("unknown-static", f"there is no device called {name[:40]!r}", "see `smeg-cli device list`")
+    if len(found) > 1:
+        hint = f"choose one of {', '.join(sorted(map(_with_peer, found)))}"
+        raise LocalError("ambiguous-node", f"several peers have a device called {name}", hint)
+    return found[0]
+
+
+def _with_peer(row: DeviceRow) -> str:
+    return f"{row['name']}.{row['first_peer']}"

@@ -31,6 +31,7 @@ TESTED_ELSEWHERE = {"leave_mesh", "make_code", "offer", "ping", "rotate_key", "s
 OWN_SYNTAX = {
     "add_device", "allowed", "apply_rules", "check_configuration", "convergence", "delete_device", "evicted", "grant",
     "invite", "join_mesh", "new_mesh", "old_create", "old_join", "put_alias", "put_description", "query",
+    "device_add",
     "forget", "remove_admin", "rename", "revoke", "set_service", "share", "targets", "unshare", "use_none",
 }  # fmt: skip
 """Operations with values in a syntax of their own, such as durations. A schema cannot describe everything that is wrong

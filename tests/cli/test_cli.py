@@ -264,7 +264,7 @@ def test_help_is_there_for_every_command_without_a_daemon(command: list[str], pa
 
 @pytest.mark.parametrize(
     ("word", "meant"),
-    [("start", "up"), ("phone", "export --static NAME --qr"), ("help", "--help"), ("docter", "doctor")],
+    [("start", "up"), ("phone", "device add NAME"), ("help", "--help"), ("docter", "doctor")],
 )
 def test_typos_and_commands_of_other_programs_get_a_suggestion(word: str, meant: str) -> None:
     result = CliRunner().invoke(main, [word])

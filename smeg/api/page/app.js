@@ -7,13 +7,15 @@
 //   paths.js               the path between two nodes
 //   frame.js, attention.js tabs, filters and the legend; problems and notes
 //
-// Buttons open dialogs (dialog.js), which call the API (client.js). They are in dialogs.js, invitations.js, members.js,
+// Buttons open dialogs (dialog.js), which call the API (client.js). They are in devices.js, dialogs.js, invitations.js,
+// members.js,
 // profile.js, rules.js, exits.js, shares.js and lookups.js.
 
 import { nextView, PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
 import { Client, storeToken, storedToken } from "./client.js";
 import { showDetail, showEvents } from "./detail.js";
+import { addDevice } from "./devices.js";
 import * as dialogs from "./dialogs.js";
 import { exits } from "./exits.js";
 import * as frame from "./frame.js";
@@ -242,7 +244,7 @@ function invite() {
 }
 
 function addPhone() {
-  invitations.addDevice(client, world.meshes, currentMesh()?.id, refresh);
+  addDevice(client, world, currentMesh()?.id, refresh);
 }
 
 // The mesh that is shown, or the first one.
@@ -253,7 +255,7 @@ function currentMesh() {
 function showMenu() {
   const one = currentMesh();
   const meshItems = [
-    ["Add a phone", "Or another device that has WireGuard but not smeg-node.", addPhone],
+    ["Add a phone", "Or a Mac or Windows computer, with the WireGuard app.", addPhone],
     ["Admins", "Who can invite and evict.", () => toastOnError(members.admins(client, world, one, changed))],
     ["Rules", "Who may reach whom.", () => showRules(one)],
     ["Exits", "Reach the internet through another member.", () => toastOnError(exits(client, changed))],

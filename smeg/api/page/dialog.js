@@ -110,8 +110,9 @@ export function meshField(meshes, first) {
   );
 }
 
-// Shows a secret that cannot be shown again: as text to copy, and as a QR code if there is one.
-export function secret(title, name, value, qr, explanation, more = []) {
+// Shows a secret that cannot be shown again: as text to copy, and as a QR code if there is one. `buttons` are
+// shown beside the one that copies it.
+export function secret(title, name, value, qr, explanation, more = [], buttons = []) {
   const text = h("textarea", {
     class: value.length < 100 ? "mono short" : "mono",
     readonly: true,
@@ -127,5 +128,5 @@ export function secret(title, name, value, qr, explanation, more = []) {
   });
   const picture =
     qr && h("img", { class: "qr", alt: `${name} as a QR code`, src: `data:image/svg+xml,${encodeURIComponent(qr)}` });
-  open(title, [h("p", {}, explanation), picture, text, h("p", {}, copy), more], null);
+  open(title, [h("p", {}, explanation), picture, text, h("p", { class: "beside" }, copy, buttons), more], null);
 }

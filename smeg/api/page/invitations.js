@@ -1,4 +1,4 @@
-// Invites machines by a short code or a token, adds phones, and lists tokens.
+// Invites machines by a short code or a token, and lists tokens.
 
 import { choice, meshField, field, open, requestButton, secret } from "./dialog.js";
 import { table } from "./lookups.js";
@@ -78,38 +78,6 @@ function showCode({ command, seconds, note }) {
   state
     .closest("dialog")
     .addEventListener("close", () => document.removeEventListener("happened", joined), { once: true });
-}
-
-export function addDevice(client, meshes, first, changed) {
-  const fields = [
-    h("p", {}, "A phone, or any other device with WireGuard. It connects to this node, and all members can reach it."),
-    meshes.length > 1 ? meshField(meshes, first) : null,
-    field(
-      "Device name",
-      h("input", { name: "name", required: true, maxlength: 63, placeholder: "phone" }),
-    ),
-    field(
-      "Valid for",
-      choice(
-        "expires",
-        [
-          ["86400", "a day"],
-          ["2592000", "30 days"],
-          ["31536000", "a year"],
-        ],
-        "31536000",
-      ),
-    ),
-    field("DNS server (optional)", h("input", { name: "dns", placeholder: "9.9.9.9" })),
-  ];
-  open("Add a phone", fields, "Add", async ({ mesh = first, name, expires, dns }) => {
-    const body = { name, expires: Number(expires), dns: splitWords(dns) };
-    const made = await client.request("POST", `/meshes/${mesh}/devices?qr=true`, body);
-    const words =
-      "Scan this with the WireGuard app of the device. It contains the only copy of the private key, so keep it secret.";
-    secret(`${made.name} was added`, "Configuration", made.configuration, made.qr, words);
-    changed();
-  });
 }
 
 export async function tokens(client, mesh, changed) {
