@@ -157,7 +157,8 @@ def _last_connected(row: DeviceRow) -> str:
         return "now"
     if last := row.get("last_connected"):
         return ago(max(0, time.time() - last))
-    return "never" if row.get("state") == "never-connected" else ago(row.get("handshake_age"))
+    # A device without its own IPv4 address may be behind a peer of an older release, which does not tell.
+    return "never" if row.get("ipv4") or row.get("state") == "never-connected" else ""
 
 
 _COLUMNS: Mapping[str, Cell[DeviceRow]] = {

@@ -19,10 +19,11 @@ from smeg.dns_labels import label, readable
 from smeg.errors import LocalError, Problem
 from tests.api.api_service import Service, api_service
 from tests.api.canned_meshes import alone, many, twenty
-from tests.api.pages import open_rules, opened, press, row, rules_text, until, wait_for_message
+from tests.api.pages import open_menu, open_rules, opened, press, row, rules_text, until, wait_for_message
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
+from tests.qr_codes import scanned
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page
@@ -483,3 +484,29 @@ def test_an_exit_is_used_with_local_names_and_paused(browser: Browser, real: tup
         open_exits(page)
         press(page, "Use no exit")
         wait_for("it uses none", lambda: not ada.ask("exits")["uses"], 20)
+
+
+@pytest.mark.long
+def test_the_codes_and_downloads_of_a_device_are_its_files(
+    browser: Browser, real: tuple[Daemon, Daemon, Service], tmp_path: Path
+) -> None:
+    ada, cy, api = real
+    form_mesh("paris", ada, cy)
+    with opened(browser, api) as page:
+        row(page, "cy").wait_for()
+        open_menu(page, "Add a phone")
+        page.get_by_label("Device name").fill("phone")
+        page.get_by_label("Spare peer").select_option(label="cy")
+        press(page, "Add")
+        for name, peer, other in (("phone.conf", "ada", "spare"), ("phone-spare.conf", "cy", "usual")):
+            with page.expect_download() as download:
+                press(page, f"Download {name}")
+            file = Path(download.value.path()).read_text()
+            assert (download.value.suggested_filename, file.splitlines()[0]) == (name, f"# phone via {peer}")
+            page.locator("img.qr").scroll_into_view_if_needed()
+            page.screenshot(path=tmp_path / "page.png")
+            assert scanned(tmp_path / "page.png") == file
+            press(page, f"Show the {other} tunnel")
+        press(page, "Close")
+        row(page, "phone").click()
+        page.locator("#detail").get_by_text("Spare peer").wait_for()

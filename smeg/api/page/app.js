@@ -8,8 +8,7 @@
 //   frame.js, attention.js tabs, filters and the legend; problems and notes
 //
 // Buttons open dialogs (dialog.js), which call the API (client.js). They are in devices.js, dialogs.js, invitations.js,
-// members.js,
-// profile.js, rules.js, exits.js, shares.js and lookups.js.
+// members.js, profile.js, rules.js, exits.js, shares.js and lookups.js.
 
 import { nextView, PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
@@ -169,7 +168,7 @@ function actions(node) {
   const mesh = world.meshesOf(node)[0];
   const tests = [button("Path from here", () => showPath(world.self?.id, node.id)), button("Ping", () => ping(node))];
   if (node.marks.has("phone"))
-    return [...tests, button(node.first.isOwn ? "Remove…" : "Evict…", () => removeDevice(node.first), "danger")];
+    return [...tests, button(node.first.added_here ? "Remove…" : "Evict…", () => removeDevice(node.first), "danger")];
   return [
     ...tests,
     dialog("Rights…", members.rights),
@@ -178,7 +177,7 @@ function actions(node) {
   ];
 }
 
-const removeDevice = (row) => (row.isOwn ? members.removeDevice : members.evictDevice)(client, row, changed);
+const removeDevice = (row) => (row.added_here ? members.removeDevice : members.evictDevice)(client, row, changed);
 
 // Shows the error of an action that has no dialog.
 const toastOnError = (work) => work.catch((error) => toast(errorText(error)));

@@ -2,9 +2,10 @@
 
 import { readable } from "./names.js";
 import { glyph, kindOf, meaningOf } from "./signs.js";
-import { age, bytes, clock, h, path } from "./words.js";
+import { age, bytes, clock, h, lastConnected, path } from "./words.js";
 
 const HISTORY = 12; // the most events of one node that are shown
+const NEVER_YEAR = 9999; // the expiry of a device that does not expire
 const SHORT = 12; // characters of an id that are shown if there is no name
 
 export function showDetail(container, world, id, { actions }) {
@@ -68,6 +69,7 @@ function inMesh(world, node, mesh, row, elapsed) {
     ["Version", row.version],
     ["Tags", readable(row.tags.join(", "))],
     ["Relay", isPhone ? null : row.via.map((one) => one.name).join(", ")],
+    ...(isPhone ? deviceFields(row) : []),
     ["Next relay", row.warm?.name],
     ["Endpoints", row.endpoints.join("\n"), true],
     ["Last handshake", hasTunnel(row) && handshake],
@@ -89,6 +91,17 @@ function inMesh(world, node, mesh, row, elapsed) {
       ),
     ]);
   return h("div", {}, world.meshes.length > 1 ? h("h3", {}, `In ${world.meshName(mesh)}`) : null, h("dl", {}, lines));
+}
+
+function deviceFields(row) {
+  const expires = new Date(1000 * row.expires);
+  return [
+    ["Needs a new file", row.outdated.join("\n")],
+    ["Connection", lastConnected(row)],
+    ["Spare peer", row.spare],
+    ["Internet", row.uses_exit && "by way of its peer"],
+    ["Expires", expires.getUTCFullYear() >= NEVER_YEAR ? "never" : expires.toLocaleString("en-GB")],
+  ];
 }
 
 function copyButton(text) {

@@ -1,7 +1,7 @@
 // An overview of the meshes, shown while no node is chosen: the states of members, the leader, services and devices.
 
 import { STATES } from "./signs.js";
-import { age, collator, count, h, plural } from "./words.js";
+import { collator, count, h, lastConnected, plural } from "./words.js";
 
 const SERVICES = 12;
 
@@ -89,19 +89,19 @@ function services(world, meshes, choose) {
   ];
 }
 
-// The devices without smeg-node. Those behind this node can be removed here. Others have to be evicted by an admin.
+// The devices without smeg-node. This node can remove the ones that it has added. Others have to be evicted by an admin.
 function devices(world, meshes, choose, remove) {
   const found = [...world.nodes.values()].filter((node) => node.marks.has("phone") && meshes.has(node.first.mesh));
   if (!found.length) return [];
   const rows = found.map((node) => {
-    const { isOwn, via, handshake_age: handshake } = node.first;
-    const seen = handshake === null ? ", never connected" : `, last handshake ${age(handshake)} ago`;
+    const { added_here: isAddedHere, via, outdated } = node.first;
+    const facts = [`behind ${via[0].name}`, lastConnected(node.first), outdated.length && "needs a new file"];
     return h(
       "li",
       {},
       link(node, choose),
-      ` behind ${via[0].name}${isOwn ? seen : ""} `,
-      h("button", { class: "plain", type: "button", onclick: () => remove(node.first) }, isOwn ? "remove" : "evict"),
+      ` ${facts.filter(Boolean).join(", ")} `,
+      h("button", { class: "plain", type: "button", onclick: () => remove(node.first) }, isAddedHere ? "remove" : "evict"),
     );
   });
   return [h("h3", {}, "Devices without smeg-node"), h("ul", { class: "services" }, rows)];

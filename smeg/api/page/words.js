@@ -32,6 +32,13 @@ export function path(row) {
   return words.join(", ");
 }
 
+// When a device last connected. Empty if its peer may be of an older release, which does not tell.
+export function lastConnected({ connected, last_connected: last, ipv4, state }) {
+  if (connected) return "connected";
+  if (last) return `last connected ${age(Math.max(1, Date.now() / 1000 - last))} ago`;
+  return ipv4 || state === "never-connected" ? "never connected" : "";
+}
+
 // An error of the API in one line, with what to do about it.
 export const errorText = (error) => [error.message, error.hint].filter(Boolean).join(". ");
 

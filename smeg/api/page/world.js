@@ -19,6 +19,8 @@ function deviceRow(device, mesh, members) {
     role: "phone",
     via: [{ node: peer?.node, name: device.via }],
     isOwn: Boolean(peer?.self),
+    added_here: device.added_here ?? Boolean(peer?.self),
+    outdated: device.outdated ?? [],
     reason: peer?.path === "none" ? peer.reason : null,
     endpoints: [],
     services: [],
