@@ -21,10 +21,12 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.model.device import PeerStats
 from smeg.model.device_numbers import device_addresses, why_without_ipv4
+from smeg.model.device_sightings import sighting
 from smeg.model.ipv4 import plain
 from smeg.model.role_reasons import role_reason
 from smeg.model.shares import Share, member_addresses, shares
 from smeg.model.standing import standings
+from smeg.model.static_clients import StaticClient, spare_of
 from smeg.model.tags import tags_of_device, tags_of_members
 from smeg.model.versions import version_of
 
@@ -106,19 +108,36 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> li
             "address": str(address),
             "ipv4": str(ipv4[address]) if address in ipv4 else None,
             "ipv4_problem": "" if address in ipv4 else why_without_ipv4(network, client),
-            "tags": sorted(tags_of_device(peer, client, settings)),
+            "tags": sorted(tags_of_device(client.first_peer or peer, client, settings)),
             "state": (state := _static_client_state(view, own, peer, client.wireguard)),
             "condition": "unreachable" if paths.condition(peer) == "unreachable" else state,
             "via": view.display_name(peer),
             "peer": node_id(peer),
+            "first_peer": view.display_name(client.first_peer or peer),
+            "spare": view.display_name(spare) if (spare := spare_of(client, view.table)) else None,
+            "connected": _is_connected(view, peer, client.wireguard),
+            "last_connected": _last_connected(view, peer, client, wall),
             "wireguard": wireguard_text(client.wireguard),
             "expires": client.expires,
+            "added_here": (client.first_peer or peer) == own,
             "uses_exit": client.details is not None and client.details.exit,
-            "outdated": files.outdated(peer, client, address in ipv4),
+            "outdated": files.outdated(client.first_peer or peer, client, address in ipv4),
             **_traffic(view.handshakes.get(client.wireguard)),
         }
         for address, (peer, client) in clients.items()
     ]
+
+
+def _is_connected(view: MeshView, peer: NodeKey, wireguard: bytes) -> bool:
+    return peer not in view.pruned and sighting(view.member_annexes, peer, wireguard).connected
+
+
+def _last_connected(view: MeshView, peer: NodeKey, client: StaticClient, wall: int) -> int | None:
+    peers = {client.first_peer or peer, spare_of(client, view.table) or peer}
+    times = [sighting(view.member_annexes, each, client.wireguard).at for each in peers]
+    if (tunnel := view.handshakes.get(client.wireguard)) is not None and tunnel.age is not None:
+        times.append(round(wall - tunnel.age))
+    return min(max(times), wall) or None
 
 
 def _static_client_state(

@@ -24,7 +24,9 @@ def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
     directory = context.directory
     network = network_of(context.mesh, directory.admin_documents.values()).network
     others = (*context.saving.stored.statics, *listed_by_anybody(directory.annexes))
-    address = choose_address(context.mesh, network, details.wireguard, others)
+    address = choose_address(
+        context.mesh, network, directory.own, directory.members, others, int.from_bytes(details.wireguard)
+    )
     return replace(details, ipv4=str(address), added=context.settings.time())
 
 
@@ -35,7 +37,8 @@ def grant_to_device(context: MeshContext, arguments: ChangingRights) -> Change[R
     address = find_device(devices, directory.members, arguments["node"])
     if address is None:
         return None
-    peer, client = devices[address]
+    serving, client = devices[address]
+    peer = client.first_peer or serving
     if arguments.get("prefixes") or arguments.get("exit") or arguments.get("role"):
         raise LocalError("bad-argument", f"{client.name} is a device, so it can only have tags", "give only --tag")
     documents, all_tags = change_tags(context, peer, client, arguments.get("tags", ()), arguments.get("revoke") is True)

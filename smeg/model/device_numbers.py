@@ -1,18 +1,20 @@
 """The IPv4 addresses of the devices that `device add` has made, in the last quarter of the mesh's network.
 
-A device's peer chooses a free address, and publishes it with the time of that choice. The address is written in the
-device's file, so the device cannot take another. If two devices have the same, the earlier one keeps it, and the other
-has only IPv6. So has a device whose address is not in the present network of the mesh.
+Each peer may give its devices only a few addresses, which follow from its node key (`numbers_of`). It chooses a free
+one, if possible one that no other member may give, and publishes it with the time of that choice. So a peer cannot pick
+the address of another's device, and the halves of a partitioned mesh hardly ever choose the same.
 
-The time is the peer's word, like the durations in `seniority`. A peer that lies can take an address away, but gets
-neither the name nor the rights of the device: routes, names and rules all follow `device_addresses`.
+If two devices have the same address all the same, the earlier one keeps it. The time is the peer's word, like the
+durations in `seniority`. The address is written in the device's file, so the later device cannot take another: it has
+only IPv6. So has a device whose address is not in the present network of the mesh.
 """
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
-from hashlib import blake2b
+from hashlib import shake_128
 from ipaddress import IPv4Address, IPv4Network, IPv6Address
 
 from smeg.documents.certificates import Role
@@ -27,6 +29,8 @@ from smeg.model.static_clients import StaticClient
 _FIRST, _LAST = 0xC001, 0xFFFE
 """The numbers for devices, as offsets in the network of the mesh."""
 _OFFSET = 0xFFFF
+_DRAWS = 2 * static_clients.MAX_STATIC
+"""Numbers that are drawn for each peer."""
 
 
 def address_in_file(client: StaticClient) -> IPv4Address | None:
@@ -50,8 +54,9 @@ def device_addresses(
     `static_clients`, and `network` that of the mesh."""
     claims = (
         (client.details.added, client.wireguard, device, address)
-        for device, (_, client) in devices.items()
+        for device, (peer, client) in devices.items()
         if client.details is not None and (address := address_in_file(client)) is not None and address in network
+        if int(address) & _OFFSET in numbers_of(client.first_peer or peer)
     )
     holders: dict[IPv4Address, IPv6Address] = {}
     for _, _, device, address in sorted(claims):
@@ -65,7 +70,7 @@ def why_without_ipv4(network: IPv4Network, client: StaticClient) -> str:
     if address is None:
         return ""
     if address in network:
-        return f"an earlier device has its IPv4 address {address}"
+        return f"its IPv4 address {address} belongs to the device of another peer"
     return f"its IPv4 address {address} is not in the mesh's present network {network}"
 
 
@@ -80,14 +85,30 @@ def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
     )
 
 
-def choose_address(mesh: str, network: IPv4Network, wireguard: bytes, others: Iterable[StaticClient]) -> IPv4Address:
-    """The address for a new device: the first free one from a place that follows from its key. So peers that do not
-    know of each other rarely choose the same. Raises `LocalError`."""
+@lru_cache(maxsize=1024)
+def numbers_of(peer: NodeKey) -> frozenset[int]:
+    """The numbers that a peer may give to its devices."""
+    drawn = struct.unpack(f">{_DRAWS}I", shake_128(b"smeg-ipv4-devices" + peer).digest(4 * _DRAWS))
+    return frozenset(_FIRST + each % (_LAST - _FIRST + 1) for each in drawn)
+
+
+def choose_address(
+    mesh: str,
+    network: IPv4Network,
+    peer: NodeKey,
+    members: Iterable[NodeKey],
+    others: Iterable[StaticClient],
+    draw: int,
+) -> IPv4Address:
+    """The address for a new device of `peer`. `others` are all devices so far. `draw` is a random number, so that the
+    address of a removed device is rarely given again. Raises `LocalError`."""
     used = (address_in_file(each) or static_client_address(mesh, each.wireguard) for each in others)
-    taken = {int(address) & _OFFSET for address in used}
-    count = _LAST - _FIRST + 1
-    start = int.from_bytes(blake2b(wireguard, digest_size=4, person=b"smeg-ipv4-device").digest())
-    for number in (_FIRST + (start + step) % count for step in range(count)):
-        if number not in taken:
-            return network[number]
-    raise LocalError("too-many-static", f"all {count} IPv4 addresses for devices are taken", "remove some devices")
+    free = numbers_of(peer) - {int(address) & _OFFSET for address in used}
+    if not free:
+        message = "other devices have all IPv4 addresses that this peer may give"
+        raise LocalError("too-many-static", message, "add the device on another peer")
+    for member in (each for each in members if each != peer):
+        if not (unrivalled := free - numbers_of(member)):
+            break
+        free = unrivalled
+    return network[sorted(free)[draw % len(free)]]

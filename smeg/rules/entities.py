@@ -154,7 +154,7 @@ def _phones(
     numbered = device_addresses(network, devices)
     taken, settings = set(numbered.values()), standings(admin_documents) if devices else {}
     for address, (peer, client) in devices.items():
-        own = numbered.get(address)
+        own, first = numbered.get(address), client.first_peer or peer
         # Only the phone's peer sees a hashed address. Other members see the address of the peer instead.
         if client.details is None and (hashed := ipv4.static_client_address(mesh, client.wireguard)) not in taken:
             own = hashed
@@ -164,8 +164,8 @@ def _phones(
             client.name,
             (IPv6Network(address),) if own is None else (IPv6Network(address), IPv4Network(own)),
             frozenset((peer,)),
-            f"{client.name}.{members[peer].record.name}",
-            tags_of_device(peer, client, settings),
+            f"{client.name}.{members[first].record.name}",
+            tags_of_device(first, client, settings),
             is_translated=client.details is None,
         )
 

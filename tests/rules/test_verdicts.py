@@ -50,9 +50,9 @@ def random_mesh(random: Random) -> list[Entity]:
         found.append(replace(entity, networks=(*entity.networks, *map(ip_network, addresses))))
     for number in range(1, random.randint(1, 3)):
         addresses = ip_network(f"fd53::a{number}"), ip_network(f"10.78.0.{number}")
-        found.append(
-            Entity(Kind.PHONE, f"key{number}", f"phone{number}", addresses, frozenset([key(random.choice(names))]))
-        )
+        phone = Entity(Kind.PHONE, f"key{number}", f"phone{number}", addresses, frozenset([key(random.choice(names))]))
+        tags = frozenset(random.sample(["red", "blue"], random.randint(0, 1)))
+        found.append(replace(phone, tags=tags, is_translated=random.random() < 0.5))
     shares = [
         ("east", "192.168.1.0/24", "10.77.129.0/24"),
         ("west", "192.168.1.0/24", "10.77.130.0/24"),
@@ -117,7 +117,7 @@ def is_packet(one: Machine, other: Machine, entities: Sequence[Entity]) -> bool:
     ):
         return False
     is_local = source is not None and source.kind is not Kind.NETWORK and source.via == to.via
-    if to.kind is Kind.PHONE and other.address.version == 4:
+    if to.is_translated and other.address.version == 4:
         return is_local
     return to.kind is not Kind.INTERNET or source is None or (source.kind is not Kind.PHONE and not is_local)
 
@@ -142,7 +142,8 @@ class Kernels:
             if isinstance(address, IPv4Network) and node not in source.via:
                 if not self._lets_out(min(source.via), address, other.address, service):
                     return False
-                address = self._ipv4[min(source.via)]
+                if source.kind is Kind.MEMBER or source.is_translated:
+                    address = self._ipv4[min(source.via)]
         own = self._targets[node]
         first = next((each for each in own if any(contains(net, other.address) for net in each.networks)), own[-1])
         return first.allows(address, service)

@@ -1,0 +1,88 @@
+"""Devices get IPv4 addresses that no other device has, and the first holder keeps its own."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Address, IPv4Network
+from itertools import count
+from random import Random
+
+import pytest
+
+from smeg.documents.addresses import overlay_address
+from smeg.documents.keys import NodeKey
+from smeg.errors import LocalError
+from smeg.model.device_details import DeviceDetails
+from smeg.model.device_numbers import choose_address, device_addresses, numbers_of, why_without_ipv4
+from smeg.model.ipv4 import last_quarter, network_of, static_client_address
+from smeg.model.static_clients import MAX_STATIC, NEVER, StaticClient
+from smeg.replacing import replace
+
+MESH = "b" * 32
+NETWORK = network_of(MESH).network
+PEER = NodeKey(bytes(32))
+NUMBER = min(numbers_of(PEER))
+KEYS = (NodeKey(each.to_bytes(32)) for each in count(1))
+RIVAL = next(key for key in KEYS if NUMBER in numbers_of(key))
+STRANGER = next(key for key in KEYS if NUMBER not in numbers_of(key))
+
+
+def device(key: bytes, address: object, added: int = 100) -> StaticClient:
+    key = key.ljust(32, b".")
+    return StaticClient("phone", key, NEVER, DeviceDetails(key, ipv4=str(address), added=added))
+
+
+def holders(*listed: tuple[NodeKey, StaticClient], network: IPv4Network = NETWORK) -> dict[StaticClient, IPv4Address]:
+    devices = {overlay_address(MESH, client.wireguard): (peer, client) for peer, client in listed}
+    return {devices[at][1]: address for at, address in device_addresses(network, devices).items()}
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 5))])
+def test_full_peers_give_addresses_that_differ_from_all_others_and_from_old_files(seed: int) -> None:
+    random = Random(seed)
+    peers = [NodeKey(random.randbytes(32)) for _ in range(2)]
+    old = [StaticClient("old", random.randbytes(32), NEVER) for _ in range(200)]
+    listed: list[tuple[NodeKey, StaticClient]] = []
+    for peer in peers * MAX_STATIC:
+        others = [*old, *(client for _, client in listed)]
+        address = choose_address(MESH, NETWORK, peer, peers, others, random.getrandbits(32))
+        assert all(each == peer or int(address) & 0xFFFF not in numbers_of(each) for each in peers)
+        listed.append((peer, device(random.randbytes(32), address)))
+    addresses = set(holders(*listed).values())
+    assert len(addresses) == len(listed)
+    assert all(each in last_quarter(NETWORK) for each in addresses)
+    assert addresses.isdisjoint(static_client_address(MESH, each.wireguard) for each in old)
+
+
+def test_a_peer_of_a_large_mesh_takes_a_number_that_others_could_give_but_none_that_is_taken() -> None:
+    taken = [device(b"%d" % each, NETWORK[each]) for each in numbers_of(PEER) - {NUMBER}]
+    assert choose_address(MESH, NETWORK, PEER, [RIVAL], taken, 7) == NETWORK[NUMBER]
+    with pytest.raises(LocalError, match="all IPv4 addresses"):
+        choose_address(MESH, NETWORK, PEER, [], [*taken, device(b"last", NETWORK[NUMBER])], 7)
+
+
+@pytest.mark.parametrize("keys", [(b"a", b"b"), (b"b", b"a")])
+def test_the_earlier_device_keeps_an_address(keys: tuple[bytes, bytes]) -> None:
+    first, later = device(keys[0], NETWORK[NUMBER]), device(keys[1], NETWORK[NUMBER], added=101)
+    assert holders((RIVAL, later), (PEER, first)) == {first: NETWORK[NUMBER]}
+    assert "another peer" in why_without_ipv4(NETWORK, later)
+
+
+def test_a_peer_cannot_take_an_address_outside_its_own_by_an_earlier_time() -> None:
+    first = device(b"b", NETWORK[NUMBER])
+    assert holders((STRANGER, device(b"a", NETWORK[NUMBER], added=-1)), (PEER, first)) == {first: NETWORK[NUMBER]}
+
+
+def test_a_device_keeps_its_address_at_its_spare() -> None:
+    moved = replace(device(b"a", NETWORK[NUMBER]), first_peer=PEER)
+    assert holders((STRANGER, moved)) == {moved: NETWORK[NUMBER]}
+
+
+@pytest.mark.parametrize("text", ["", "phone", "::1", NETWORK[5], NETWORK[0x8105], NETWORK[-1], NETWORK])
+def test_only_addresses_for_devices_count(text: object) -> None:
+    assert holders((PEER, device(b"a", text))) == {}
+
+
+def test_an_address_in_a_former_network_of_the_mesh_does_not_count() -> None:
+    phone, present = device(b"a", NETWORK[NUMBER]), IPv4Network("172.20.0.0/16")
+    assert holders((PEER, phone), network=present) == {}
+    assert str(present) in why_without_ipv4(present, phone)

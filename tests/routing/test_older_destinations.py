@@ -1,0 +1,26 @@
+"""A device's peer knows which IPv4 destinations lie at members that do not know the addresses of devices."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Network
+
+from smeg.documents.records import Route
+from smeg.model.ipv4 import read
+from smeg.routing.older_destinations import OlderDestinations
+from tests.builders import MadeMesh, NodeLedger, older
+
+MESH = MadeMesh("older destinations")
+OLD, NEW = MESH.founder("old"), MESH.founder("new")
+
+
+def test_the_address_and_the_networks_of_an_older_member_count_until_it_is_upgraded() -> None:
+    ledger, found = NodeLedger(MESH.id), OlderDestinations()
+    ledger.take([*OLD.documents(), *NEW.documents()])
+    addresses = {OLD.key: read("10.7.0.1"), NEW.key: read("10.7.0.2")}
+    routes = Route(read("192.168.0.0/22"), OLD.key), Route(read("192.168.1.0/24"), NEW.key)
+    mixed = older(ledger.members, [OLD.key])
+    assert found.update(mixed, addresses, routes)
+    assert found.networks == tuple(map(IPv4Network, ("10.7.0.1", "192.168.0.0/24", "192.168.2.0/23")))
+    assert not found.update(mixed, addresses, routes)
+    assert found.update(ledger.members, addresses, routes)
+    assert found.networks == ()
