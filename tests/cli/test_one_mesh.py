@@ -20,8 +20,6 @@ MORE = {
     "set-service": ["http", "--port", "80"],
     "delete-service": ["http"],
     "delete-static": ["phone"],
-    "device add": ["phone"],
-    "device remove": ["phone"],
     "query-mesh": ["[].name"],
     "revoke": ["lyon", "--exit"],
     "targets": ["--port", "9478"],
