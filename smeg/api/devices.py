@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, NotRequired, TypedDict
+from typing import Annotated, NotRequired, TypedDict, cast
 
 from fastapi import APIRouter
 
@@ -56,7 +56,7 @@ def device_add(daemon: Daemon, arguments: WantedFiles) -> FilesWithQr:
     wishes = WantedFiles(**arguments)
     wants_codes, public_key = wishes.pop("qr", False), wishes.pop("public_key", None)
     with new_device(daemon.ask, wishes, public_key) as made:
-        files = FilesWithQr(**made)
+        files = cast("FilesWithQr", made)
         if wants_codes and made["has_private_key"]:
             files["qr"] = svg(made["configuration"])
             if "spare_configuration" in made:

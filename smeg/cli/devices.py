@@ -28,13 +28,13 @@ _TUNNEL_FILE = re.compile(rf"[A-Za-z0-9_=+.-]{{1,{_MAX_TUNNEL_NAME}}}\.conf")
 _SPARE = "-spare"
 
 
-@click.group()
+@click.group("device")
 @shared_options
-def device() -> None:
+def devices_group() -> None:
     """Add, list or remove phones and computers with the WireGuard app."""
 
 
-@device.command()
+@devices_group.command()
 @mesh_argument
 @click.argument("name")
 @output_option("Write a file for the apps of Windows and macOS, such as laptop.conf.")
@@ -129,7 +129,7 @@ def _explain(made: NewFiles, mesh: str, paths: list[Path], shows_codes: bool) ->
         report("hint", "import this into the WireGuard app, and delete it here, because it has the private key")
 
 
-@device.command("list")
+@devices_group.command("list")
 @mesh_argument
 @with_settings
 def list_(settings: CliSettings, mesh: str) -> None:
@@ -176,7 +176,7 @@ _RARE_COLUMNS = {"SPARE": "spare", "EXIT": "uses_exit", "TAGS": "tags"}
 """The columns that are left out if no device has their field."""
 
 
-@device.command()
+@devices_group.command()
 @mesh_argument
 @click.argument("name")
 @with_settings
