@@ -34,6 +34,8 @@ FORGETTING_SINCE = 7
 """Nodes with a lower version keep the members that an admin has forgotten."""
 DEVICE_NUMBERS_SINCE = 7
 """Nodes know the IPv4 addresses of devices, and their tags."""
+SPARES_SINCE = 7
+"""Nodes with a lower version cannot be the spare peer of a device, and know only its first peer."""
 EPHEMERAL_SINCE = 7
 """Nodes with a lower version neither hide ephemeral members nor drop their documents, and do not know `LONG_DEAD`."""
 MAX_VERSION = 65_535

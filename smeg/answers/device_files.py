@@ -12,6 +12,7 @@ from smeg.answers.plan_reports import applied_plan
 from smeg.answers.shares import ipv6_shares
 from smeg.commands.devices import FileTemplate
 from smeg.device.wg_quick import ALL_MESHES
+from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.model.device_details import DeviceDetails
 from smeg.model.device_files import MAX_NETWORKS, FileFacts
@@ -37,6 +38,7 @@ class DeviceFiles:
         return {
             "mesh": view.reference,
             "name": view.display_name(self._own),
+            "id": node_id(self._own),
             "address": view.address,
             "wireguard": wireguard_text(plan.public_key),
             "mtu": plan.mtu,
@@ -86,7 +88,8 @@ class DeviceFiles:
                 wanted = {network for network in wanted if address not in network}
         ipv4 = collapse_addresses(network for network in wanted if isinstance(network, IPv4Network))
         ipv6 = collapse_addresses(network for network in wanted if isinstance(network, IPv6Network))
-        return [*ipv4, *ipv6][:MAX_NETWORKS]
+        networks: list[Network] = [*ipv4, *ipv6]
+        return networks[:MAX_NETWORKS]
 
     @cached_property
     def _shared(self) -> list[Network]:

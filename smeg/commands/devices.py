@@ -25,6 +25,15 @@ class AddingDevice(TimedDevice):
     """Its public key."""
 
 
+class SparePeer(TypedDict):
+    name: str
+    wireguard: str
+    """Its public key."""
+    endpoints: list[str]
+    address: str
+    """Its IPv6 address in the mesh."""
+
+
 class AddedDevice(Changed):
     name: str
     address: str
@@ -34,6 +43,7 @@ class AddedDevice(Changed):
     expires: int
     endpoints: list[str]
     """The endpoints of this node."""
+    spare: NotRequired[SparePeer]
 
 
 ADD_STATIC = Command(
@@ -58,6 +68,8 @@ class AddingWithDetails(DeviceWishes):
     domain: NotRequired[str]
     """Like `networks`, as in its file."""
     networks: NotRequired[list[str]]
+    proof: NotRequired[str]
+    """A signature by the device's key, which says that it belongs to this node."""
 
 
 ADD_DEVICE = Command(
@@ -79,7 +91,8 @@ DELETE_STATIC = Command(
 class FileTemplate(TypedDict):
     mesh: MeshName
     name: str
-    """Like `address` and `wireguard`, that of this node."""
+    """Like `id`, `address` and `wireguard`, that of this node."""
+    id: str
     address: str
     wireguard: str
     mtu: int

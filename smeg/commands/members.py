@@ -137,12 +137,23 @@ class DeviceRow(Traffic):
     condition: Literal[Condition, "never-connected"]
     """The state, but `unreachable` if its peer is."""
     via: str
-    """The name of its peer."""
+    """The name of the peer that serves it now."""
     peer: str
-    """The id of its peer."""
+    """The id of that peer."""
+    first_peer: str
+    """The name of the peer that has added it."""
+    spare: str | None
+    """The name of the peer in its second file. Null if it has none, or if that file no longer works."""
+    connected: bool
+    """Whether its peer is up, and has had a handshake with it within about ten minutes."""
+    last_connected: int | None
+    """Its last handshake in seconds since 1970, or null. While it is connected, other members than its peer know only
+    one of the last hour."""
     wireguard: str
     expires: int
     """In seconds since 1970."""
+    added_here: bool
+    """Whether this node has added it, and so can remove it."""
     uses_exit: bool
     """Whether its file sends all traffic to its peer."""
     outdated: list[str]

@@ -60,6 +60,8 @@ class View(Struct, frozen=True, dict=True):
     """Routes for packets from this node's own address, where they differ from `routes`."""
     static_clients: tuple[StaticClient, ...] = ()
     """Static clients that have their tunnel with this node."""
+    standby_keys: tuple[bytes, ...] = ()
+    """The keys of devices that their other peer serves. They may shake hands here, but get no addresses."""
     behind: tuple[IPv6Network, ...] = ()
     """The networks outside its meshes that this node offers to members. Sorted."""
     ipv4: tuple[Route, ...] = ()
@@ -144,11 +146,10 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     if own.key in view.rekeyed:
         # Packets from each of this node's addresses leave through the interface that has the address.
         tables[Table.OWN].add(overlay_prefix(view.mesh))
-    wanted = (*(client.wireguard for client in view.static_clients), *view.dial_back_keys)
+    idle = (*view.dial_back_keys, *view.standby_keys)
+    wanted = (*(client.wireguard for client in view.static_clients), *idle)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
-    others = dict(_static_client_peers(view, taken)) | {
-        key: WgPeer(key) for key in view.dial_back_keys if key not in taken
-    }
+    others = dict(_static_client_peers(view, taken)) | {key: WgPeer(key) for key in idle if key not in taken}
     return DeviceState(
         public_key=own.certified.wireguard,
         listen_port=view.listen_port,

@@ -23,5 +23,5 @@ class HostForwarding:
         is_relay = self._relays_for_peers or bool(view.members.rings.clients)
         # A relay needs forwarding only for the packets that it decrypts.
         decrypts = is_relay and bool(view.members.decrypting_relays)
-        is_needed = not view.is_client and (self._bridges or decrypts or bool(view.static_clients))
+        is_needed = not view.is_client and (self._bridges or decrypts or bool(view.static_clients or view.standby_keys))
         return [m.ForwardingNeeded(view.mesh, is_needed, self._bridges)]

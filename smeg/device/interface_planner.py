@@ -71,6 +71,7 @@ class InterfacePlanner:
         known."""
         self._static_clients: tuple[StaticClient, ...] = ()
         """All static clients of this node, including expired ones."""
+        self._standby: Container[bytes] = ()
 
     # Changes.
 
@@ -112,7 +113,7 @@ class InterfacePlanner:
                 self._preshared = message
                 self.is_outdated = True
             case m.StaticClientsServed():
-                self._static_clients = message.clients
+                self._static_clients, self._standby = message.clients, message.standby
                 self.drop_expired()
 
     def _set_view(self, view: View) -> None:
@@ -140,10 +141,12 @@ class InterfacePlanner:
 
     def drop_expired(self) -> None:
         """Remove the tunnels of static clients and of former keys that have expired."""
-        clients = still_valid(self._static_clients, self._wall())
+        valid, view = still_valid(self._static_clients, self._wall()), self.view
+        clients = tuple(client for client in valid if client.wireguard not in self._standby)
+        standby = tuple(client.wireguard for client in valid if client.wireguard in self._standby)
         rekeyed = still_used(self.view.members, self._wall())
-        if clients != self.view.static_clients or rekeyed != self.view.rekeyed:
-            self._set_view(replace(self.view, static_clients=clients, rekeyed=rekeyed))
+        if (clients, standby, rekeyed) != (view.static_clients, view.standby_keys, view.rekeyed):
+            self._set_view(replace(view, static_clients=clients, standby_keys=standby, rekeyed=rekeyed))
 
     def choose_endpoints_again(self, peers: Container[bytes], now: float) -> None:
         """Names or routes of the underlay may have changed."""

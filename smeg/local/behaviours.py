@@ -21,6 +21,7 @@ from smeg.local.presence_reports import PresenceReporter
 from smeg.local.profile_commands import OwnProfile
 from smeg.local.rekeying import Rekeying
 from smeg.local.renewing import Renewing
+from smeg.local.served_devices import ServedDevices
 from smeg.local.setting_copies import SettingCopies
 from smeg.local.static_client_host import StaticClientHost
 from smeg.model.record_settings import MeshSettings
@@ -41,7 +42,8 @@ class Behaviours:
         self.granting = Granting(context, self.renewing)
         self.role = OwnRole(context, settings)
         self.rules = MeshRules(context)
-        self.static_clients = StaticClientHost(context)
+        served = ServedDevices(context)
+        self.static_clients = StaticClientHost(context, served)
         self.in_order: tuple[Behaviour, ...] = (
             self.renewing,
             OwnCertificate(context, self.role, self.rekeying),
@@ -53,6 +55,7 @@ class Behaviours:
             self.rules,
             SettingCopies(context),
             self.static_clients,
+            served,
             DeadSince(context),
             Returning(context),
             self.contacts,

@@ -16,6 +16,7 @@ from smeg.local.publishing import Publishing
 from smeg.local.saving import Saving
 from smeg.local.setting_signer import SettingSigner
 from smeg.local.settings import Keys
+from smeg.model.static_clients import StaticClient
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
@@ -43,6 +44,8 @@ class MeshContext:
         self.settings = SettingSigner(stored.id, self.authority, self.directory, wall)
         self.saving = Saving(stored)
         self.publishing = Publishing(self.directory, keys.identity, self.saving)
+        self.as_spare: tuple[StaticClient, ...] = ()
+        """The devices of other peers for which this node is the spare. `served_devices.py` sets it."""
 
 
 class Behaviour:

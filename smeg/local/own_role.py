@@ -79,7 +79,7 @@ class OwnRole(Behaviour):
 
     def _follows_tests(self, allowed: Role) -> bool:
         """Whether the role depends on the tests. Static clients can connect only to this node, so it stays a peer."""
-        has_static_clients = bool(self._context.saving.stored.statics)
+        has_static_clients = bool(self._context.saving.stored.statics or self._context.as_spare)
         return allowed is Role.PEER and self._settings.role is RoleSetting.AUTO and not has_static_clients
 
     def record_contents(self, allowed: Role) -> OwnRecord:
@@ -138,7 +138,7 @@ class OwnRole(Behaviour):
         """For `status`: why a node with the role `auto` is a peer. In all other cases, its record has the reason."""
         if self._context.publishing.certified.role is Role.CLIENT or self._settings.role is not RoleSetting.AUTO:
             return ""
-        if self._context.saving.stored.statics:
+        if self._context.saving.stored.statics or self._context.as_spare:
             return "devices connect to it"
         if self._reachability.outcome is not Outcome.DIALLABLE:
             return ""

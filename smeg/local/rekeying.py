@@ -24,6 +24,7 @@ from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.model.new_keys import LABEL, NEW_KEYS_VERSION, KeptKey, KeyRequest, PlannedKey
+from smeg.model.static_clients import still_valid
 from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -78,6 +79,11 @@ class Rekeying(Behaviour):
         if stored.statics:
             message = f"{len(stored.statics)} devices without smeg-node connect to this node by its present key"
             hint = "remove them first (`smeg-cli device remove`), and give them new configurations afterwards"
+            raise LocalError("has-devices", message, hint)
+        if devices := still_valid(self._context.as_spare, self._wall()):
+            names = ", ".join(device.name for device in devices[:5])
+            message = f"the spare files of devices have the present key of this node: {names}"
+            hint = "remove them first: `smeg-cli device remove` on their peer, or `smeg-cli evict` on an admin"
             raise LocalError("has-devices", message, hint)
         if stored.former is not None and stored.former.until > self._wall():
             message = (

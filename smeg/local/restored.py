@@ -21,7 +21,7 @@ from smeg.local.saving import Change
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.restored import LABEL, REPLACED, body, restored_at
 from smeg.model.static_clients import LABEL as STATIC
-from smeg.model.static_clients import read_body
+from smeg.model.static_clients import published
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -99,7 +99,7 @@ class Restored:
         files = replace(
             stored,
             profile=record.profile,
-            statics=read_body(annexes[STATIC].body) if STATIC in annexes else stored.statics,
+            statics=published(annexes) if STATIC in annexes else stored.statics,
             restored=max(stored.restored, self._last_restored_at() + 1),
             stale=False,
         )

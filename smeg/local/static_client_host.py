@@ -31,6 +31,8 @@ from smeg.local.device_files import with_file
 from smeg.local.device_identity import change_tags, with_address
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
+from smeg.local.served_devices import ServedDevices
+from smeg.local.spares import spare_answer, with_proof, with_spare
 from smeg.membership.device_names import find_device
 from smeg.model.device_details import DeviceDetails
 from smeg.model.device_evictions import LABEL as EVICTED
@@ -44,6 +46,7 @@ from smeg.model.static_clients import (
     StaticClient,
     bodies,
     body,
+    spare_of,
     static_clients,
     with_client,
     without_client,
@@ -55,8 +58,9 @@ _PEERS_SHOWN = 8
 
 
 class StaticClientHost(Behaviour):
-    def __init__(self, context: MeshContext) -> None:
+    def __init__(self, context: MeshContext, served: ServedDevices) -> None:
         self._context = context
+        self._served = served
         self._saving = context.saving
         self._may_be_evicted = False
         """Whether members or annexes have changed since the last `act`."""
@@ -74,7 +78,7 @@ class StaticClientHost(Behaviour):
         for label in sorted(self._labels | wanted.keys()):
             self._context.publishing.annexes.set(label, wanted.get(label, b""))
         self._labels = frozenset(wanted)
-        return [m.StaticClientsServed(self._context.mesh, clients)]
+        return [self._served.serve(clients)]
 
     @carries_out(ADD_STATIC)
     def add(self, arguments: AddingDevice) -> Change[AddedDevice]:
@@ -88,6 +92,8 @@ class StaticClientHost(Behaviour):
         lifetime = arguments.get("expires")
         *others, added = self._with_client(arguments, self._context.wall() + lifetime if lifetime else NEVER)
         details = DeviceDetails(added.wireguard, exit=arguments.get("exit", False))
+        details = with_proof(self._context, details, arguments.get("proof"))
+        details = with_spare(self._context, details, arguments.get("spare"))
         details = with_file(self._context, details, arguments)
         added = replace(added, details=with_address(self._context, details))
         documents, _ = change_tags(self._context, self._context.directory.own, added, arguments.get("tags", ()))
@@ -115,6 +121,8 @@ class StaticClientHost(Behaviour):
             "endpoints": [str(endpoint) for endpoint in publishing.record.wireguard],
             "changed": True,
         }
+        if (spare := spare_of(added, self._context.directory.members)) is not None:
+            answer["spare"] = spare_answer(self._context.directory.members[spare])
         return replace(self._change_to(clients, answer), documents=documents)
 
     @carries_out(DELETE_STATIC)

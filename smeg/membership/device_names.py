@@ -2,7 +2,7 @@
 
 The name that a peer gave a device stands for every device with that name in the mesh. If a member has the name, it
 stands for the member: no peer can take a member's name away by vouching for a device. Followed by the name of its peer,
-it stands for that one device.
+it stands for that one device. That is its first peer, also while its spare serves it.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | 
     meant = ".".join(map(label_or_text, text.lower().split(".")))
     matches: dict[IPv6Address, str] = {}
     for address, (peer, client) in devices.items():
-        full_names = [f"{client.name}.{name}" for name in _names_of(members[peer])]
+        full_names = [f"{client.name}.{name}" for name in _names_of(members[client.first_peer or peer])]
         if meant in (client.name, str(address), *full_names):
             matches[address] = full_names[0]
     if not matches or any(meant in _names_of(member) for member in members.values()):
@@ -60,7 +60,7 @@ class DeviceNames:
         self._by_name = {}
         for address, (peer, client) in devices.items():
             # A peer never gives one name to two devices.
-            self._by_name.setdefault(client.name, {})[peer] = address
+            self._by_name.setdefault(client.name, {})[client.first_peer or peer] = address
         return True
 
     def __iter__(self) -> Iterator[IPv6Address]:
@@ -78,4 +78,4 @@ class DeviceNames:
         if address not in self._devices:
             return None
         peer, client = self._devices[address]
-        return peer, client.name
+        return client.first_peer or peer, client.name

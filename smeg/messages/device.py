@@ -13,10 +13,22 @@ from smeg.model.static_clients import StaticClient
 
 
 class StaticClientsServed(Struct, frozen=True):
-    """The static clients, such as phones, that have their tunnel with this node."""
+    """The static clients, such as phones, that may have their tunnel with this node, also as their spare."""
 
     mesh: str
     clients: tuple[StaticClient, ...]
+    standby: Mapping[bytes, int] = field(default_factory=dict)
+    """The keys of those that their other peer serves now, each with the turn of that peer."""
+
+
+class DevicesSeen(Struct, frozen=True):
+    """The state of the tunnels with static clients, by their keys."""
+
+    mesh: str
+    handshakes: Mapping[bytes, int]
+    """The time of the last handshake, in seconds since 1970."""
+    calling: Mapping[bytes, int]
+    """The part of `StaticClientsServed.standby` that has connected to this node since that turn began."""
 
 
 class DialBacksExpected(Struct, frozen=True):

@@ -31,6 +31,10 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     """Whether its file sends all traffic to the peer."""
     spare: bytes = b""
     """The node key of the peer in its second file, if it has one."""
+    spare_wireguard: bytes = b""
+    """The WireGuard key of that peer, as the file has it."""
+    proof: bytes = b""
+    """See `device_proofs.py`. Empty if the key was made on the device."""
     file: FileFacts | None = None
 
     def fields(self) -> dict[str, Any]:

@@ -5,7 +5,7 @@ A peer vouches for its static clients: it lists their WireGuard keys in an annex
 take no part in gossip. The address of a static client follows from its key, as for every member, so a peer cannot claim
 the address of a member. A static client stops counting when
 
-- the peer is no longer a member,
+- the peer is no longer a member, even if the static client has a spare,
 - the peer removes it from the annex,
 - it expires, or
 - an admin evicts it (`device_evictions`).
@@ -14,7 +14,7 @@ the address of a member. A static client stops counting when
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
 from ipaddress import IPv6Address
 from typing import Any
@@ -24,7 +24,7 @@ from msgspec import Struct
 
 from smeg.clock import check_clock
 from smeg.dns_labels import LABEL_RULE, did_you_mean
-from smeg.documents.addresses import overlay_address
+from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import MAX_TIME, Role
 from smeg.documents.keys import KEY_BYTES, NodeKey, from_wireguard_text, wireguard_text
@@ -33,6 +33,8 @@ from smeg.model import device_details
 from smeg.model.annex_table import labelled
 from smeg.model.device_details import DeviceDetails, read_details
 from smeg.model.device_evictions import evicted
+from smeg.model.device_proofs import is_proven
+from smeg.model.device_sightings import sighting
 from smeg.model.members import Members
 from smeg.replacing import replace
 
@@ -55,6 +57,8 @@ class StaticClient(Struct, frozen=True):
     expires: int
     """In seconds since 1970."""
     details: DeviceDetails | None = None
+    first_peer: NodeKey | None = None
+    """For a device with a spare, the peer that lists it. This is neither stored nor published."""
 
     def __post_init__(self) -> None:
         """Raises `ValueError`."""
@@ -70,6 +74,10 @@ class StaticClient(Struct, frozen=True):
     def fields(self) -> dict[str, Any]:
         listed = {"name": self.name, "wireguard": wireguard_text(self.wireguard), "expires": self.expires}
         return listed if self.details is None else {**listed, "details": self.details.fields()}
+
+
+Listing = tuple[NodeKey, StaticClient]
+"""A static client with a peer."""
 
 
 def read_client(value: object) -> StaticClient:
@@ -114,30 +122,77 @@ def read_body(text: bytes) -> tuple[StaticClient, ...]:
 def static_clients(
     mesh: str, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]], wall: int
 ) -> dict[IPv6Address, tuple[NodeKey, StaticClient]]:
-    """All valid static clients of a mesh, by address, each with its peer. `wall` is in seconds since 1970.
+    """All valid static clients of a mesh, by address, each with the peer that serves it now. `wall` is in seconds since
+    1970. If a member has the address of a static client, the static client does not count."""
+    found: dict[IPv6Address, Listing] = {}
+    for wireguard, claims in listings(mesh, members, annexes, wall).items():
+        address, held = overlay_address(mesh, wireguard), holder(mesh, claims)
+        if held is not None and members.at(address) is None:
+            found[address] = _serving_peer(*held, members, annexes), held[1]
+    return found
 
-    If a member has the address of a static client, the static client does not count. If two peers list the same key,
-    the peer with the lower key gets the static client.
-    """
-    found: dict[IPv6Address, tuple[NodeKey, StaticClient]] = {}
+
+def listings(
+    mesh: str, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]], wall: int
+) -> dict[bytes, list[Listing]]:
+    """The valid static clients that peers list, by their keys. Peers with lower keys come first."""
+    found: dict[bytes, list[Listing]] = {}
     vouching = sorted(labelled(annexes, LABEL))
     gone = evicted(mesh, members, annexes, wall) if vouching else frozenset()
     for node in vouching:
         member = members.get(node)
         if member is None or member.role is not Role.PEER:
             continue
-        for client in read_body(annexes[node][LABEL].body):
-            address = overlay_address(mesh, client.wireguard)
-            counts = client.expires > wall and client.wireguard not in gone
-            if counts and address not in found and members.at(address) is None:
-                found[address] = node, _with_details(client, annexes[node])
+        for client in published(annexes[node]):
+            if client.expires > wall and client.wireguard not in gone:
+                has_spare = client.details is not None and client.details.spare
+                listing = node, replace(client, first_peer=node) if has_spare else client
+                found.setdefault(client.wireguard, []).append(listing)
     return found
+
+
+def holder(mesh: str, claims: Sequence[Listing]) -> Listing | None:
+    """The listing that counts among those of one key.
+
+    Of several, it is the only one with a proof. Otherwise nobody can tell which is true, and none counts. Only if all
+    are from `export --static`, the first one does, as in release 3.
+    """
+    if len(claims) == 1 or all(client.details is None for _, client in claims):
+        return claims[0]
+    proven = [
+        (peer, client)
+        for peer, client in claims
+        if client.details is not None and is_proven(client.details.proof, client.wireguard, mesh, node_id(peer))
+    ]
+    return proven[0] if len(proven) == 1 else None
+
+
+def spare_of(client: StaticClient, members: Members) -> NodeKey | None:
+    """The spare of a device, as long as that is a peer with the key in the second file."""
+    details = client.details
+    spare = members.get(NodeKey(details.spare)) if details is not None else None
+    if details is None or spare is None or spare.key == client.first_peer:
+        return None
+    return spare.key if spare.role is Role.PEER and spare.certified.wireguard == details.spare_wireguard else None
+
+
+def _serving_peer(
+    first: NodeKey, client: StaticClient, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
+) -> NodeKey:
+    spare, key = spare_of(client, members), client.wireguard
+    if spare is None or sighting(annexes, spare, key).turn <= sighting(annexes, first, key).turn:
+        return first
+    return spare
+
+
+def published(own: Mapping[str, Annex]) -> tuple[StaticClient, ...]:
+    """The static clients in the annexes of one node, with their details."""
+    return tuple(_with_details(client, own) for client in read_body(own[LABEL].body)) if LABEL in own else ()
 
 
 def listed_by_anybody(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> list[StaticClient]:
     """The static clients that any node has published, whether or not they count now."""
-    lists = labelled(annexes, LABEL).items()
-    return [_with_details(client, annexes[node]) for node, annex in lists for client in read_body(annex.body)]
+    return [client for node in labelled(annexes, LABEL) for client in published(annexes[node])]
 
 
 def _with_details(client: StaticClient, annexes: Mapping[str, Annex]) -> StaticClient:
@@ -159,6 +214,8 @@ def with_client(
     if any(each.name == name for each in clients):
         hint = f"choose another name, or remove that device with `smeg-cli device remove {name}`"
         raise LocalError("name-taken", f"this node already has a device called {name}", hint)
+    if other := next((each for each in clients if each.wireguard == client.wireguard), None):
+        raise LocalError("key-taken", f"the device {other.name} has this key", "make another key")
     if len(clients) >= MAX_STATIC:
         hint = "remove one with `smeg-cli device remove`"
         raise LocalError("too-many-static", f"a peer can have at most {MAX_STATIC} devices", hint)

@@ -206,7 +206,7 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     """The destinations that the node `own` protects: the narrowest first, the internet last. `mesh_networks` contain
     the addresses of all members and phones."""
     hosts = access.where(lambda entity: entity.kind in (Kind.MEMBER, Kind.PHONE))
-    phones = access.where(lambda entity: entity.kind is Kind.PHONE and own in entity.via)
+    phones = access.where(lambda entity: entity.kind is Kind.PHONE and entity.is_protected_by(own))
     of_all_hosts = frozenset(part for network in mesh_networks for part in _of_hosts(network))
 
     others_phones = access.where(lambda entity: entity.is_translated) & ~phones
@@ -228,7 +228,7 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
             bitmap &= ~hosts
         return networks.union(*(access.entities[index].sources_at(own) for index in indexes(bitmap)))
 
-    protected = [(index, entity) for index, entity in enumerate(access.entities) if own in entity.via]
+    protected = [(index, entity) for index, entity in enumerate(access.entities) if entity.is_protected_by(own)]
     protected.sort(key=lambda each: (-_longest_prefix(each[1]), each[1].id))
     found = tuple(_target(access, index, phones, addresses) for index, _ in protected)
     is_exit = any(entity.kind is Kind.INTERNET for _, entity in protected)

@@ -20,7 +20,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
 from smeg.model.shares import Share, first_sites, held_range, holders, shares
 from smeg.model.standing import standings
-from smeg.model.static_clients import static_clients
+from smeg.model.static_clients import spare_of, static_clients
 from smeg.model.tags import tag_documents, tags_of_device, tags_of_members
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
@@ -65,6 +65,11 @@ class Entity(Struct, frozen=True):
     """Whether this is a part of a shared network, and only an entity because rules name it."""
     is_translated: bool = False
     """Whether other members see this phone with the IPv4 address of its peer."""
+    standby: NodeKey | None = None
+    """The other peer of a phone with a spare. It has the rules for the phone in place before the phone switches."""
+
+    def is_protected_by(self, node: NodeKey) -> bool:
+        return node in self.via or node == self.standby
 
     @property
     def can_initiate(self) -> bool:
@@ -167,6 +172,7 @@ def _phones(
             f"{client.name}.{members[first].record.name}",
             tags_of_device(first, client, settings),
             is_translated=client.details is None,
+            standby=spare_of(client, members) if peer == first else first,
         )
 
 

@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from ipaddress import IPv4Network, ip_network
-from typing import NotRequired
+from typing import NotRequired, cast
 
 from smeg.commands.declaration import Ask
 from smeg.commands.devices import (
@@ -22,16 +22,16 @@ from smeg.commands.devices import (
     FileTemplate,
 )
 from smeg.commands.members import EVICT, DeviceRow
-from smeg.commands.node import STATUS
 from smeg.commands.routes import PLAN, InterfacePlan
 from smeg.commands.shares import SHARES
 from smeg.commands.values import Changed
 from smeg.device.wg_quick import ALL_MESHES, EVERYTHING, DeviceFile, static_client
 from smeg.dns_labels import label_or_text
 from smeg.documents.endpoints import is_private, parse_endpoint
-from smeg.documents.keys import from_wireguard_text, new_secret, wireguard_text, x25519_public
+from smeg.documents.keys import base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
 from smeg.errors import LocalError, SmegError
 from smeg.model.device_files import best_endpoint
+from smeg.model.device_proofs import device_key, proof
 from smeg.steps.configuring import configured
 
 
@@ -96,15 +96,14 @@ class NewFiles(NewClient):
 def new_device(ask: Ask, wishes: DeviceWishes, public_key: str | None) -> Iterator[NewFiles]:
     """Add a device, and yield its files. Without `public_key`, they have the only copy of a new private key. So the
     device is removed again if the block fails to hand them over."""
-    key = new_secret(os.urandom)
+    seed = new_secret(os.urandom)
+    key = device_key(seed)
     template = ask(DEVICE_TEMPLATE({"mesh": wishes["mesh"]}))
-    arguments: AddingWithDetails = {
-        **wishes,
-        "name": label_or_text(wishes["name"]),
-        "wireguard": wireguard_text(x25519_public(key)) if public_key is None else _checked_key(public_key),
-        "domain": template["domain"],
-        "networks": template["networks"],
-    }
+    wireguard = wireguard_text(x25519_public(key)) if public_key is None else _checked_key(public_key)
+    arguments = cast("AddingWithDetails", {**wishes, "name": label_or_text(wishes["name"]), "wireguard": wireguard})
+    arguments["domain"], arguments["networks"] = template["domain"], template["networks"]
+    if public_key is None:
+        arguments["proof"] = base64(proof(seed, template["mesh"]["id"], template["id"]))
     added = ask(ADD_DEVICE(arguments))
     try:
         private_key = wireguard_text(key.reveal()) if public_key is None else None
@@ -144,7 +143,7 @@ def _files(template: FileTemplate, added: AddedDevice, uses_exit: bool, private_
         files["spare"] = spare["name"]
         files["spare_configuration"] = file.text(spare["name"], spare["wireguard"], spare["address"], endpoint)
         by_hand = f"the device does not switch by itself: while {template['name']} is down, turn on the spare tunnel"
-        files["remarks"] += [*_remarks_on(endpoint), by_hand]
+        files["remarks"] = [by_hand, *files["remarks"], *_remarks_on(endpoint)]
     return files
 
 
@@ -166,7 +165,7 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
     if removed := _remove_own(ask, mesh, name):
         return removed
     row = _find(ask(LIST_DEVICES({"mesh": mesh}))["devices"], name)
-    if row["first_peer"] == ask(STATUS({}))["name"] and (removed := _remove_own(ask, mesh, row["name"])):
+    if row["added_here"] and (removed := _remove_own(ask, mesh, row["name"])):
         return removed
     try:
         evicted = ask(EVICT({"mesh": mesh, "node": row["address"]}))

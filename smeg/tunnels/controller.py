@@ -31,7 +31,7 @@ CHECK_INTERVAL = 30.0
 PAUSE_PER_MEMBER = 0.0002
 """Seconds between two plans, for each member of the mesh."""
 LONGEST_PAUSE = 1.0
-URGENT = (m.PathsChanged, m.TcpTunnels, m.RoutesChanged, m.DialBacksExpected, m.PresharedWanted)
+URGENT = (m.PathsChanged, m.TcpTunnels, m.RoutesChanged, m.DialBacksExpected, m.PresharedWanted, m.StaticClientsServed)
 """Messages that end the pause, because other members already rely on the change."""
 KEEP_ADOPTED = 10.0
 """Seconds for which the first plan for the interface of an earlier daemon waits for the routes and the static clients,

@@ -27,6 +27,7 @@ from smeg.messages.paths import LOCALHOST
 from smeg.model.device import PeerStats, has_session
 from smeg.model.slack import Slack
 from smeg.schedule import Schedule
+from smeg.tunnels.device_tunnels import DeviceTunnels
 from smeg.tunnels.handshakes import (
     HIGHER_KEY_WAIT,
     WAIT_AFTER_START,
@@ -44,6 +45,8 @@ from smeg.tunnels.underlay import Underlay
 
 FAST_POLL = 0.4
 """Seconds between two polls while a tunnel is being set up."""
+STANDBY_POLL_SECONDS = 2.0
+"""Between two polls while a device may switch to this node, if its handshake cannot wake the actor."""
 IDLE_FACTOR = 3
 """Polls are rarer by this factor while no packet passes."""
 
@@ -76,6 +79,7 @@ class TunnelMonitor:
         self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.read_stats, clock)
         self.handshakes = HandshakeStarter(interface, planner, self._trials, self._slack)
         self._meter = PathMeter(interface, planner, underlay)
+        self._devices = DeviceTunnels(self._mesh, interface, wall)
         self._watch = descriptors.part()
         self._is_idle = False
         self._poll_at: float | None = None
@@ -129,6 +133,9 @@ class TunnelMonitor:
                 self.port.end_sessions(*self._planner.wireguard_keys((message.one, message.other)).values())
             case m.HostProbeNeeded():
                 self._meter.ping_host(message.member, now)
+            case m.StaticClientsServed():
+                self._devices.set_served(message)
+                self._poll_fast_while_connecting(now)
             case m.PeerStatsNeeded():
                 self.poll_soon(now)
 
@@ -220,9 +227,11 @@ class TunnelMonitor:
         """Both ends wait for the handshake of a new path, which takes only a round trip."""
         report, by_tcp = self._reports.seen, self._endpoints.by_tcp
         dialling = self._planner.view.dialled.keys() - report.direct_works
-        is_expected = dialling or now < self._returning_until
+        is_expected = dialling or now < self._returning_until or self._devices.is_connecting(now)
         if is_expected or by_tcp.keys() & report.silent.keys() or (report.udp_blocked and not by_tcp):
             self._poll_by(now + FAST_POLL)
+        elif self._devices.stands_by and not self.port.is_usable:
+            self._poll_by(now + STANDBY_POLL_SECONDS)
 
     def _wake_on_traffic(self, descriptor: int | None) -> None:
         """With a descriptor, the next packet wakes the actor. So polls can be rare."""
@@ -264,6 +273,7 @@ class TunnelMonitor:
         interface.send_keepalives(self._udp.follow_ups(view, interface.planned, stats, now))
         interface.send_keepalives(answered_through_relay(view, planner.relayed, stats, interface.planned))
         interface.send_keepalives(left_on_tcp(view.members, planner.relayed, planner.tcp.all(), stats))
+        devices = self._devices.update(stats, now)
         self._poll_fast_while_connecting(now)
         if active:
             self._wake_on_traffic(None)
@@ -271,7 +281,7 @@ class TunnelMonitor:
             self._wake_on_traffic(self._underlay.traffic_descriptor())
         proven = self._use_answered_probes()
         seen = self._reports.tunnels(stats, proven, self._udp_restored, self._udp.udp_blocked, now)
-        out = [m.PeerStatsRead(self._mesh, stats), *seen, *self._reports.traffic(active)]
+        out = [m.PeerStatsRead(self._mesh, stats), *seen, *devices, *self._reports.traffic(active)]
         worked = self._endpoints.newly_worked(answered, stats, view, now)
         return [*out, m.EndpointsWorked(self._mesh, worked)] if worked else out
 

@@ -1,0 +1,86 @@
+"""The spare peer of a device: whether a peer may be named as one, and for which devices this node is one."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+
+from smeg.commands.devices import SparePeer
+from smeg.documents.addresses import node_id
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey, from_base64, wireguard_text
+from smeg.documents.records import Member
+from smeg.errors import LocalError
+from smeg.local.context import MeshContext
+from smeg.local.directory import find_member
+from smeg.model.device_details import DeviceDetails
+from smeg.model.device_proofs import is_proven
+from smeg.model.members import Members
+from smeg.model.static_clients import StaticClient, listings, spare_of, static_clients
+from smeg.replacing import replace
+from smeg.wire import SPARES_SINCE
+
+MAX_AS_SPARE = 64
+"""Devices for which one peer is the spare."""
+
+
+def naming(spare: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, StaticClient]]) -> list[StaticClient]:
+    """The devices that have this spare. It takes the first `MAX_AS_SPARE` of them. Their peers take turns in this list,
+    so that none can crowd out the others."""
+    counts = Counter[NodeKey | None]()
+    ranked = []
+    for _, client in devices:
+        if spare_of(client, members) == spare:
+            counts[client.first_peer] += 1
+            ranked.append((counts[client.first_peer], client))
+    return [client for _, client in sorted(ranked, key=lambda each: each[0])]
+
+
+def with_spare(context: MeshContext, details: DeviceDetails, name: str | None) -> DeviceDetails:
+    """The details of a new device, with the peer of this name as its spare. Raises `LocalError`."""
+    if not name:
+        return details
+    directory = context.directory
+    spare = find_member(directory.members, name)
+    devices = static_clients(context.mesh, directory.members, directory.annexes, context.wall()).values()
+    if spare.key == directory.own:
+        reason = "it is the device's first peer"
+    elif spare.role is not Role.PEER or not spare.record.wireguard:
+        reason = "it is a client, so devices cannot connect to it"
+    elif spare.record.protocol < SPARES_SINCE:
+        reason = "it runs an older release"
+    elif len(naming(spare.key, directory.members, devices)) >= MAX_AS_SPARE:
+        reason = f"it is the spare of {MAX_AS_SPARE} devices already"
+    else:
+        return replace(details, spare=spare.key, spare_wireguard=spare.certified.wireguard)
+    hint = "name another peer: `smeg-cli members` lists them"
+    raise LocalError("bad-spare", f"{spare.record.name} cannot be the spare: {reason}", hint)
+
+
+def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -> DeviceDetails:
+    """The details of a new device, with the proof that it belongs to this node. Raises `LocalError`, also if a peer has
+    the key already."""
+    directory = context.directory
+    others = listings(context.mesh, directory.members, directory.annexes, context.wall()).get(details.wireguard, ())
+    for peer, client in others:
+        if peer != directory.own:
+            message = f"the device {client.name} of {directory.members[peer].record.name} has this key"
+            raise LocalError("key-taken", message, "remove that device first, or make another key")
+    if not text:
+        return details
+    try:
+        proof = from_base64(text)
+    except ValueError:
+        proof = b""
+    if not is_proven(proof, details.wireguard, context.mesh, node_id(directory.own)):
+        raise LocalError("bad-argument", "the proof is not for this key and this node", "use `smeg-cli device add`")
+    return replace(details, proof=proof)
+
+
+def spare_answer(spare: Member) -> SparePeer:
+    return {
+        "name": spare.record.name,
+        "wireguard": wireguard_text(spare.certified.wireguard),
+        "endpoints": [str(endpoint) for endpoint in spare.record.wireguard],
+        "address": str(spare.address),
+    }

@@ -1,0 +1,44 @@
+"""The proof that a device was made for one peer, so that no other peer can take it by listing its key.
+
+A WireGuard key cannot sign. So `device add` derives it from an Ed25519 key, which signs the ids of the mesh and of the
+peer, and is then forgotten. Anybody can convert the public half, and compare it with the key of the device.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+
+from nacl.bindings import (
+    crypto_sign_ed25519_pk_to_curve25519,
+    crypto_sign_ed25519_sk_to_curve25519,
+    crypto_sign_seed_keypair,
+)
+from nacl.exceptions import CryptoError
+
+from smeg.documents.keys import KEY_BYTES, Secret, node_key, sign, verify
+
+
+def device_key(seed: Secret) -> Secret:
+    """The private WireGuard key that belongs to an Ed25519 seed."""
+    return Secret(crypto_sign_ed25519_sk_to_curve25519(crypto_sign_seed_keypair(seed.reveal())[1]))
+
+
+def proof(seed: Secret, mesh: str, peer_id: str) -> bytes:
+    """The Ed25519 public key, followed by its signature."""
+    return node_key(seed) + sign(seed, _signed(mesh, peer_id))
+
+
+@lru_cache(maxsize=1024)
+def is_proven(given: bytes, wireguard: bytes, mesh: str, peer_id: str) -> bool:
+    """Whether the holder of the key `wireguard` has made this proof for this peer."""
+    public, signature = given[:KEY_BYTES], given[KEY_BYTES:]
+    if not verify(public, signature, _signed(mesh, peer_id)):
+        return False
+    try:
+        return crypto_sign_ed25519_pk_to_curve25519(public) == wireguard
+    except CryptoError:
+        return False
+
+
+def _signed(mesh: str, peer_id: str) -> bytes:
+    return f"smegmesh/1/device-of\0{mesh}\0{peer_id}".encode()

@@ -1,0 +1,53 @@
+"""The annex in which a peer says when devices have connected to it, and takes its turn to serve them.
+
+A device with a spare has two peers. The one with the higher *turn* serves it, and the first peer if both are equal. A
+peer that the device connects to while the other one serves it raises its turn above the other's. No clocks are
+compared, and the other peer need not be alive.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Mapping
+from functools import lru_cache
+
+from msgspec import Struct
+
+from smeg.documents.keys import NodeKey
+from smeg.model.annex_table import Annexes
+
+LABEL = "devices-seen"
+"""The label of the annex."""
+MAX_TURN = 2**32 - 1
+_PREFIX_BYTES = 12
+_ENTRY = struct.Struct(f">{_PREFIX_BYTES}sII?")
+"""The beginning of a device's key, and the fields of its `Sighting`."""
+
+
+class Sighting(Struct, frozen=True):
+    turn: int = 0
+    at: int = 0
+    """The time of a handshake in seconds since 1970; 0 if there was none. It is the last one unless `connected`."""
+    connected: bool = False
+
+
+NOT_SEEN = Sighting()
+
+
+def body(sightings: Mapping[bytes, Sighting]) -> bytes:
+    """The body of the annex, from the sightings by the devices' keys."""
+    seen = sorted((key, each) for key, each in sightings.items() if each != NOT_SEEN)
+    return b"".join(_ENTRY.pack(key, each.turn, each.at % 2**32, each.connected) for key, each in seen)
+
+
+def sighting(annexes: Annexes, peer: NodeKey, wireguard: bytes) -> Sighting:
+    """The sighting of a device that a peer has published."""
+    annex = annexes[peer].get(LABEL) if peer in annexes else None
+    return NOT_SEEN if annex is None else _read(annex.body).get(wireguard[:_PREFIX_BYTES], NOT_SEEN)
+
+
+@lru_cache(maxsize=1024)
+def _read(text: bytes) -> Mapping[bytes, Sighting]:
+    if len(text) % _ENTRY.size:
+        return {}
+    return {prefix: Sighting(*fields) for prefix, *fields in _ENTRY.iter_unpack(text)}
