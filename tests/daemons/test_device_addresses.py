@@ -117,6 +117,8 @@ def test_members_see_the_address_of_a_device_and_reach_it_there(home: Home) -> N
         arrives(node.host, own, home.ipv4(node))
     names = home.away.host.folder / "hosts"
     wait_for("the hosts file has it", lambda: f"{own} phone.home.smeg" in names.read_text(), 10)
+    look_up = ["getent", "hosts", own]
+    wait_for("its peer has its name", lambda: "phone.home" in home.phone.host.run(look_up, check=False).stdout, 10)
     trace = home.away.call("why", destination=own)
     assert (trace["reached"], trace["name"]) == (True, "phone of hub in home")
     home.hub.stop(signal.SIGTERM)
@@ -181,6 +183,20 @@ def test_rules_are_about_the_device_and_not_its_peer(home: Home) -> None:
     hub.cli_in_process("revoke", MESH, "phone", "--tag", "family")
     is_refused(phone, in_range)
     hub.cli_in_process("rules", "apply", "-", input="allow: [{from: all, to: all}]")
+
+
+def test_the_address_and_the_tags_of_a_device_move_to_its_spare(home: Home) -> None:
+    laptop, at_away = Phone(home.world, "laptop", 6), home.ipv4(home.away)
+    rules = "allow: [{from: tag:staff, to: away}, {from: away, to: tag:staff}]"
+    home.hub.cli_in_process("rules", "apply", "-", input=rules)
+    made = laptop.scan(home.hub, MESH, "--spare", "gate", "--tag", "staff")
+    laptop.host.start([*PYTHON, SERVER])
+    for file in (made["configuration"], made["spare_configuration"]):
+        laptop.up(file)
+        arrives(laptop.host, at_away, made["ipv4"])
+        arrives(home.away.host, made["ipv4"], at_away)
+    is_refused(home.hub.host, made["ipv4"])
+    home.hub.cli_in_process("rules", "apply", "-", input="allow: [{from: all, to: all}]")
 
 
 def test_a_device_keeps_ipv6_when_the_mesh_gets_another_network(home: Home) -> None:
