@@ -1,13 +1,17 @@
-"""The actor that answers the DNS queries of an exit's users.
+"""The actor that answers the DNS queries of an exit's users, and those of this node's devices.
 
-1. The host's tables redirect what members send to port 53 of any address to `DNS_PORT`.
+1. The host's tables redirect to `DNS_PORT` what the users send to port 53 of any address, and what devices send to
+   port 53 of this node. So a DNS server of the host is not in the way.
 2. An `ExitDnsListener` at each mesh interface gets the queries there. It only moves bytes.
 3. `smeg/names/exit_queries.py` answers some of them, and hides this host's other meshes.
-4. The `DnsForwarder` asks the resolvers of this host for the rest.
+4. For a device, `smeg/names/device_names.py` answers the names of the meshes.
+5. The `DnsForwarder` asks the resolvers of this host for the rest. The queries of a device with `--exit` take the way
+   of its traffic instead: if this host uses an exit, only that is asked, and if the traffic is blocked, nobody is.
 """
 
 from __future__ import annotations
 
+import errno
 import socket
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
@@ -22,15 +26,16 @@ from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.core import Message
-from smeg.documents.addresses import node_id
+from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.keys import node_key
 from smeg.edges.serving.exit_dns import ExitDnsListener, ReceivedQuery
 from smeg.edges.serving.tcp_server import Address
 from smeg.edges.system.dns_forwarder import DnsForwarder
 from smeg.edges.system.nameservers import Server, program_resolvers
-from smeg.errors import Problem
+from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
-from smeg.model.exits import DNS_PORT
+from smeg.model.exits import DNS_PORT, NO_DEVICE_DNS
+from smeg.names.device_names import DeviceNames
 from smeg.names.exit_queries import OtherMeshes, final_answer, other_meshes, read_query
 from smeg.names.zone import Zone
 from smeg.schedule import Schedule
@@ -52,8 +57,6 @@ class _Served(Struct):
 
     mesh: str
     listener: ExitDnsListener
-    hidden: OtherMeshes | None = None
-    """None if the meshes may have changed since the last query."""
 
 
 class ExitDnsActor(Actor):
@@ -66,12 +69,21 @@ class ExitDnsActor(Actor):
         zone: str,
         port: int = DNS_PORT,
         resolvers: Callable[[], Sequence[Server]] = program_resolvers,
+        is_exit: bool = True,
     ) -> None:
-        """`node` is the id of this node, and `zone` that of the members' names."""
+        """`node` is the id of this node, and `zone` that of the members' names. Only an exit answers members."""
         super().__init__(runtime)
         self._node = node
         self._port = port
         self._zone = Zone((), runtime.wall, tuple(zone.split(".")))
+        """It has the meshes, but not their members."""
+        self._hidden: dict[tuple[str, ...], OtherMeshes] = {}
+        """By the ids of the visible meshes."""
+        self._is_exit = is_exit
+        self._names = DeviceNames(runtime.wall, self._zone.apex)
+        self._clients: dict[str, dict[Address, bool]] = {}
+        """The devices of each mesh, and whether each sends all its traffic here."""
+        self._hosts: dict[str, m.HostForDevices] = {}
         self._forwarder = DnsForwarder(resolvers)
         self._devices: dict[str, m.DeviceReady] = {}
         """By mesh id."""
@@ -93,11 +105,18 @@ class ExitDnsActor(Actor):
                 self._devices[mesh] = message
                 self._check_at = now
             case m.MeshStopped(mesh):
-                self._devices.pop(mesh, None)
+                for by_mesh in (self._devices, self._clients, self._hosts):
+                    by_mesh.pop(mesh, None)
                 self._check_at = now
-        self._zone.update(message)
-        for served in self._served.values():
-            served.hidden = None
+            case m.StaticClientsServed(mesh, clients):
+                details = (client.details for client in clients if client.details is not None)
+                self._clients[mesh] = {overlay_address(mesh, each.wireguard): each.exit for each in details}
+            case m.HostForDevices(mesh):
+                self._hosts[mesh] = message
+        if isinstance(message, m.MeshStarted | m.MeshStopped | m.AuthorityChanged):
+            self._zone.update(message)
+            self._hidden.clear()
+        self._names.update(message)
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
@@ -126,7 +145,7 @@ class ExitDnsActor(Actor):
             try:
                 self._served[index] = _Served(mesh, ExitDnsListener(name, self._port))
             except OSError as error:
-                problem = _cannot_listen(name, self._port, error)
+                problem = _cannot_listen(name, self._port, error, self._is_exit)
         listeners = (served.listener.descriptor for served in self._served.values())
         self.address.watch((self._forwarder.descriptor, *listeners))
         return m.ExitDnsServed(frozenset(wanted[index][1] for index in self._served), problem)
@@ -141,20 +160,51 @@ class ExitDnsActor(Actor):
         return found
 
     def _answer(self, received: ReceivedQuery, served: _Served, now: float) -> None:
-        client = received.client
-        if not self._allowance.take(client.packed, now):
+        is_device = received.client in self._clients.get(served.mesh, ())
+        if not (is_device or self._is_exit) or not self._allowance.take(received.client.packed, now):
+            received.reply(None)
+        elif is_device:
+            self._answer_device(received, served.mesh, now)
+        else:
+            hidden = self._other_meshes(served.mesh)
+            query = read_query(received.raw, hidden, self._node)
+            if isinstance(query, dns.message.Message):
+                self._forward(received, query, hidden, now)
+            else:
+                received.reply(query)
+
+    def _answer_device(self, received: ReceivedQuery, mesh: str, now: float) -> None:
+        names = self._names.visible_from(mesh)
+        if names is None:
             received.reply(None)
             return
-        hidden = served.hidden = served.hidden or other_meshes(self._zone, served.mesh)
-        query = read_query(received.raw, hidden, self._node)
+        hidden = self._other_meshes(*(each.mesh for each in names.meshes))
+        query = read_query(received.raw, hidden, self._node, names.has)
+        host = self._hosts.get(mesh) or m.HostForDevices(mesh)
         if not isinstance(query, dns.message.Message):
             received.reply(query)
-        elif self._forwarder.pending >= MAX_PENDING or self._pending[client] >= MAX_PENDING_OF_USER:
-            received.reply(None)
-        else:
+        elif names.has(query):
+            received.reply(names.answer(received.raw, received.tcp, now))
+        elif not self._clients[mesh][received.client] or host.is_direct:
             self._forward(received, query, hidden, now)
+        elif host.exit_interface:
+            self._forward(received, query, hidden, now, host.exit_interface)
+        else:
+            received.reply(final_answer(query, None, hidden))
 
-    def _forward(self, received: ReceivedQuery, query: dns.message.Message, hidden: OtherMeshes, now: float) -> None:
+    def _other_meshes(self, *visible: str) -> OtherMeshes:
+        if visible not in self._hidden:
+            self._hidden[visible] = other_meshes(self._zone, *visible)
+        return self._hidden[visible]
+
+    def _forward(
+        self, received: ReceivedQuery, query: dns.message.Message, hidden: OtherMeshes, now: float, through: str = ""
+    ) -> None:
+        """`through`: the interface behind which the exit has to answer. Empty for the resolvers of this host."""
+        if self._forwarder.pending >= MAX_PENDING or self._pending[received.client] >= MAX_PENDING_OF_USER:
+            received.reply(None)
+            return
+
         def done(answer: bytes | None) -> None:
             self._pending[received.client] -= 1
             if not self._pending[received.client]:
@@ -162,13 +212,26 @@ class ExitDnsActor(Actor):
             received.reply(final_answer(query, answer, hidden))
 
         self._pending[received.client] += 1
-        self._forwarder.ask(query, received.raw, received.tcp, done, now)
+        self._forwarder.ask(query, received.raw, received.tcp, done, now, through)
 
 
-def make_exit_dns(runtime: Runtime, keys: Keys, zone: str) -> ExitDnsActor:
-    return ExitDnsActor(runtime, node_id(node_key(keys.identity)), zone)
+def make_exit_dns(runtime: Runtime, keys: Keys, zone: str, is_exit: bool) -> ExitDnsActor:
+    return ExitDnsActor(runtime, node_id(node_key(keys.identity)), zone, is_exit=is_exit)
 
 
-def _cannot_listen(interface: str, port: int, error: OSError) -> Problem:
-    message = f"this exit cannot answer DNS queries at port {port} of {interface}: {error.strerror}"
-    return Problem("exit-dns-unusable", message, f"`ss -lntup 'sport = {port}'` shows which program has that port")
+def check_port(interface: str) -> None:
+    """Raises `LocalError` if the actor could not listen for devices at this interface."""
+    try:
+        ExitDnsListener(interface, DNS_PORT).close()
+    except OSError as error:
+        # The Device actor reports a missing interface.
+        if error.errno != errno.ENODEV:
+            problem = _cannot_listen(interface, DNS_PORT, error, is_exit=False)
+            raise LocalError(problem.code, problem.message, problem.hint) from error
+
+
+def _cannot_listen(interface: str, port: int, error: OSError, is_exit: bool) -> Problem:
+    what = "this exit cannot answer DNS queries" if is_exit else "this peer cannot answer the DNS queries of devices"
+    message = f"{what} at port {port} of {interface}: {error.strerror}"
+    hint = f"`ss -lntup 'sport = {port}'` shows which program has that port"
+    return Problem("exit-dns-unusable" if is_exit else NO_DEVICE_DNS, message, hint)

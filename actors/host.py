@@ -219,12 +219,13 @@ class HostActor(Actor):
         problems: dict[str, Problem] = {}
         if self._outcome is not None:
             yield from (checked for checked, _ in self._outcome.offers)
+            yield from self._outcome.for_devices
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
-        blocked = self._meshes.blocked_problem()
-        if blocked is not None and (self._meshes.last_exit or schedule.now >= self._startup_ends):
-            problems[blocked.code] = blocked
-        elif blocked is not None:
-            schedule.wake_at(self._startup_ends)
+        for blocked in filter(None, (self._meshes.blocked_problem(), self._outcome and self._outcome.devices_blocked)):
+            if self._meshes.last_exit or not self._meshes.keeps_in or schedule.now >= self._startup_ends:
+                problems[blocked.code] = blocked
+            else:
+                schedule.wake_at(self._startup_ends)
         self._problems = problems
 
     def _reply(self, schedule: Schedule) -> Iterator[Message]:

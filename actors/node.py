@@ -23,6 +23,7 @@ from math import inf
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.configured_join import ConfiguredJoin
+from actors.device_support import DeviceSupport
 from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory
 from actors.meshes import MeshEntry, Meshes, MeshPhase
@@ -66,6 +67,7 @@ class Node(Actor):
         self._meshes = Meshes(runtime, self._factory, self._supervisor, self._problems)
         self._reloading = ReloadHandler(runtime, self._factory, self._supervisor, self._problems, self._meshes)
         self._configured_join = ConfiguredJoin(runtime, self._factory, self._meshes)
+        self._devices = DeviceSupport(self._factory, self._supervisor)
         self._has_control_socket = False
         self._is_ready = False
         """Whether the meshes on disk were started."""
@@ -82,6 +84,7 @@ class Node(Actor):
         self.address.tell(Directory(1, {(ActorKind.NODE, ""): self.address}))
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
+        self._devices.handle(message)
         out = self._handle(message, now)
         return [*self._publish_state(now), *out]
 
@@ -112,7 +115,7 @@ class Node(Actor):
 
     def problems(self) -> Iterable[Problem]:
         found = [*self._problems.all(), *self._supervisor.problems(), *self._configured_join.problems()]
-        return found + overridden_keys(self._factory.config)
+        return found + self._devices.problems() + overridden_keys(self._factory.config)
 
     def _handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -178,15 +181,17 @@ class Node(Actor):
         """Start the actors that should run and do not. After a failure, they have to wait."""
         supervisor, wanted = self._supervisor, [ActorKind.STORE]
         if self._factory.keys is not None:
-            wanted += [ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL, *self._factory.environment.optional]
+            wanted += [ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL, *self._devices.optional_actors()]
         for kind in wanted:
             restart_at = supervisor.restart_time((kind, ""))
             if supervisor.have_ended([(kind, "")]) and (restart_at is None or schedule.is_due(restart_at)):
                 supervisor.start(self._factory.make_daemon_actor(kind))
                 if kind is ActorKind.CONTROL:
                     self._announce_meshes()
-        # A reload has turned these actors off.
+        # A reload has turned these actors off, or the last device is gone.
         unwanted = [(kind, mesh) for kind, mesh in supervisor.slots if not mesh and kind not in wanted]
+        for slot in supervisor.running().keys() & unwanted:
+            supervisor.replace(slot, schedule.now)
         supervisor.forget(slot for slot in unwanted if supervisor.have_ended([slot]))
 
     def _announce_meshes(self) -> None:
@@ -256,7 +261,7 @@ class Node(Actor):
                 self._deferred.append(request)
                 return []
             parts = self._factory, self._supervisor, self._meshes, self._reloading, self._configured_join
-            return carry_out(Task(request, now, *parts, self._deferred.append))
+            return carry_out(Task(request, now, *parts, self._devices, self._deferred.append))
         except LocalError as error:
             return [m.Reply(request.ticket, problem=error.problem)]
 

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from actors.address import ActorKind
 from actors.configured_join import ConfiguredJoin
+from actors.device_support import DeviceSupport
 from actors.factory import ActorFactory
 from actors.meshes import Meshes
 from actors.reloading import ReloadHandler
@@ -18,6 +19,7 @@ from smeg.commands.admins import ROOT_EXPORTED
 from smeg.commands.catalogue import find
 from smeg.commands.checking import checked
 from smeg.commands.declaration import A, Command
+from smeg.commands.devices import ADD_DEVICE, AddingWithDetails
 from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, NEW_MESH, Founding, JoiningMesh
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackedUp
 from smeg.commands.rules import RULES_APPLY, ApplyingRules
@@ -41,6 +43,7 @@ class Task(Struct, frozen=True):
     meshes: Meshes
     reloading: ReloadHandler
     configured_join: ConfiguredJoin
+    devices: DeviceSupport
     defer: Callable[[m.Request], None]
     """Has a request carried out again later."""
 
@@ -119,6 +122,12 @@ def _leave_mesh(task: Task, arguments: InMesh) -> list[Message]:
 def _apply_rules(task: Task, arguments: ApplyingRules) -> list[Message]:
     """The rules may name other meshes, which the actors of one mesh do not know."""
     return task.to_mesh(meshes=task.meshes.names())
+
+
+@carries_out(ADD_DEVICE)
+def _add_device(task: Task, arguments: AddingWithDetails) -> list[Message]:
+    task.devices.check(task.meshes.find_running(arguments["mesh"]).stored, arguments.get("exit", False))
+    return task.to_mesh()
 
 
 @carries_out(RELOAD)

@@ -11,6 +11,7 @@ from importlib import import_module
 from ipaddress import ip_address
 
 from actors.address import ActorKind
+from actors.base import Actor
 from actors.environment import OptionalActor
 from actors.factory import host_settings
 from actors.host import HostActor
@@ -67,14 +68,30 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
         actors[ActorKind.HOSTS] = OptionalActor(lambda _: HostsActor(runtime, *hosts), hosts)
     if config.has_interfaces:
         actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
-    if config.has_interfaces and config.exit_in_force.offer:
-        from actors.exit_dns import make_exit_dns
-
-        zone = config.dns_zone
-        actors[ActorKind.EXIT_DNS] = OptionalActor(lambda keys: make_exit_dns(runtime, keys, zone), (zone,))
+        actors[ActorKind.EXIT_DNS] = _exit_dns(runtime, config.dns_zone, bool(config.exit_in_force.offer))
     table = None if config.has_interfaces else DryRunRulesTable
     actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
     return actors
+
+
+def _exit_dns(runtime: Runtime, zone: str, is_exit: bool) -> OptionalActor:
+    """An exit always has this actor. Any other node has it only for devices."""
+
+    def make(keys: Keys) -> Actor:
+        from actors.exit_dns import make_exit_dns
+
+        return make_exit_dns(runtime, keys, zone, is_exit)
+
+    if is_exit:
+        _prepare_exit_dns("")
+    return OptionalActor(make, (zone, is_exit), None if is_exit else _prepare_exit_dns)
+
+
+def _prepare_exit_dns(interface: str) -> None:
+    with late_imports():
+        from actors.exit_dns import check_port
+    if interface:
+        check_port(interface)
 
 
 def _mapping_nonce(keys: Keys) -> bytes:

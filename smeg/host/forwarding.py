@@ -156,7 +156,10 @@ class ForwardingPlan(Struct, frozen=True):
         layout = self.layout
         for mesh, family in ((mesh, family) for mesh in layout.meshes for family in (4, 6)):
             between, beyond = self.between_members(mesh, family), self.beyond(mesh, family)
-            if between or beyond:
+            # firewalld has to be told that these packets may go to any address, although they stay in the meshes.
+            beyond = beyond or (between and bool(mesh.exit_devices) and family in layout.kept_in)
+            gets_queries = (layout.is_exit and beyond) or (family == 6 and bool(mesh.devices))
+            if between or beyond or gets_queries:
                 own = (mesh.overlay, mesh.address.network if mesh.address is not None else None, mesh.phones)
                 routed = (each for each in (*own, *mesh.bridged, *mesh.shared) if each is not None)
                 yield Opening(
@@ -166,5 +169,5 @@ class ForwardingPlan(Struct, frozen=True):
                     beyond,
                     behind=tuple(each for each in layout.invited if each.version == family) if beyond else (),
                     routed=tuple(each for each in routed if each.version == family),
-                    dns_port=DNS_PORT if layout.is_exit and beyond else 0,
+                    dns_port=DNS_PORT if gets_queries else 0,
                 )

@@ -153,6 +153,14 @@ class Layout(Struct, frozen=True, dict=True):
         return [mesh.phones for mesh in self.meshes if mesh.phones is not None]
 
     @cached_property
+    def devices(self) -> list[Network]:
+        return [address for mesh in self.meshes for address in mesh.devices]
+
+    @cached_property
+    def exit_devices(self) -> list[Network]:
+        return [address for mesh in self.meshes for address in mesh.exit_devices]
+
+    @cached_property
     def shared(self) -> list[Network]:
         return [network for mesh in self.meshes for network in mesh.shared]
 
@@ -173,6 +181,9 @@ class Layout(Struct, frozen=True, dict=True):
         return {
             "own": list(map(ip_network, own)),
             "meshes": [*self.own_meshes, *(network for mesh in self.meshes for network in mesh.bridged)],
+            "devices": self.devices,
+            "exit_devices": self.exit_devices,
+            "guests": [address for mesh in self.meshes for address in mesh.guests],
             "shared": self.shared,
             "local": [*_networks(self.facts.links), *self.hidden_servers],
             "public_links": self.public_links,

@@ -13,6 +13,7 @@ from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
+from smeg.host.devices import with_devices
 from smeg.host.nft_text import collapsed
 from smeg.model import ipv4
 from smeg.model.host_plan import HostSettings, MeshOnHost
@@ -21,6 +22,7 @@ from smeg.model.members import Members
 from smeg.model.static_clients import StaticClient
 from smeg.replacing import replace
 from smeg.routing.problems import exit_gone
+from smeg.wire import DEVICE_NUMBERS_SINCE
 
 _ALL_INPUTS = frozenset({m.RoutesChanged, m.StaticClientsServed, m.ForwardingNeeded, m.FilterWanted})
 
@@ -55,9 +57,10 @@ class HostMeshes:
     def handle(self, message: Message) -> None:
         match message:
             case m.HostConfigured():
-                self.settings = message.settings
-                if not self.settings.exit.offer:
+                if bool(message.settings.exit.offer) != bool(self.settings.exit.offer):
+                    # The actor that answers DNS is replaced.
                     self.dns = m.ExitDnsServed(frozenset())
+                self.settings = message.settings
             case m.InterfacesLeft():
                 self.interfaces |= message.names
             case m.GossipReady():
@@ -95,6 +98,8 @@ class HostMeshes:
             case m.ForwardingNeeded():
                 forwards, bridges = message.between_members, message.bridges
                 mesh.on_host = replace(mesh.on_host, forwards_between_members=forwards, is_bridged=bridges)
+        if isinstance(message, m.RoutesChanged | m.StaticClientsServed) and (mesh.clients or mesh.on_host.devices):
+            mesh.on_host = with_devices(mesh.on_host, mesh.clients)
 
     def _decide_on_exit(self) -> None:
         is_due = self.keeps_in or self.settings.exit.use is True or self._has_exit()
@@ -105,7 +110,7 @@ class HostMeshes:
 
     def on_host(self) -> tuple[MeshOnHost, ...]:
         """The meshes that have an interface."""
-        found = (mesh.on_host for _, mesh in sorted(self._meshes.items()) if mesh.on_host.interface)
+        found = (_with_exits(mesh) for _, mesh in sorted(self._meshes.items()) if mesh.on_host.interface)
         return tuple(replace(each, answers_dns=each.interface in self.dns.interfaces) for each in found)
 
     def knows(self, interfaces: Collection[str]) -> bool:
@@ -127,6 +132,13 @@ class HostMeshes:
 
     def _has_exit(self) -> bool:
         return any(mesh.exits for mesh in self._meshes.values())
+
+
+def _with_exits(mesh: _Mesh) -> MeshOnHost:
+    exits = (mesh.members[key] for key in mesh.exits if key in mesh.members)
+    if mesh.on_host.exit_devices and any(each.record.protocol < DEVICE_NUMBERS_SINCE for each in exits):
+        return replace(mesh.on_host, has_older_exit=True)
+    return mesh.on_host
 
 
 def _with_routes(mesh: MeshOnHost, chosen: m.RoutesChanged) -> MeshOnHost:

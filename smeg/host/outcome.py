@@ -10,6 +10,7 @@ from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.errors import Problem
+from smeg.host.devices import blocked_problem, for_devices, no_names
 from smeg.host.forwarding import ForwardingPlan, forwards
 from smeg.host.layout import Layout
 from smeg.model.forwarding import MESH_ADDRESSES_OPEN, TABLES_NOT_HELD
@@ -58,7 +59,7 @@ class Applied(Struct, frozen=True):
 
 
 class Outcome(Struct, frozen=True, dict=True):
-    """`dns_problem`: why the daemon cannot answer the queries of those who use this host as their exit."""
+    """`dns_problem`: why the daemon cannot answer the queries of an exit's users, or those of devices."""
 
     layout: Layout
     plan: HostPlan
@@ -79,8 +80,10 @@ class Outcome(Struct, frozen=True, dict=True):
         for mesh in self.layout.meshes:
             yield from filter(None, (self._not_forwarded(mesh, 4), self._not_forwarded(mesh, 6)))
         yield from applied.closed.values()
-        if self.layout.is_exit and self.dns_problem is not None:
+        if (self.layout.is_exit or self.layout.devices) and self.dns_problem is not None:
             yield self.dns_problem
+        if self.layout.devices and applied.table_error:
+            yield no_names(applied.table_error)
 
     def exit_problems(self) -> Iterator[Problem]:
         """The problems for which a command about the use of an exit fails."""
@@ -123,6 +126,19 @@ class Outcome(Struct, frozen=True, dict=True):
         )
         message = f"this host does not forward IPv{family} packets between {between}"
         return Problem(NO_FORWARDING, message, _IPV4_HINT if family == 4 else _IPV6_HINT)
+
+    # Devices.
+
+    @cached_property
+    def for_devices(self) -> list[m.HostForDevices]:
+        layout, error = self.layout, self.applied.table_error
+        # The problem of an actor that has been stopped since says nothing about the next one.
+        listening = self.dns_problem if layout.is_exit or layout.devices else None
+        return [for_devices(layout, mesh, no_names(error) if error else listening) for mesh in layout.meshes]
+
+    @cached_property
+    def devices_blocked(self) -> Problem | None:
+        return blocked_problem(self.layout)
 
     # Offers.
 

@@ -29,7 +29,9 @@ The functions in this file write the chains of the table `TABLE`. `layout.py` de
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import permutations
 
+from smeg.host.devices import may_lend_exit
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, TableForBothFamilies, collapsed, only
@@ -104,11 +106,10 @@ def _guard_addresses(layout: Layout) -> Chains:
         ),
     ]
     yield "guard", "filter hook prerouting priority raw", rules
-    if layout.is_exit:
-        # The users of an exit can send packets to any address, also to one that this host has in a private network.
-        not_offered = "daddr @not_internet daddr != @own daddr != @offered"
-        rules = [f"{_QUERY} accept", f"{not_offered} {_FROM_MESH} {_REQUEST} fib daddr type local drop"]
-        yield "private_addresses", "filter hook prerouting priority mangle - 1", rules
+    # Devices and the users of an exit can send packets to addresses that this host has in private networks.
+    private = f"daddr @not_internet daddr != @own daddr != @offered {_FROM_MESH} {_REQUEST} fib daddr type local drop"
+    rules = [f"{_QUERY} accept", private] if layout.is_exit else [f"saddr @devices {private}"]
+    yield "private_addresses", "filter hook prerouting priority mangle - 1", rules
 
 
 def _remember_requests(layout: Layout) -> Chains:
@@ -140,12 +141,16 @@ def _remember_requests(layout: Layout) -> Chains:
 
 def _translate_destinations(layout: Layout) -> Chains:
     networks = dict(sorted((part, share.network) for _, share, part in layout.ranges()))
+    to_daemon = f"{_FROM_MESH} {_QUERY} redirect to :{DNS_PORT}"
+    rules = [f"{only(6)} saddr @devices daddr @own {to_daemon}"]
     if layout.is_exit:
+        # The daemon would ask this host's resolvers, which may be asked beside the exit that it uses.
+        rules.append("saddr @exit_devices accept" if 4 in layout.kept_in else "")
         # Users of release 3 send their queries to any address.
-        rules = [f"ip daddr {part} accept" for part in networks]
+        rules += [f"ip daddr {part} accept" for part in networks]
         rules += [f'iifname "{mesh.interface}" accept' for mesh in layout.meshes if DEFAULT in mesh.forbidden]
-        rules.append(f"daddr != @meshes daddr != @offered {_FROM_MESH} {_QUERY} redirect to :{DNS_PORT}")
-        yield "queries", "nat hook prerouting priority dstnat - 10", rules
+        rules.append(f"daddr != @meshes daddr != @offered {to_daemon}")
+    yield "queries", "nat hook prerouting priority dstnat - 10", rules
     # The next chains come after those of container engines. So a published port also answers at this host's own address
     # in a range, which is a local address.
     arriving, own = "nat hook prerouting priority dstnat + 10", "nat hook output priority -90"
@@ -214,6 +219,8 @@ def _filter(layout: Layout) -> Chains:
     rules = [
         f"{_FROM_MESH} oifname != {MESHES} {_ANSWER} {_GO_DIRECT}",
         f"{_FROM_MESH} oifname != {MESHES} ct status dnat {_GO_DIRECT}",
+        f"saddr @exit_devices daddr != @near daddr != @meshes daddr != @shared {_TO_MESH} {_REQUEST} {_TAKE_EXIT}",
+        f"daddr @exit_devices {_FIT_SEGMENTS}",
         "" if layout.advertises_default else f"{_FROM_MESH} accept",
         f"oifname != {MESHES} accept",
         "daddr @meshes accept",
@@ -232,10 +239,11 @@ def _filter(layout: Layout) -> Chains:
     yield "exit_refusing_own", "filter hook output priority filter", rules
     yield "exit_refusing_forwarded", "filter hook forward priority filter - 20", rules
 
-    if layout.is_exit:
+    if layout.is_exit or layout.devices:
         asked_directly = f"{_FROM_MESH} {_TCP_OR_UDP} th dport {DNS_PORT} {_REQUEST} ct status & dnat == 0"
         yield "to_daemon", "filter hook input priority filter - 10", [f"{asked_directly} reject"]
     rules = [
+        *_leading_nowhere(layout),
         f"{_FROM_MESH} oifname != {MESHES} goto out_of_meshes",
         f"{_FROM_MESH} accept",
         f"{_TO_MESH} goto into_meshes",
@@ -269,6 +277,18 @@ def _filter(layout: Layout) -> Chains:
     yield "into_meshes", "", rules
 
 
+def _leading_nowhere(layout: Layout) -> Iterator[str]:
+    """A device sends all of `fd00::/8` here, for meshes that are bridged later. No default route may take the rest."""
+    private = f"saddr @devices daddr @not_internet {_REQUEST} ct status & dnat == 0"
+    yield f"{private} daddr != @meshes daddr != @shared daddr != @offered {_FROM_MESH} reject"
+    for mesh, other in permutations(layout.meshes, 2):
+        crossing = f'iifname "{mesh.interface}" oifname "{other.interface}"'
+        if not (mesh.is_bridged and other.is_bridged):
+            yield f"{private} {crossing} reject"
+        if not may_lend_exit(layout, mesh):
+            yield f"saddr @guests {crossing} meta mark {_EXIT} reject"
+
+
 def _not_offered_in(mesh: MeshOnHost, layout: Layout) -> Iterator[str]:
     """An offer is only for the meshes in which this node may make it. A member of another could still send packets."""
     allowed = [each for each in layout.offered if each not in mesh.forbidden]
@@ -284,6 +304,7 @@ def _translate_sources(layout: Layout) -> Chains:
     """A member accepts packets only from the addresses that it knows to be behind this host."""
     rules = [
         f"{_TO_MESH} meta mark != {_DIRECT} ct mark set {_EXIT}",
+        *map(_known_to_exit, layout.meshes),
         f"{_TO_MESH} meta mark {_EXIT} masquerade",
     ]
     yield "exit_sources", "nat hook postrouting priority srcnat - 10", rules
@@ -302,6 +323,12 @@ def _translate_sources(layout: Layout) -> Chains:
         f"daddr != @near {_FROM_MESH} oifname != {MESHES} masquerade" if layout.is_exit else "",
     ]
     yield "sources", "nat hook postrouting priority srcnat - 5", rules
+
+
+def _known_to_exit(mesh: MeshOnHost) -> str:
+    """An exit knows the devices of its own mesh, and applies the rules to them."""
+    rule = f'saddr @exit_devices iifname "{mesh.interface}" oifname "{mesh.interface}" accept'
+    return f"{only(6)} {rule}" if mesh.has_older_exit else rule
 
 
 def _translate_phones(mesh: MeshOnHost) -> Iterator[str]:

@@ -42,7 +42,7 @@ def plan_host(
     usable, clashes = without_clashes(meshes, facts)
     layout = Layout(settings, tuple(usable), facts, keeps_in)
     forwarding = ForwardingPlan(layout, is_filtered)
-    must_hold = keeps_in or has_rules or layout.is_exit or bool(layout.shares)
+    must_hold = keeps_in or has_rules or layout.is_exit or bool(layout.shares or layout.exit_devices)
     is_needed = keeps_in or bool(usable or facts.mesh_addresses)
     return layout, HostPlan(
         keeps_in=keeps_in,

@@ -164,9 +164,9 @@ def rules_filter(
         f"oifname != {MESHES} {_ANSWER} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept",
         "jump towards",
         f"iifname {mesh} {_REQUEST} oifname != {MESHES} goto {internet}",
-        *(f"iifname {mesh} {_REQUEST} {each}" for each in of_phones),
-        # This host passes the traffic on to another exit.
+        # This host passes the traffic of a device, or of its own users, on to another exit.
         f"iifname {mesh} {_REQUEST} meta mark {EXIT_MARK:#x} goto {internet}",
+        *(f"iifname {mesh} {_REQUEST} {each}" for each in of_phones),
         f"oifname {mesh} {_ANSWER} iifname != {MESHES} goto {internet}",
         *(f"iifname != {MESHES} {_REQUEST} {not_as_site}{each}" for each in of_peer),
     ]

@@ -70,8 +70,22 @@ class OffersChecked(Struct, frozen=True):
     """Why they have failed, in words for the other members."""
 
 
+class HostForDevices(Struct, frozen=True):
+    """The service that this host gives the devices of a mesh, or would give a new one."""
+
+    mesh: str
+    exit_interface: str = ""
+    """The interface that leads to the exit which this host uses now."""
+    is_direct: bool = False
+    """Whether the internet traffic of devices leaves directly. If it has neither way, it is blocked."""
+    may_be_exit: bool = True
+    """False if this node offers an exit that its certificate or `exportRoutes` do not allow here."""
+    problem: Problem | None = None
+    """Why devices find no names."""
+
+
 class ExitDnsServed(Struct, frozen=True):
-    """The interfaces at which the daemon of this exit answers DNS queries."""
+    """The interfaces at which the daemon answers the DNS queries of an exit's users and of devices."""
 
     interfaces: frozenset[str]
     problem: Problem | None = None

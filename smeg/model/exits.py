@@ -9,11 +9,13 @@ GOSSIP_DSCP = 3
 """The code point (DSCP, RFC 2474) in the packets of gossip connections. ZeroMQ cannot set a firewall mark, so packet
 filters of this host recognise the connections by it. It is one of those for local use, and asks for no priority."""
 DNS_PORT = 5383
-"""The port at which the daemon of an exit gets the DNS queries of its users."""
+"""The port at which the daemon of an exit gets the DNS queries of its users, and a peer those of its devices."""
 ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
 NO_ANSWER = "exit-no-answer"
 """The code of the problem that an exit does not work."""
+NO_DEVICE_DNS = "device-dns-unusable"
+"""The code of the problem that a peer cannot answer the DNS queries of its devices."""
 TURNED_OFF = "exit-turned-off"
 """The code of the note that `exit off` has overridden the configuration."""
 WHICHEVER = "*"

@@ -55,6 +55,14 @@ class MeshOnHost(Struct, frozen=True):
     """The addresses of all devices that have one of their own. Empty if no static client connects to this host."""
     older: tuple[IPv4Network, ...] = ()
     """The destinations that do not know those addresses."""
+    devices: tuple[Network, ...] = ()
+    """The addresses of the devices from `device add` that may connect to this host. They ask it for names."""
+    exit_devices: tuple[Network, ...] = ()
+    """The addresses of the `devices` that send all their traffic here."""
+    guests: tuple[Network, ...] = ()
+    """The addresses of the `exit_devices` that other peers have added. Any peer can name this host as a spare."""
+    has_older_exit: bool = False
+    """Whether this host uses an exit here that does not know the IPv4 addresses of the `exit_devices`."""
     forwards_between_members: bool = False
     is_bridged: bool = False
     answers_dns: bool = False

@@ -10,6 +10,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from ipaddress import IPv4Network, IPv6Network, ip_address
 
 import dns.edns
@@ -45,9 +46,9 @@ class OtherMeshes(Struct, frozen=True):
         return any(name.is_subdomain(zone) for zone in self.zones)
 
 
-def other_meshes(zone: Zone, mesh: str) -> OtherMeshes:
-    """The meshes in `zone` as the members of `mesh` may not see them. Short names lead into any mesh."""
-    others = [each for each in zone.started() if each != mesh]
+def other_meshes(zone: Zone, *visible: str) -> OtherMeshes:
+    """The meshes in `zone` that are not `visible`. Short names lead into any mesh."""
+    others = [each for each in zone.started() if each not in visible]
     names = {name for other in others for name in zone.mesh_zones(other)}
     networks = tuple(network for network, zones in zone.zones_by_network().items() if names.issuperset(zones))
     names |= {".".join(reverse_zone(overlay_prefix(other))) for other in others}
@@ -68,9 +69,11 @@ def answering_exit(answer: dns.message.Message) -> str | None:
     return None
 
 
-def read_query(raw: bytes, hidden: OtherMeshes, node: str) -> dns.message.Message | bytes | None:
-    """The query if the host's resolvers have to answer it. Otherwise the answer, or None if there is to be none. `node`
-    is the id of this exit."""
+def read_query(
+    raw: bytes, hidden: OtherMeshes, node: str, is_own: Callable[[dns.message.Message], bool] = lambda _: False
+) -> dns.message.Message | bytes | None:
+    """The query if the host's resolvers have to answer it, or if it `is_own`. Otherwise the answer, or None if there is
+    to be none. `node` is the id of this exit."""
     flags = query_flags(raw)
     if flags is None:
         return None
@@ -83,7 +86,7 @@ def read_query(raw: bytes, hidden: OtherMeshes, node: str) -> dns.message.Messag
         return raw[:2] + error_header(flags, dns.rcode.FORMERR)[2:]
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return _response(query, dns.rcode.REFUSED).to_wire()
-    if hidden.has_name(question.name):
+    if hidden.has_name(question.name) and not is_own(query):
         return _response(query, dns.rcode.NXDOMAIN).to_wire()
     if question.name == LOCALHOST:
         return _localhost(query, node).to_wire()

@@ -231,8 +231,14 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     protected = [(index, entity) for index, entity in enumerate(access.entities) if entity.is_protected_by(own)]
     protected.sort(key=lambda each: (-_longest_prefix(each[1]), each[1].id))
     found = tuple(_target(access, index, phones, addresses) for index, _ in protected)
-    is_exit = any(entity.kind is Kind.INTERNET for _, entity in protected)
-    return found if is_exit else (*found, Target(()))
+    if any(entity.kind is Kind.INTERNET for _, entity in protected):
+        return found
+    # An exit may see these phones with the address of this node, so their way to the internet is judged here, too.
+    leaving = phones & access.where(lambda entity: entity.has_default_route)
+    if not leaving:
+        return (*found, Target(()))
+    internet = access.bitmap(INTERNET).bit_length() - 1
+    return (*found, _target(access, internet, phones, lambda bitmap, _: addresses(bitmap & leaving, False)))
 
 
 def _of_hosts(network: Network) -> tuple[Network, ...]:
@@ -260,7 +266,7 @@ def _target(access: Access, index: int, phones: int, addresses: Callable[[int, b
         else:
             for service in each.rule.services:
                 sources[service] |= each.sources
-    # Phones have no route to the internet.
+    # Translated phones have no route to the internet.
     with_peers = entity.kind is not Kind.INTERNET
     services = {
         service: addresses(bitmap, with_peers) for service, bitmap in sorted(sources.items()) if bitmap & ~everything

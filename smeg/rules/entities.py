@@ -65,6 +65,8 @@ class Entity(Struct, frozen=True):
     """Whether this is a part of a shared network, and only an entity because rules name it."""
     is_translated: bool = False
     """Whether other members see this phone with the IPv4 address of its peer."""
+    has_default_route: bool = False
+    """Whether the file of this phone sends its internet traffic into the mesh."""
     standby: NodeKey | None = None
     """The other peer of a phone with a spare. It has the rules for the phone in place before the phone switches."""
 
@@ -172,6 +174,7 @@ def _phones(
             f"{client.name}.{members[first].record.name}",
             tags_of_device(first, client, settings),
             is_translated=client.details is None,
+            has_default_route=client.details is not None and client.details.exit,
             standby=spare_of(client, members) if peer == first else first,
         )
 

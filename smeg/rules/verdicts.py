@@ -146,8 +146,8 @@ class Judge:
         if not one.can_initiate:
             return Verdict(False, (), reason="machines there cannot begin connections to members")
         found = self._by_rules(source, destination, services)
-        if one.kind is Kind.PHONE and other.kind is Kind.INTERNET and found.allowed:
-            return replace(found, note="the file of a phone has no route to the internet")
+        if one.kind is Kind.PHONE and other.kind is Kind.INTERNET and found.allowed and not one.has_default_route:
+            return replace(found, note="the file of this device has no route to the internet; that needs --exit")
         if one.kind is Kind.PHONE and other.kind is Kind.MEMBER and one.via & other.via:
             found = replace(found, reached=united((*found.reached, *DNS)))
             if not found.allowed and services != EVERYTHING and shared(services, DNS):

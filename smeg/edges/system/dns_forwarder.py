@@ -6,6 +6,9 @@ answer still counts. A resolver that was silent is asked last for a while, so a 
 Each attempt has a socket of its own, with a random port and a random id (RFC 5452). The sockets are not marked, so the
 queries take an exit if this host uses one. A query goes on by the transport by which it came: a client that gets a
 truncated answer asks again by TCP.
+
+A query can also be put to the exit that this host uses. Its socket is then bound to the interface of the mesh, so it
+leaves by no other way.
 """
 
 from __future__ import annotations
@@ -20,7 +23,9 @@ import dns.message
 import dns.rcode
 from msgspec import Struct, field
 
-from smeg.edges.system.nameservers import Server
+from smeg.edges.system.nameservers import PORT, Server
+from smeg.model.device import EXIT_MARK
+from smeg.model.exits import ANY_DNS_SERVER
 from smeg.schedule import Schedule
 
 TURN = 1.0
@@ -35,6 +40,7 @@ MAX_RESOLVERS = 8
 MAX_ATTEMPTS = 3
 """Sockets of one query. One more closes the oldest."""
 _MAX_MESSAGE = 65535
+_OF_EXIT = [(str(address), PORT) for address in ANY_DNS_SERVER]
 _FAILURES = (dns.rcode.SERVFAIL, dns.rcode.NOTIMP, dns.rcode.REFUSED)
 
 OnAnswer = Callable[[bytes | None], None]
@@ -48,6 +54,7 @@ class _Lookup(Struct, eq=False):
     done: OnAnswer
     untried: list[Server]
     began_at: float
+    exit_interface: str
     turn_ends_at: float = 0.0
     attempts: list[_Attempt] = field(default_factory=list)
     failure: bytes | None = None
@@ -83,11 +90,16 @@ class DnsForwarder:
     def pending(self) -> int:
         return len(self._lookups)
 
-    def ask(self, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
-        """Send a query, whose bytes are `raw`. `done` is called once, perhaps before this returns."""
-        servers = self._resolvers()[:MAX_RESOLVERS]
+    def ask(
+        self, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float, exit_interface: str = ""
+    ) -> None:
+        """Send a query, whose bytes are `raw`. `done` is called once, perhaps before this returns. With an
+        `exit_interface`, only the exit behind it is asked."""
+        servers = _OF_EXIT if exit_interface else self._resolvers()[:MAX_RESOLVERS]
         self._silent_until = {each: until for each, until in self._silent_until.items() if until > now}
-        lookup = _Lookup(query, raw, tcp, done, sorted(servers, key=self._silent_until.__contains__), now)
+        lookup = _Lookup(
+            query, raw, tcp, done, sorted(servers, key=self._silent_until.__contains__), now, exit_interface
+        )
         self._lookups.add(lookup)
         self._ask_next(lookup, now)
 
@@ -144,6 +156,9 @@ class DnsForwarder:
         query_id = secrets.token_bytes(2)
         message = query_id + lookup.raw[2:]
         try:
+            if lookup.exit_interface:
+                one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, lookup.exit_interface.encode())
+                one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, EXIT_MARK)
             one.connect(address)
             if not lookup.tcp:
                 one.send(message)

@@ -1,0 +1,84 @@
+"""The part of a host's plan that concerns devices from `device add`: their addresses, and their way to the internet.
+
+| The host | The traffic and the queries of a device with `--exit` |
+|---|---|
+| uses an exit | take that exit, and are blocked while it is gone |
+| is an exit, and uses none | leave directly; also while its own exit is paused, or is gone after `--or-direct` |
+| neither | are blocked |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from ipaddress import IPv4Network
+
+from smeg import messages as m
+from smeg.documents.addresses import host_prefix, overlay_address
+from smeg.errors import Problem
+from smeg.host.layout import Layout
+from smeg.model.device_numbers import address_in_file
+from smeg.model.exits import NO_DEVICE_DNS
+from smeg.model.host_plan import MeshOnHost
+from smeg.model.kernel_routing import Network
+from smeg.model.load_sharing import DEFAULT
+from smeg.model.nftables_hint import nftables_hint
+from smeg.model.static_clients import StaticClient
+from smeg.replacing import replace
+
+BLOCKED = "device-exit-blocked"
+
+
+def with_devices(mesh: MeshOnHost, clients: Collection[StaticClient]) -> MeshOnHost:
+    def addresses(client: StaticClient) -> list[Network]:
+        found: list[Network] = [host_prefix(overlay_address(mesh.id, client.wireguard))]
+        ipv4 = address_in_file(client)
+        # Another peer has chosen the address of a device for which this host is the spare.
+        return [*found, IPv4Network(ipv4)] if ipv4 is not None and IPv4Network(ipv4) in mesh.numbered else found
+
+    leaving = [client for client in clients if client.details and client.details.exit]
+    return replace(
+        mesh,
+        devices=tuple(each for client in clients if client.details for each in addresses(client)),
+        exit_devices=tuple(each for client in leaving for each in addresses(client)),
+        guests=tuple(each for client in leaving if client.first_peer for each in addresses(client)),
+    )
+
+
+def may_lend_exit(layout: Layout, mesh: MeshOnHost) -> bool:
+    """Whether the `guests` of this mesh may take an exit that this host uses in another one."""
+    return layout.is_exit and DEFAULT not in mesh.forbidden
+
+
+def for_devices(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None) -> m.HostForDevices:
+    """`problem`: why devices find no names."""
+    uses_exit, may_be_exit = 4 in layout.kept_in, DEFAULT not in mesh.forbidden
+    interface = next((each.interface for each in layout.meshes if uses_exit and each.has_ipv4_exit), "")
+    may_leave = not uses_exit or (layout.settings.exit.or_direct and not interface)
+    return m.HostForDevices(mesh.id, interface, layout.is_exit and may_be_exit and may_leave, may_be_exit, problem)
+
+
+def blocked_problem(layout: Layout) -> Problem | None:
+    """The problem that devices with `--exit` do not reach the internet."""
+    for why, hint in filter(None, (_why_blocked(layout, mesh) for mesh in layout.meshes if mesh.exit_devices)):
+        return Problem(BLOCKED, f"devices with --exit reach the mesh by this peer, but not the internet: {why}", hint)
+    return None
+
+
+def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
+    way = for_devices(layout, mesh)
+    if mesh.guests and way.exit_interface not in ("", mesh.interface) and not may_lend_exit(layout, mesh):
+        return "this host is only their spare, and uses an exit in another mesh", "run `smeg-cli exit offer`"
+    if way.is_direct or way.exit_interface:
+        return None
+    if 4 in layout.kept_in:
+        return "the exit that this host uses is gone", "they go on when an exit is back"
+    if layout.settings.exit.paused_until:
+        return "this host's use of an exit is paused", "they go on when the pause is over"
+    return "this host neither is an exit nor uses one", "run `smeg-cli exit offer` or `smeg-cli exit use`"
+
+
+def no_names(table_error: str) -> Problem:
+    message = (
+        f"this peer cannot answer the DNS queries of devices, because nftables did not accept rules: {table_error}"
+    )
+    return Problem(NO_DEVICE_DNS, message, nftables_hint(table_error))

@@ -1,0 +1,125 @@
+"""The names that a peer answers itself for its devices: those of their mesh, and of the meshes that are bridged to it.
+
+A device has only one search domain, that of its mesh. So a label that means nothing there leads into a bridged mesh, by
+a CNAME. A peer knows only the names of meshes of which it is a member.
+
+Snapshots are only kept, and are indexed when a device asks. So an exit without devices does no work for them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import TypeVar
+
+import dns.message
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.addresses import overlay_prefix
+from smeg.names.dns_messages import Responder
+from smeg.names.zone import LookupResult, Name, Zone
+from smeg.replacing import replace
+
+EXPIRY_SECONDS = 30.0
+"""The longest time for which the name of an expired device is still answered."""
+_OF_ZONE = (m.MembersChanged, m.AnnexesChanged, m.AuthorityChanged, m.LivenessChanged)
+_OF_BRIDGES = (m.MeshStarted, m.AdvertisementsChanged, m.RoutesChanged)
+_RECURSION_AVAILABLE = 0x80
+"""A bit in the fourth byte of a DNS message."""
+M = TypeVar("M", bound=Message)
+
+
+class _SearchedZone(Zone):
+    """The first of `meshes` is that of the device."""
+
+    def __init__(self, meshes: tuple[m.MeshStarted, ...], wall: Callable[[], int], apex: Name) -> None:
+        super().__init__((), wall, apex)
+        own, *bridged = meshes
+        self._search_domain = (own.name, *apex)
+        self.update(own)
+        for mesh in bridged:
+            # Another mesh with the same name must not take the search domain away.
+            self.update(replace(mesh, name=mesh.mesh) if mesh.name == own.name else mesh)
+
+    def find(self, name: Name) -> LookupResult | None:
+        found = super().find(name)
+        if found is None or found.exists or name[1:] != self._search_domain:
+            return found
+        elsewhere = [(name[0], label, *self.apex) for label in self.mesh_ids()]
+        existing = [each for each in elsewhere if (result := Zone.find(self, each)) and result.exists]
+        return LookupResult(found.apex, cname=existing[0]) if len(existing) == 1 else found
+
+
+class VisibleNames:
+    """The names for the devices of one mesh."""
+
+    def __init__(self, meshes: tuple[m.MeshStarted, ...], wall: Callable[[], int], apex: Name) -> None:
+        self.meshes = meshes
+        self.zone = _SearchedZone(meshes, wall, apex)
+        self.indexed: dict[tuple[str, type[Message]], Message] = {}
+        """The snapshots that the zone has."""
+        self._responder = Responder(self.zone)
+        self._expiry_at = 0.0
+
+    def has(self, query: dns.message.Message) -> bool:
+        """Other names that end like those of the meshes, as in `.internal`, may belong to somebody else."""
+        labels = query.question[0].name.labels[:-1]
+        found = self.zone.find(tuple(label.decode("latin-1").lower() for label in labels))
+        return found is not None and found.apex != self.zone.apex
+
+    def answer(self, raw: bytes, tcp: bool, now: float) -> bytes | None:
+        if now >= self._expiry_at:
+            self._expiry_at = now + EXPIRY_SECONDS
+            self.zone.remove_expired()
+        answer = self._responder.answer(raw, tcp, now)
+        # Some resolvers distrust a server that says that it finds no other names.
+        return answer and answer[:3] + bytes([answer[3] | _RECURSION_AVAILABLE]) + answer[4:]
+
+
+class DeviceNames:
+    def __init__(self, wall: Callable[[], int], apex: Name) -> None:
+        self._wall = wall
+        self._apex = apex
+        self._snapshots: dict[str, dict[type[Message], Message]] = {}
+        self._visible: dict[str, VisibleNames] = {}
+        self._up_to_date: set[str] = set()
+
+    def update(self, message: Message) -> None:
+        """Other messages than the snapshots of meshes are ignored."""
+        if isinstance(message, m.MeshStopped):
+            self._snapshots.pop(message.mesh, None)
+            self._visible.pop(message.mesh, None)
+        elif isinstance(message, (*_OF_ZONE, *_OF_BRIDGES)):
+            self._snapshots.setdefault(message.mesh, {})[type(message)] = message
+        self._up_to_date.clear()
+
+    def visible_from(self, mesh: str) -> VisibleNames | None:
+        """None until the mesh has started. A resolver would remember that its names do not exist."""
+        if mesh in self._up_to_date:
+            return self._visible[mesh]
+        own = self._snapshot(mesh, m.MeshStarted)
+        if own is None:
+            return None
+        meshes, visible = (own, *self._bridged_to(mesh)), self._visible.get(mesh)
+        if visible is None or visible.meshes != meshes:
+            visible = self._visible[mesh] = VisibleNames(meshes, self._wall, self._apex)
+        for each, kind in ((each.mesh, kind) for each in meshes for kind in _OF_ZONE):
+            snapshot = self._snapshots[each].get(kind)
+            if snapshot is not None and snapshot is not visible.indexed.get((each, kind)):
+                visible.indexed[each, kind] = snapshot
+                visible.zone.update(snapshot)
+        self._up_to_date.add(mesh)
+        return visible
+
+    def _bridged_to(self, mesh: str) -> Iterator[m.MeshStarted]:
+        """The other meshes of this node to which it, or another bridge, leads the members of this one."""
+        own, chosen = self._snapshot(mesh, m.AdvertisementsChanged), self._snapshot(mesh, m.RoutesChanged)
+        reached = [*(own.advertisements if own else ()), *(each.prefix for each in (chosen.routes if chosen else ()))]
+        for other in sorted(self._snapshots.keys() - {mesh}):
+            started, prefix = self._snapshot(other, m.MeshStarted), overlay_prefix(other)
+            if started is not None and any(each.subnet_of(prefix) for each in reached):
+                yield started
+
+    def _snapshot(self, mesh: str, kind: type[M]) -> M | None:
+        found = self._snapshots.get(mesh, {}).get(kind)
+        return found if isinstance(found, kind) else None
