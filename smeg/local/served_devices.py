@@ -102,8 +102,8 @@ class ServedDevices(Behaviour):
                 turn = min(others_turn + 1, MAX_TURN)
             else:
                 self._review_by(now + TURN_INTERVAL_SECONDS)
-        at = min(max(last.at, self._seen.handshakes.get(key, 0)), wall)
-        remaining = at + GONE_AFTER_SECONDS - wall if at else 0
+        at = self._seen.handshakes.get(key, last.at)
+        remaining = at + GONE_AFTER_SECONDS - wall if 0 < at <= wall else 0
         if remaining > 0:
             self._review_by(now + remaining)
         return Sighting(turn, at, remaining > 0)

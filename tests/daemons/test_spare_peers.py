@@ -13,6 +13,8 @@ from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
 pytestmark = pytest.mark.long
 
 MESH = "home"
+RULES = "allow:\n  - {from: [member, first, spare], to: all}\n  - {from: phone.first, to: member}\n"
+DOCKER = "table ip filter { chain FORWARD { type filter hook forward priority filter; policy drop; }; }"
 
 
 def row(node: Node) -> Any:
@@ -20,25 +22,36 @@ def row(node: Node) -> Any:
     return rows[0] if rows else {}
 
 
-def reaches(node: Node, address: str) -> bool:
-    return node.host.run(["ping", "-c1", "-i0.1", "-w1", address], check=False).returncode == 0
+def ping(node: Node, address: str) -> Any:
+    return node.host.run(["ping", "-c1", "-i0.1", "-w1", address], check=False)
+
+
+def reaches(node: Node, address: str) -> None:
+    wait_for(f"{node.host.name} reaches {address}", lambda: ping(node, address).returncode == 0, 20)
 
 
 def test_members_follow_the_file_that_is_switched_on() -> None:
     with make_world() as world:
-        first, spare, member = (Node(world.host(name), world.wireguard()) for name in ("first", "spare", "member"))
-        start_mesh([member, first, spare], MESH)
+        names = ("first", "spare", "member", "guest")
+        first, spare, member, guest = (Node(world.host(name), world.wireguard()) for name in names)
+        spare.host.run(["nft", "-f", "-"], input=DOCKER)
+        start_mesh([member, first, spare, guest], MESH)
         phone = Phone(world)
         made = phone.scan(first, MESH, "--spare", "spare")
         files = {first: made["configuration"], spare: made["spare_configuration"]}
+        wait_for("the admin knows the phone", lambda: bool(row(member)), 20)
+        member.cli_in_process("rules", "apply", "-", input=RULES)
+
+        def is_refused() -> bool:
+            return "filtered" in ping(guest, made["ipv4"]).stdout
 
         def is_served_by(peer: Node, *nodes: Node) -> None:
             for node in (member, *nodes):
                 for address in (made["address"], made["ipv4"]):
-                    took = wait_for(f"{node.host.name} reaches {address}", lambda: reaches(node, address), 20)  # noqa: B023
-                    print(peer.host.name, node.host.name, address, round(took, 2))
+                    reaches(node, address)
             assert row(member)["via"] == peer.host.name
-            wait_for("the phone reaches a member by name", lambda: phone.pings(member.address(MESH)), 20)
+            wait_for("the phone reaches a member by name", lambda: phone.pings("member"), 20)
+            wait_for("the rules keep the guest out", is_refused, 20)
 
         is_served_by(first, first, spare)
         wait_for("it is known to be connected", lambda: row(member)["connected"], 20)
