@@ -217,11 +217,13 @@ class HostActor(Actor):
     def _report(self, schedule: Schedule) -> Iterator[Message]:
         """Report the offers that were checked, and collect the problems."""
         problems: dict[str, Problem] = {}
+        blocks = [self._meshes.blocked_problem()]
         if self._outcome is not None:
+            blocks.append(self._outcome.devices_blocked)
             yield from (checked for checked, _ in self._outcome.offers)
             yield from self._outcome.for_devices
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
-        for blocked in filter(None, (self._meshes.blocked_problem(), self._outcome and self._outcome.devices_blocked)):
+        for blocked in filter(None, blocks):
             if self._meshes.last_exit or not self._meshes.keeps_in or schedule.now >= self._startup_ends:
                 problems[blocked.code] = blocked
             else:

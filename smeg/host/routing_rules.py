@@ -4,6 +4,7 @@
 |---|---|---|
 | 80 to 89 | `_exit_rules` | while internet traffic has to take an exit |
 | 21240 to 21242, 32770 | `_share_rules` | while other members share networks |
+| 21244 | `_device_rules` | on a host with devices and several meshes |
 | 21245 to 21253 | `smeg/edges/wireguard/routes.py` | with the IPv6 routes of the mesh interfaces |
 """
 
@@ -15,7 +16,7 @@ from smeg.host.layout import Layout
 from smeg.host.nft_text import collapsed
 from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.exits import GOSSIP_DSCP
-from smeg.model.kernel_routing import MAIN_TABLE, UNMARKED_TABLE, RoutingRule
+from smeg.model.kernel_routing import MAIN_TABLE, UNMARKED_TABLE, RoutingRule, own_table
 from smeg.model.shares import WIDEST
 from smeg.replacing import replace
 
@@ -24,6 +25,7 @@ EXIT_RULES = range(80, 90)
 _MARKED, _EXEMPT, _QUERIES, _NEAR, _INTERNET, _BOUND_QUERIES, _REFUSED = EXIT_RULES[:7]
 _END = EXIT_RULES[-1]
 _HIDDEN, _OWN_ROUTES, _SHARED = range(21240, 21243)
+_DEVICES = 21244
 _LAST = 32770
 """This priority comes after that of the main table."""
 _TCP, _UDP = 6, 17
@@ -36,6 +38,7 @@ def routing_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[Rou
     for family in (4, 6):
         rules = [*_exit_rules(layout, family, gossip_ports), *_share_rules(layout, family)]
         yield from (replace(rule, family=family) for rule in rules)
+    yield from _device_rules(layout)
 
 
 def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
@@ -76,6 +79,15 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
         yield RoutingRule(_BOUND_QUERIES, goto=_END, destination_port=53)
         yield RoutingRule(_REFUSED, refuses=True)
     yield RoutingRule(_END)
+
+
+def _device_rules(layout: Layout) -> Iterator[RoutingRule]:
+    """The packets of a device take the bridges that those from this host's own address in the mesh take. Other meshes
+    accept them only there, even one of which this host is a member (`smeg/routing/core.py`)."""
+    for mesh in layout.meshes if len(layout.meshes) > 1 else ():
+        if index := layout.facts.mesh_indexes.get(mesh.interface):
+            addresses = (str(each) for each in mesh.devices if each.version == 6)
+            yield from (RoutingRule(_DEVICES, own_table(index), source=each) for each in addresses)
 
 
 def _share_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:

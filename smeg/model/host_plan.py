@@ -87,6 +87,8 @@ class HostFacts(Struct, frozen=True):
     links: tuple[HostLink, ...] = ()
     mesh_addresses: tuple[Address, ...] = ()
     """The addresses of all mesh interfaces, including those with a former key."""
+    mesh_indexes: Mapping[str, int] = field(default_factory=dict)
+    """The index of each mesh interface, by its name."""
     ipv4_routes: tuple[IPv4Network, ...] = ()
     servers: tuple[Address, ...] = ()
     """Its gateways and DNS servers."""

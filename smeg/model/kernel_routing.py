@@ -75,6 +75,11 @@ class RoutingRule(Struct, frozen=True, order=True):
         return not (self.table or self.goto or self.refuses)
 
 
+def own_table(index: int) -> int:
+    """The number of the table for packets from the own addresses of the interface with this index."""
+    return DIRECT_MARK + index % (1 << 24)
+
+
 def order_of_adding(rule: RoutingRule) -> tuple[bool, RoutingRule]:
     """Rules are added in this order, and removed in the opposite one. So a mesh never takes packets that are not meant
     for it, not even for a moment. A rule to which others jump comes first, because a jump to a missing rule has no

@@ -114,7 +114,8 @@ class DeviceNames:
     def _bridged_to(self, mesh: str) -> Iterator[m.MeshStarted]:
         """The other meshes of this node to which it, or another bridge, leads the members of this one."""
         own, chosen = self._snapshot(mesh, m.AdvertisementsChanged), self._snapshot(mesh, m.RoutesChanged)
-        reached = [*(own.advertisements if own else ()), *(each.prefix for each in (chosen.routes if chosen else ()))]
+        routes = (*chosen.routes, *chosen.own_routes) if chosen else ()
+        reached = [*(own.advertisements if own else ()), *(route.prefix for route in routes)]
         for other in sorted(self._snapshots.keys() - {mesh}):
             started, prefix = self._snapshot(other, m.MeshStarted), overlay_prefix(other)
             if started is not None and any(each.subnet_of(prefix) for each in reached):

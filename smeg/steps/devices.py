@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from ipaddress import IPv4Network, ip_network
+from ipaddress import IPv4Network, IPv6Address, ip_network
 from typing import NotRequired, cast
 
 from smeg.commands.declaration import Ask
@@ -21,17 +21,20 @@ from smeg.commands.devices import (
     DeviceWishes,
     FileTemplate,
 )
+from smeg.commands.exits import EXITS
 from smeg.commands.members import EVICT, DeviceRow
 from smeg.commands.routes import PLAN, InterfacePlan
 from smeg.commands.shares import SHARES
 from smeg.commands.values import Changed
 from smeg.device.wg_quick import ALL_MESHES, EVERYTHING, DeviceFile, static_client
 from smeg.dns_labels import label_or_text
+from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import is_private, parse_endpoint
-from smeg.documents.keys import base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
+from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
 from smeg.errors import LocalError, SmegError
 from smeg.model.device_files import best_endpoint
 from smeg.model.device_proofs import device_key, proof
+from smeg.model.load_sharing import part_of
 from smeg.steps.configuring import configured
 
 
@@ -96,9 +99,9 @@ class NewFiles(NewClient):
 def new_device(ask: Ask, wishes: DeviceWishes, public_key: str | None) -> Iterator[NewFiles]:
     """Add a device, and yield its files. Without `public_key`, they have the only copy of a new private key. So the
     device is removed again if the block fails to hand them over."""
-    seed = new_secret(os.urandom)
-    key = device_key(seed)
     template = ask(DEVICE_TEMPLATE({"mesh": wishes["mesh"]}))
+    seed = _seed_beside_peer(template)
+    key = device_key(seed)
     wireguard = wireguard_text(x25519_public(key)) if public_key is None else _checked_key(public_key)
     arguments = cast("AddingWithDetails", {**wishes, "name": label_or_text(wishes["name"]), "wireguard": wireguard})
     arguments["domain"], arguments["networks"] = template["domain"], template["networks"]
@@ -107,10 +110,30 @@ def new_device(ask: Ask, wishes: DeviceWishes, public_key: str | None) -> Iterat
     added = ask(ADD_DEVICE(arguments))
     try:
         private_key = wireguard_text(key.reveal()) if public_key is None else None
-        yield _files(template, added, wishes.get("exit", False), private_key)
+        files = _files(template, added, wishes.get("exit", False), private_key)
+        if wishes.get("exit") and "spare" in files:
+            files["remarks"] += _remarks_on_exit(ask, template["mesh"]["name"], files["spare"])
+        yield files
     except BaseException:
         ask(DELETE_STATIC({"mesh": wishes["mesh"], "name": added["name"]}))
         raise
+
+
+def _seed_beside_peer(template: FileTemplate) -> Secret:
+    """The seed of a key whose address has the position of the peer's. Among several bridges, other meshes choose by
+    that position, and the peer accepts only the one that it chooses itself. One key in 32 fits."""
+    wanted = part_of(IPv6Address(template["address"]))
+    while True:
+        seed = new_secret(os.urandom)
+        if part_of(overlay_address(template["mesh"]["id"], x25519_public(device_key(seed)))) == wanted:
+            return seed
+
+
+def _remarks_on_exit(ask: Ask, mesh: str, spare: str) -> list[str]:
+    """Members do not publish whether they use an exit."""
+    if any((row["mesh"], row["name"]) == (mesh, spare) for row in ask(EXITS({}))["exits"]):
+        return []
+    return [f"the spare tunnel reaches the internet only if `smeg-cli exit use` or `exit offer` was run on {spare}"]
 
 
 def _checked_key(text: str) -> str:

@@ -128,6 +128,10 @@ def join(node: Node, admin: Node, mesh: str, **grants: object) -> None:
     node.call("join-mesh", token=admin.call("invite", mesh=mesh, **grants)["token"])
 
 
+def bridges(node: Node, mesh: str) -> set[str]:
+    return {name for name in ("peer", "far") if name in node.cli_in_process("routes", mesh).stdout}
+
+
 @pytest.fixture(scope="module")
 def hosts(world: World) -> Hosts:
     need("dig", "dnsmasq")
@@ -233,7 +237,16 @@ def test_meshes_are_reached_once_they_are_bridged(hosts: Hosts, world: World) ->
     join(far, desk, WORK)
     hosts.gets(f"[{desk.address(WORK)}]", page)
     hosts.gets("desk.work.smeg", page)
-    far.reconfigure(advertiseRoutes=False)
+
+    # Of two bridges, both ends choose the same.
+    peer.reconfigure(advertiseRoutes=True)
+    join(peer, desk, CLUB)
+    for mesh in (WORK, CLUB):
+        wait_for("both bridges are known", lambda mesh=mesh: bridges(desk, mesh) == {"peer", "far"}, 20)
+        hosts.gets(f"desk.{mesh}.smeg", page)
+    for node in (far, peer):
+        node.reconfigure(advertiseRoutes=False)
+    peer.cli_in_process("leave-mesh", CLUB, "--yes")
     far.cli_in_process("leave-mesh", CLUB, "--yes")
     far.cli_in_process("leave-mesh", WORK, "--yes")
     peer.cli_in_process("leave-mesh", WORK, "--yes")
@@ -295,7 +308,7 @@ def test_the_daemon_stops_answering_with_the_last_device(hosts: Hosts) -> None:
     for name in ("phone", "tablet"):
         hosts.peer.cli_in_process("device", "remove", HOME, name)
     wait_for_value("the port", lambda: hosts.peer.host.run(["ss", "-Hlnu", f"sport = {DNS_PORT}"]).stdout, "", 20)
-    assert "device-exit-blocked" not in hosts.peer.problems()
+    wait_for("the problem ends", lambda: "device-exit-blocked" not in hosts.peer.problems(), 20)
 
 
 def test_a_device_that_would_find_no_names_is_refused(hosts: Hosts) -> None:

@@ -25,17 +25,19 @@ def read_facts(ip: RouteSocket) -> HostFacts:
         if address.version == 4 or not address.is_link_local:
             addresses[index].append(address)
     defaults = {family: ip.default_routes(family) for family in (4, 6)}
-    links, own = [], []
+    links, own, indexes = [], [], {}
     for index, name in socket.if_nameindex():
         families = frozenset(family for family, hops in defaults.items() if any(at == index for at, _ in hops))
         if name.startswith(MESH_PREFIX):
             own += [each.ip for each in addresses[index]]
+            indexes[name] = index
         elif name not in ("lo", DEAD_END) and can_be_named(name) and (addresses[index] or families):
             links.append(HostLink(name, tuple(addresses[index]), families, is_tunnel(name), is_container_bridge(name)))
     gateways = (gateway for hops in defaults.values() for _, gateway in hops if gateway is not None)
     return HostFacts(
         links=tuple(links),
         mesh_addresses=tuple(own),
+        mesh_indexes=indexes,
         ipv4_routes=tuple(routed_ipv4()),
         servers=(*gateways, *nameservers()),
         first_ephemeral_port=first_ephemeral_port(),

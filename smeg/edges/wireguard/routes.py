@@ -41,6 +41,7 @@ from smeg.model.kernel_routing import (
     RoutingRule,
     order_of_adding,
 )
+from smeg.model.kernel_routing import own_table as own_table
 from smeg.model.load_sharing import is_part_of_default
 from smeg.replacing import replace
 
@@ -193,11 +194,6 @@ class Routes:
 
     def _rules(self) -> list[RoutingRule]:
         return [rule for rule in self._ip.rules(6) or () if rule.priority in INTERFACE_RULES]
-
-
-def own_table(index: int) -> int:
-    """The number of the table for packets from an interface's own addresses."""
-    return DIRECT_MARK + index % (1 << 24)
 
 
 def _shared_rules(
