@@ -14,6 +14,11 @@ from smeg.errors import LocalError, Problem
 from smeg.model.exits import NO_DEVICE_DNS
 from smeg.model.stored import StoredMesh
 
+_ONLY_IPV4 = (
+    "this host does not forward IPv6, so the device reaches other members only by IPv4, and no other mesh; set "
+    "`forwarding: host` in the configuration, and run `smeg-cli reload`"
+)
+
 
 class DeviceSupport:
     def __init__(self, factory: ActorFactory, supervisor: Supervisor) -> None:
@@ -46,8 +51,8 @@ class DeviceSupport:
     def problems(self) -> list[Problem]:
         return [self._not_loaded] if self._not_loaded is not None and self._with_devices else []
 
-    def check(self, mesh: StoredMesh, wants_exit: bool) -> None:
-        """Raises `LocalError` if a new device would not work."""
+    def check(self, mesh: StoredMesh, wants_exit: bool) -> list[str]:
+        """Raises `LocalError` if a new device would not work. Returns remarks if only a part of it would."""
         host = self._hosts.get(mesh.id) or m.HostForDevices(mesh.id)
         switch = self._factory.config.exit_in_force
         if wants_exit and not switch.use and not (switch.offer and host.may_be_exit):
@@ -58,6 +63,7 @@ class DeviceSupport:
         for kind, actor in self._factory.environment.optional.items():
             if actor.prepare is not None:
                 actor.prepare(mesh.interface if self._supervisor.have_ended([(kind, "")]) else "")
+        return [] if host.forwards_ipv6 else [_ONLY_IPV4]
 
     def _load(self) -> None:
         try:

@@ -126,8 +126,8 @@ def _apply_rules(task: Task, arguments: ApplyingRules) -> list[Message]:
 
 @carries_out(ADD_DEVICE)
 def _add_device(task: Task, arguments: AddingWithDetails) -> list[Message]:
-    task.devices.check(task.meshes.find_running(arguments["mesh"]).stored, arguments.get("exit", False))
-    return task.to_mesh()
+    mesh = task.meshes.find_running(arguments["mesh"]).stored
+    return task.to_mesh(remarks=task.devices.check(mesh, arguments.get("exit", False)))
 
 
 @carries_out(RELOAD)

@@ -44,6 +44,8 @@ class AddedDevice(Changed):
     endpoints: list[str]
     """The endpoints of this node."""
     spare: NotRequired[SparePeer]
+    remarks: NotRequired[list[str]]
+    """The things that this host cannot do for it."""
 
 
 ADD_STATIC = Command(
@@ -70,6 +72,8 @@ class AddingWithDetails(DeviceWishes):
     networks: NotRequired[list[str]]
     proof: NotRequired[str]
     """A signature by the device's key, which says that it belongs to this node."""
+    remarks: NotRequired[list[str]]
+    """For the answer. The Node actor adds them."""
 
 
 ADD_DEVICE = Command(

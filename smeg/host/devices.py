@@ -15,6 +15,7 @@ from ipaddress import IPv4Network
 from smeg import messages as m
 from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.errors import Problem
+from smeg.host.forwarding import ForwardingPlan, forwards
 from smeg.host.layout import Layout
 from smeg.model.device_numbers import address_in_file
 from smeg.model.exits import NO_DEVICE_DNS
@@ -54,7 +55,13 @@ def for_devices(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None
     uses_exit, may_be_exit = 4 in layout.kept_in, DEFAULT not in mesh.forbidden
     interface = next((each.interface for each in layout.meshes if uses_exit and each.has_ipv4_exit), "")
     may_leave = not uses_exit or (layout.settings.exit.or_direct and not interface)
-    return m.HostForDevices(mesh.id, interface, layout.is_exit and may_be_exit and may_leave, may_be_exit, problem)
+    is_direct = layout.is_exit and may_be_exit and may_leave
+    return m.HostForDevices(mesh.id, interface, is_direct, may_be_exit, problem, _would_forward_ipv6(layout, mesh))
+
+
+def _would_forward_ipv6(layout: Layout, mesh: MeshOnHost) -> bool:
+    serving = replace(layout, meshes=(replace(mesh, forwards_between_members=True),))
+    return forwards({**layout.facts.sysctls, **ForwardingPlan(serving, is_filtered=True).sysctls()}, mesh.interface, 6)
 
 
 def blocked_problem(layout: Layout) -> Problem | None:

@@ -158,7 +158,7 @@ class ForwardingPlan(Struct, frozen=True):
             between, beyond = self.between_members(mesh, family), self.beyond(mesh, family)
             # firewalld has to be told that these packets may go to any address, although they stay in the meshes.
             beyond = beyond or (between and bool(mesh.exit_devices) and family in layout.kept_in)
-            gets_queries = (layout.is_exit and beyond) or (family == 6 and bool(mesh.devices))
+            gets_queries = (layout.is_exit and beyond) or (family == 6 and bool(mesh.devices) and self.is_filtered)
             if between or beyond or gets_queries:
                 own = (mesh.overlay, mesh.address.network if mesh.address is not None else None, mesh.phones)
                 routed = (each for each in (*own, *mesh.bridged, *mesh.shared) if each is not None)

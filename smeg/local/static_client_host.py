@@ -97,7 +97,10 @@ class StaticClientHost(Behaviour):
         details = with_file(self._context, details, arguments)
         added = replace(added, details=with_address(self._context, details))
         documents, _ = change_tags(self._context, self._context.directory.own, added, arguments.get("tags", ()))
-        return self._added((*others, added), documents)
+        change = self._added((*others, added), documents)
+        if change.answer is not None and (remarks := arguments.get("remarks")):
+            change.answer["remarks"] = remarks
+        return change
 
     def _with_client(self, arguments: AddingDevice | AddingWithDetails, expires: int) -> tuple[StaticClient, ...]:
         """The static clients of this node with one more, which comes last. Raises `LocalError`."""

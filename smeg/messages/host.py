@@ -82,6 +82,8 @@ class HostForDevices(Struct, frozen=True):
     """False if this node offers an exit that its certificate or `exportRoutes` do not allow here."""
     problem: Problem | None = None
     """Why devices find no names."""
+    forwards_ipv6: bool = True
+    """False if the configuration does not allow the forwarding that this kernel needs."""
 
 
 class ExitDnsServed(Struct, frozen=True):

@@ -116,10 +116,26 @@ def serve(host: Host) -> None:
     host.start([sys.executable, "-IS", "-c", SERVER, host.name])
 
 
-def member(world: World, name: str, **keys: object) -> Node:
-    node, internet = Node(world.host(name), world.wireguard(), **keys), world.hosts["internet"]
-    sh(node.host, "; ".join(f"ip route add default via {internet.address(family)}" for family in (4, 6)))
-    own_resolvers(node.host, str(internet.address(4)))
+def make_internet(world: World) -> Host:
+    need("dig", "dnsmasq")
+    internet = world.host("internet")
+    sh(internet, f"ip address add {WEB_4}/32 dev lo; ip address add {WEB_6}/128 dev lo")
+    internet.run(["nft", "-f", "-"], input=WATCH)
+    records = [f"--address=/test/{WEB_4}", f"--address=/test/{WEB_6}", "--address=/#/"]
+    internet.start([*DNSMASQ.split(), *records, "--log-queries", "--log-facility=/run/home/queries.log"])
+    serve(internet)
+    return internet
+
+
+def route_to_internet(world: World, host: Host) -> None:
+    internet = world.hosts["internet"]
+    sh(host, "; ".join(f"ip route add default via {internet.address(family)}" for family in (4, 6)))
+    own_resolvers(host, str(internet.address(4)))
+
+
+def member(world: World, name: str) -> Node:
+    node = Node(world.host(name), world.wireguard(), forwarding="host")
+    route_to_internet(world, node.host)
     serve(node.host)
     return node
 
@@ -134,13 +150,7 @@ def bridges(node: Node, mesh: str) -> set[str]:
 
 @pytest.fixture(scope="module")
 def hosts(world: World) -> Hosts:
-    need("dig", "dnsmasq")
-    internet = world.host("internet")
-    sh(internet, f"ip address add {WEB_4}/32 dev lo; ip address add {WEB_6}/128 dev lo")
-    internet.run(["nft", "-f", "-"], input=WATCH)
-    records = [f"--address=/test/{WEB_4}", f"--address=/test/{WEB_6}", "--address=/#/"]
-    internet.start([*DNSMASQ.split(), *records, "--log-queries", "--log-facility=/run/home/queries.log"])
-    serve(internet)
+    internet = make_internet(world)
     peer, far = member(world, "peer"), member(world, "far")
     neighbour = world.host("neighbour")
     plug(world, peer.host, f"{PEER_IN_LAN}/24", "flat")

@@ -138,9 +138,9 @@ def test_dnsmasq_asks_it(nodes: list[Node]) -> None:
         check(node, "127.0.0.1")
 
 
-def test_a_phone_asks_dnsmasq_at_the_address_of_its_peer(nodes: list[Node]) -> None:
+def test_dnsmasq_answers_others_at_the_address_of_a_member(nodes: list[Node]) -> None:
     peer, phone = nodes[0], nodes[1]
-    text = re.sub("(?<=listen-address=).*", peer.address(MESH), example("Phones", peer))
+    text = f"listen-address={peer.address(MESH)}\nbind-dynamic\nno-hosts\n{example('dnsmasq', peer)}"
     with resolver(peer, "dnsmasq", f"{text}listen-address=127.0.0.1\nno-resolv\nuser=root\n", *DNSMASQ):
         assert dig(phone, peer.address(MESH), "AAAA", f"web.{MESH}.smeg") == [nodes[2].address(MESH)]
 

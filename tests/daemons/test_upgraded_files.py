@@ -6,6 +6,7 @@ from __future__ import annotations
 import re
 import shutil
 import signal
+from base64 import b64encode
 from pathlib import Path
 
 import pytest
@@ -54,6 +55,8 @@ def test_a_daemon_loads_only_what_it_is_set_to_use_and_nothing_of_another_versio
         assert plain.reconfigure(**{key: None})["changed"] == []
     with pytest.raises(LocalError, match="upgraded while it ran"):
         plain.call("exit", offer=True)
+    with pytest.raises(LocalError, match="upgraded while it ran"):
+        plain.call("add-device", mesh="home", name="phone", wireguard=b64encode(b"p" * 32).decode())
     with pytest.raises(LocalError, match="rolle"):
         plain.reconfigure(rolle="peer")
     assert plain.reconfigure(rolle=None, **LOADED)["changed"] == sorted(LOADED), "`exit offer` was not saved"

@@ -19,7 +19,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 from smeg.replacing import replace
-from tests.host.hosts import FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WORK, Case, random_case
+from tests.host.hosts import DEVICE, FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WORK, Case, random_case
 
 NETWORKS = """
 for name in wan lan smeg-home smeg-work; do
@@ -36,10 +36,11 @@ ip route show table all proto 83; ip -6 route show table all proto 83
 ip -4 -brief address
 cd /proc/sys/net; grep -H . ipv?/conf/[adlw]*/*forwarding ipv4/conf/[adlw]*/src_valid_mark ipv6/conf/[adlw]*/accept_ra
 """
+SERVING = replace(HOME, phones=IPv4Network("10.7.192.0/18"), devices=DEVICE, exit_devices=DEVICE, guests=DEVICE)
 EVERYTHING = Case(
     ExitSwitch(use=True, offer=True),
     SharedHere((Share(LAN, "oslo"),), {LAN_6: True}, both_ways=frozenset({LAN, LAN_6})),
-    meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN, FAR_LAN_6), phones=IPv4Network("10.7.192.0/18")), WORK),
+    meshes=(replace(SERVING, has_ipv4_exit=True, shared=(FAR_LAN, FAR_LAN_6)), WORK),
 )
 NOTHING = Case(meshes=())
 

@@ -25,6 +25,7 @@ WORK = MeshOnHost("b" * 32, "smeg-work", IPv6Network("fd0b::/64"), IPv4Interface
 UPLINK = HostLink("wan", (ip_interface("203.0.113.2/24"), ip_interface("2001:db8:f::2/64")), frozenset({4, 6}))
 INSIDE = HostLink("lan", (ip_interface("192.168.1.1/24"), ip_interface("2001:db8:1::1/64")))
 CONTAINERS = HostLink("docker0", (ip_interface("172.17.0.1/16"),), is_for_containers=True)
+DEVICE = (IPv6Network("fd0a::d/128"), IPv4Network("10.7.192.9/32"))
 INTERFACES = ("all", "default", "wan", "lan", "docker0", HOME.interface, WORK.interface)
 
 
@@ -89,6 +90,12 @@ def random_case(random: Random) -> Case:
             shared=some(FAR_LAN, LAN, PUBLIC, IPv4Network("192.168.0.0/16"), FAR_LAN_6, LAN_6),
             bridged=some(IPv6Network("fd0c::/64")),
             phones=IPv4Network((mesh.address.network[0xC000], 18)) if maybe() else None,
+            **(
+                dict.fromkeys(("devices", "exit_devices", "guests")[: random.randrange(4)], DEVICE)
+                if mesh is HOME
+                else {}
+            ),
+            has_older_exit=maybe(),
             forwards_between_members=maybe(),
             is_bridged=maybe(),
             forbidden=some(LAN, LAN_6, DEFAULT) if maybe() else (),

@@ -27,13 +27,18 @@ class Combination:
     """The host's owner has made it the router of its LAN."""
     private_uplink: Switch = ""
     """The link to the host's gateway also has a private IPv4 network."""
-    phone: Switch = ""
+    phone: Literal["", "yes", "device"] = ""
+    """`yes` is a file from `export --static`. A `device` has `--exit` if the host offers or uses an exit."""
     second_mesh: Literal["", "member", "bridge"] = ""
     replaced_key: Switch = ""
     """The former key still counts."""
     rules: Literal["", "outwards", "inwards", "mixed"] = ""
     firewall: Literal["", "iptables", "inet"] = ""
     rp_filter: Literal["0", "1", "2"] = "0"
+
+    @property
+    def phone_has_exit(self) -> bool:
+        return self.phone == "device" and bool(self.offers_exit or self.uses_exit)
 
     def __str__(self) -> str:
         changed = [each.name for each in fields(self) if getattr(self, each.name) != each.default]

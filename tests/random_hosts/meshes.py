@@ -46,7 +46,7 @@ class Meshes:
         # `exit use` reports it if the internet is not reached. So the exits are set up without such obstacles.
         exits_change = differs("uses_exit", "offers_exit")
         # A phone knows the host's key, and the rules know the phone's.
-        phone_changes = bool(old.phone or new.phone) and differs("phone", "replaced_key")
+        phone_changes = bool(old.phone or new.phone) and differs("phone", "phone_has_exit", "replaced_key")
         rules_change = exits_change or phone_changes or differs("rules", "share")
         change_host(self.host.host, old, new)
         if old.rules and rules_change:
@@ -80,8 +80,11 @@ class Meshes:
             self.host.cli_in_process("leave-mesh", WORK, "--yes")
 
     def _add_phone(self) -> None:
-        added = self.host.ask_in_process("export", HOME, "--static", "phone")
-        (self._phone.folder / "wg0.conf").write_text(added["configuration"])
+        options = ["--exit"] if self.now.phone_has_exit else []
+        argv = ["device", "add", HOME, *options] if self.now.phone == "device" else ["export", HOME, "--static"]
+        added = self.host.ask_in_process(*argv, "phone")
+        # The phone has the /etc/resolv.conf of the machine that runs the test.
+        (self._phone.folder / "wg0.conf").write_text(re.sub("(?m)^DNS.*", "", added["configuration"]))
         shell(self._phone, "wg-quick up ./wg0.conf")
 
         def known() -> list[str]:

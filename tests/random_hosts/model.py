@@ -22,7 +22,7 @@ RULES = {
         "phone": "laptop lan",
         "partner": "laptop",
     },
-    "inwards": {"laptop": "host lan phone internet", "office": "lan laptop", "phone": "host laptop office"},
+    "inwards": {"laptop": "host lan phone internet", "office": "lan laptop", "phone": "host laptop office internet"},
     "mixed": {
         "host": "laptop internet",
         "laptop": "lan internet",
@@ -42,6 +42,8 @@ def expected(c: Combination, p: Probe) -> str:
         return from_host_to_mesh(c, p) if in_mesh else from_host_to_elsewhere(c, p)
     if p.client not in ("neighbour", "web") and (in_mesh or (c.share and p.target in ("desktop", "host.lan"))):
         return from_mesh(c, p)
+    if p.client == "phone":
+        return from_phone_with_exit(c, p)
     return from_user_of_exit(c, p) if p.client == "laptop" and c.offers_exit else from_stranger(c, p)
 
 
@@ -59,16 +61,17 @@ def from_host_to_mesh(c: Combination, p: Probe) -> str:
 
 
 def from_mesh(c: Combination, p: Probe) -> str:
-    """From the other members, the office and the phone. Only IPv6 passes a bridge, or leads to a phone."""
+    """From the other members, the office and the phone. Only IPv6 passes a bridge, or leads to an old phone."""
     if p.client == "printer":
         source = "printer.range" if c.office == "translated" and p.family == 4 else "printer"
         return in_tunnel(c, p, "office", source) if c.office_both_ways else NOTHING
     changes_mesh = p.which in (("mesh", "former") if p.client == "partner" else ("work",))
     if changes_mesh and not (c.second_mesh == "bridge" and p.family == 6):
         return NOTHING
-    if p.machine == "phone" and p.family == 4:
+    is_translated = c.phone == "yes" and p.family == 4
+    if p.machine == "phone" and is_translated:
         return NOTHING
-    if p.client == "phone" and p.family == 4 and p.machine not in ("host", "desktop"):
+    if p.client == "phone" and is_translated and p.machine not in ("host", "desktop"):
         return in_tunnel(c, p, "phone", "host.mesh")
     return in_tunnel(c, p, p.client, "partner.work" if p.client == "partner" else f"{p.client}.mesh")
 
@@ -121,6 +124,13 @@ def from_user_of_exit(c: Combination, p: Probe) -> str:
     if not is_internet or not allows(c, "laptop", "internet"):
         return NOTHING
     return by_exit(c, p) if c.uses_exit else sees("resolver" if p.port == DNS else p.server, "host")
+
+
+def from_phone_with_exit(c: Combination, p: Probe) -> str:
+    """The phone has its own rights, and not those of the host. None of the host's own networks is open to it."""
+    if p.machine != "web" or c.uses_exit == "gone" or not allows(c, "phone", "internet"):
+        return NOTHING
+    return sees("resolver" if p.port == DNS else p.server, "far" if c.uses_exit else "host")
 
 
 def from_stranger(c: Combination, p: Probe) -> str:

@@ -50,11 +50,12 @@ _TARGETS = {
     "neighbour": "host host:8080 host.private host.mesh host.former host.work laptop.mesh desktop desktop.range",
     "web": "host host:81 host:8080 desktop",
 }
+_PHONE_WITH_EXIT = {"phone": f"{_TARGETS['phone']} web web:53 neighbour.private container desktop printer"}
 
 
-def probes(absent: Container[str], addresses: Container[tuple[str, int]]) -> Iterator[Probe]:
+def probes(absent: Container[str], addresses: Container[tuple[str, int]], phone_has_exit: bool) -> Iterator[Probe]:
     """`absent` are machines, and `addresses` the names and families of the addresses that exist."""
-    for client, targets in _TARGETS.items():
+    for client, targets in (_TARGETS | _PHONE_WITH_EXIT if phone_has_exit else _TARGETS).items():
         for word, family, protocol in product(targets.split(), (4, 6), ("tcp", "udp")):
             target, _, port = word.partition(":")
             if client not in absent and (target, family) in addresses:

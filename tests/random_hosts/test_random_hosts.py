@@ -67,7 +67,7 @@ def _compare(meshes: Meshes, agents: Agents) -> None:
     c, addresses = meshes.now, meshes.addresses()
     present = {"container": c.container, "phone": c.phone, "partner": c.second_mesh}
     absent = {name for name, exists in present.items() if not exists}
-    claims = {probe: expected(c, probe) for probe in probes(absent, addresses)}
+    claims = {probe: expected(c, probe) for probe in probes(absent, addresses, c.phone_has_exit)}
     comparison = Comparison(agents, claims, addresses)
     try:
         wait_for("the packets agree with the model", comparison.agrees, 20)

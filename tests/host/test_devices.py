@@ -1,0 +1,71 @@
+"""The way of a device's internet traffic, and the problems that its peer shows."""
+
+from __future__ import annotations
+
+import pytest
+
+from smeg.host.devices import BLOCKED
+from smeg.model.exits import NO_DEVICE_DNS, ExitSwitch
+from smeg.model.forwarding import Mode
+from smeg.model.load_sharing import DEFAULT
+from smeg.replacing import replace
+from tests.host.hosts import DEVICE, HOME, WORK, Case, sysctls
+from tests.host.test_outcome import NO_NFT, judged, outcome
+
+SERVING = replace(HOME, devices=DEVICE, exit_devices=DEVICE, forwards_between_members=True)
+
+
+@pytest.mark.parametrize(
+    ("switch", "has_exit", "way"),
+    [
+        (ExitSwitch(), False, BLOCKED),
+        (ExitSwitch(offer=True), False, "direct"),
+        (ExitSwitch(use=True, local_names=True), True, HOME.interface),
+        (ExitSwitch(use=True), False, BLOCKED),
+        (ExitSwitch(use=True, or_direct=True), False, BLOCKED),
+        (ExitSwitch(use=True, paused_until=1), False, BLOCKED),
+        (ExitSwitch(use=True, offer=True, or_direct=True), True, HOME.interface),
+        (ExitSwitch(use=True, offer=True), False, BLOCKED),
+        (ExitSwitch(use=True, offer=True, or_direct=True), False, "direct"),
+        (ExitSwitch(use=True, offer=True, paused_until=1), False, "direct"),
+    ],
+)
+def test_a_device_has_one_way_to_the_internet_or_its_peer_says_why_not(
+    switch: ExitSwitch, has_exit: bool, way: str
+) -> None:
+    found = outcome(Case(switch, meshes=(replace(SERVING, has_ipv4_exit=has_exit),)))
+    (host,) = found.for_devices
+    ways = (
+        host.exit_interface,
+        "direct" if host.is_direct else "",
+        found.devices_blocked and found.devices_blocked.code,
+    )
+    assert list(filter(None, ways)) == [way]
+
+
+def test_an_exit_that_the_certificate_does_not_allow_is_no_way() -> None:
+    found = outcome(Case(ExitSwitch(offer=True), meshes=(replace(SERVING, forbidden=(DEFAULT,)),)))
+    assert (found.for_devices[0].may_be_exit, found.devices_blocked is not None) == (False, True)
+
+
+def test_a_spare_does_not_lend_the_exit_of_another_mesh() -> None:
+    for mesh, is_blocked in ((SERVING, False), (replace(SERVING, guests=DEVICE), True)):
+        found = outcome(Case(ExitSwitch(use=True), meshes=(mesh, replace(WORK, has_ipv4_exit=True))))
+        assert (found.devices_blocked is not None, "@guests" in found.plan.packet_path.chains) == (is_blocked,) * 2
+
+
+def test_without_nftables_devices_find_no_names() -> None:
+    for mesh in (HOME, SERVING):
+        found = outcome(Case(meshes=(mesh,)), table_error=NO_NFT)
+        assert found.for_devices[0].problem.code == NO_DEVICE_DNS
+        assert (NO_DEVICE_DNS in judged(found)[2]) == (mesh is SERVING)
+
+
+@pytest.mark.parametrize(
+    ("is_old", "mode", "forwards"),
+    [(False, Mode.MESH, True), (True, Mode.MESH, False), (True, Mode.HOST, True), (False, Mode.NONE, False)],
+)
+def test_it_is_known_before_the_first_device_whether_ipv6_is_forwarded(
+    is_old: bool, mode: Mode, forwards: bool
+) -> None:
+    assert outcome(Case(mode=mode).with_facts(sysctls=sysctls(is_old=is_old))).for_devices[0].forwards_ipv6 == forwards
