@@ -10,7 +10,7 @@ from msgspec import Struct
 from smeg import messages as m
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.core import Message
-from smeg.documents.addresses import overlay_prefix
+from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.host.devices import with_devices
@@ -94,6 +94,8 @@ class HostMeshes:
                 mesh.exits = tuple(route.via for route in message.routes if route.prefix == DEFAULT)
             case m.StaticClientsServed():
                 mesh.clients = message.clients
+                standby = (host_prefix(overlay_address(message.mesh, key)) for key in message.standby)
+                mesh.on_host = replace(mesh.on_host, standby=frozenset(standby))
                 mesh.on_host = _with_phones(mesh.on_host, mesh.clients, mesh.routes)
             case m.ForwardingNeeded():
                 forwards, bridges = message.between_members, message.bridges

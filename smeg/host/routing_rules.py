@@ -83,10 +83,11 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
 
 def _device_rules(layout: Layout) -> Iterator[RoutingRule]:
     """The packets of a device take the bridges that those from this host's own address in the mesh take. Other meshes
-    accept them only there, even one of which this host is a member (`smeg/routing/core.py`)."""
+    accept them only there, even one of which this host is a member (`smeg/routing/core.py`). Packets that
+    come by the device's other peer have chosen this host as their bridge already."""
     for mesh in layout.meshes if len(layout.meshes) > 1 else ():
         if index := layout.facts.mesh_indexes.get(mesh.interface):
-            addresses = (str(each) for each in mesh.devices if each.version == 6)
+            addresses = (str(each) for each in mesh.devices if each.version == 6 and each not in mesh.standby)
             yield from (RoutingRule(_DEVICES, own_table(index), source=each) for each in addresses)
 
 

@@ -57,6 +57,8 @@ class MeshOnHost(Struct, frozen=True):
     """The destinations that do not know those addresses."""
     devices: tuple[Network, ...] = ()
     """The addresses of the devices from `device add` that may connect to this host. They ask it for names."""
+    standby: frozenset[Network] = frozenset()
+    """The IPv6 addresses of the `devices` that their other peer serves now."""
     exit_devices: tuple[Network, ...] = ()
     """The addresses of the `devices` that send all their traffic here."""
     guests: tuple[Network, ...] = ()
