@@ -44,7 +44,7 @@ class AddedDevice(Changed):
     endpoints: list[str]
     """The endpoints of this node."""
     spare: NotRequired[SparePeer]
-    remarks: NotRequired[list[str]]
+    remarks: list[str]
     """The things that this host cannot do for it."""
 
 

@@ -98,8 +98,8 @@ class StaticClientHost(Behaviour):
         added = replace(added, details=with_address(self._context, details))
         documents, _ = change_tags(self._context, self._context.directory.own, added, arguments.get("tags", ()))
         change = self._added((*others, added), documents)
-        if change.answer is not None and (remarks := arguments.get("remarks")):
-            change.answer["remarks"] = remarks
+        if change.answer is not None:
+            change.answer["remarks"] = arguments.get("remarks", [])
         return change
 
     def _with_client(self, arguments: AddingDevice | AddingWithDetails, expires: int) -> tuple[StaticClient, ...]:
@@ -122,6 +122,7 @@ class StaticClientHost(Behaviour):
             "prefix": str(overlay_prefix(mesh)),
             "expires": added.expires,
             "endpoints": [str(endpoint) for endpoint in publishing.record.wireguard],
+            "remarks": [],
             "changed": True,
         }
         if (spare := spare_of(added, self._context.directory.members)) is not None:

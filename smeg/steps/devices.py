@@ -158,7 +158,7 @@ def _files(template: FileTemplate, added: AddedDevice, uses_exit: bool, private_
         "via": template["name"],
         "has_private_key": private_key is not None,
         "configuration": file.text(template["name"], template["wireguard"], template["address"], endpoint),
-        "remarks": [*_remarks_on(endpoint), *added.get("remarks", ())],
+        "remarks": [*_remarks_on(endpoint), *added["remarks"]],
         "changed": True,
     }
     if spare := added.get("spare"):
