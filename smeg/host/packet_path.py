@@ -304,7 +304,8 @@ def _translate_sources(layout: Layout) -> Chains:
     """A member accepts packets only from the addresses that it knows to be behind this host."""
     rules = [
         f"{_TO_MESH} meta mark != {_DIRECT} ct mark set {_EXIT}",
-        *map(_known_to_exit, layout.meshes),
+        # The packets of a device may reach an exit by way of its other peer. The next exit expects them from there.
+        *(() if layout.is_exit else map(_known_to_exit, layout.meshes)),
         f"{_TO_MESH} meta mark {_EXIT} masquerade",
     ]
     yield "exit_sources", "nat hook postrouting priority srcnat - 10", rules

@@ -97,7 +97,11 @@ class Hosts:
             self.finds(f"{label}.test", "A", WEB_4, transport)
             self.finds(f"{label}.test", "A", WEB_4, transport, "@198.51.100.53")
         assert self.askers(f"{label}.test") == {str(node.host.address(4))}
-        assert len(self.phone.curl("www.test/large")) == 200_000
+        for family in ("-4", "-6"):
+            large = ("--header", f"Padding: {'x' * 20_000}", family)
+            wait_for(
+                "large packets pass", lambda large=large: len(self.phone.curl("www.test/large", *large)) > 9999, 20
+            )
 
     def is_blocked(self, label: str) -> None:
         wait_for("status says so", lambda: "device-exit-blocked" in self.peer.problems(), 20)
@@ -279,6 +283,7 @@ def test_the_internet_is_reached_directly_from_a_peer_that_is_an_exit(hosts: Hos
 
 
 def test_the_internet_is_reached_through_the_exit_that_the_peer_uses(hosts: Hosts) -> None:
+    hosts.far.reconfigure(mtu=1280)
     hosts.far.cli_in_process("exit", "offer")
     wait_for("the exit is known", lambda: hosts.peer.call("exits")["exits"] != [], 20)
     hosts.peer.cli_in_process("exit", "use", "--local-names")
@@ -327,3 +332,13 @@ def test_a_device_that_would_find_no_names_is_refused(hosts: Hosts) -> None:
     done = hosts.peer.cli_in_process("device", "add", HOME, "tablet", check=False)
     assert (done.exit_code, "Address already in use" in done.stderr) == (1, True)
     other.kill9()
+
+
+def test_a_peer_without_nftables_refuses_devices(world: World) -> None:
+    bare = Node(world.host("bare"), world.wireguard())
+    sh(bare.host, "mount --bind /dev/null $(command -v nft || echo /usr/sbin/nft)")
+    bare.start()
+    bare.call("new-mesh", name=HOME)
+    wait_for("the host is checked", lambda: "mesh-addresses-open" in str(bare.call("status")), 20)
+    done = bare.cli_in_process("device", "add", HOME, "tablet", check=False)
+    assert (done.exit_code, "install nftables" in done.stderr) == (1, True)

@@ -130,6 +130,8 @@ def from_phone_with_exit(c: Combination, p: Probe) -> str:
     """The phone has its own rights, and not those of the host. None of the host's own networks is open to it."""
     if p.machine != "web" or c.uses_exit == "gone" or not allows(c, "phone", "internet"):
         return NOTHING
+    if c.uses_exit and c.offers_exit:
+        return by_exit(c, p)  # It is one of the host's users then, which also need the host's rights.
     return sees("resolver" if p.port == DNS else p.server, "far" if c.uses_exit else "host")
 
 
