@@ -17,6 +17,7 @@ from click.testing import CliRunner, Result
 from smeg.cli.main import main
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text, x25519_public
+from smeg.errors import LocalError
 from smeg.model.device_files import best_endpoint
 from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh, fresh_address
 from tests.nodes import GENEROUS, wait_for, wait_for_value
@@ -44,9 +45,10 @@ def pair(daemons: Pair) -> Iterator[Pair]:
     """An admin and another peer, without devices."""
     yield daemons
     for daemon in daemons:
-        for name, row in listed(daemon).items():
-            if row["added_here"]:
-                daemon.cli("delete-static", name)
+        # A device that was just added may not be listed yet.
+        for name in ("phone", "laptop", f"of-{daemon.name}"):
+            with suppress(LocalError):
+                daemon.ask("delete-static", mesh="home", name=name)
     wait_for("there are no devices", lambda: not any(map(listed, daemons)), 10)
 
 
@@ -87,10 +89,10 @@ def test_a_terminal_shows_a_code_with_the_key_and_not_the_key_itself(pair: Pair,
     assert "PrivateKey" not in output
     draw_terminal(output, COLUMNS, BLACK, tmp_path / "screen.pgm")
     file = scanned(tmp_path / "screen.pgm")
-    wait_for("it is listed", lambda: "phone" in listed(one), 10)
-    assert public_key(file) == listed(one)["phone"]["wireguard"]
+    wait_for_value("its key", lambda: listed(one).get("phone", {}).get("wireguard"), public_key(file), 10)
 
 
+@pytest.mark.long
 def test_each_code_gives_exactly_its_file_on_dark_and_light_terminals(pair: Pair, tmp_path: Path) -> None:
     one, _ = pair
     output = on_terminal(one, "device", "add", "phone", "--spare", "two", "--qr", "--output", f"{tmp_path}/a.conf")
@@ -150,6 +152,7 @@ def test_a_refusal_leaves_no_device_and_no_file(pair: Pair, tmp_path: Path, opti
     assert two.refuses("delete-static", "phone").code == "unknown-static"
 
 
+@pytest.mark.long
 def test_a_device_whose_file_cannot_be_printed_is_removed_again(pair: Pair) -> None:
     one, _ = pair
     with open("/dev/full", "w") as full:
@@ -168,7 +171,7 @@ def test_only_an_admin_removes_the_device_of_another_peer(pair: Pair) -> None:
     one, two = pair
     for daemon in pair:
         daemon.does("device", "add", f"of-{daemon.name}")
-    wait_for("both know both", lambda: all(len(listed(daemon)) == 2 for daemon in pair), 10)
+    wait_for("both know both", lambda: all(listed(daemon).keys() == {"of-one", "of-two"} for daemon in pair), 10)
     assert "`smeg-cli device remove home of-one` on one" in two.refuses("device", "remove", "of-one").hint
     assert one.does("device", "remove", "of-two")["evicted"]
     assert not one.does("device", "remove", "of-one.one")["evicted"]
