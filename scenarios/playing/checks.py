@@ -170,8 +170,10 @@ class Checks:
             return undone
         hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.stage.now)]
         wrong = [] if hosts else [NO_OBSERVER]
+        one_of_each_side = {self._side(host): host for host in hosts}
+        dead = {side: self.truth.expected_dead(mesh, host) for side, host in one_of_each_side.items()}
         for host in hosts:
-            unnoticed = self._unnoticed(host, mesh, action, subjects)
+            unnoticed = self._unnoticed(host, mesh, action, subjects, dead[self._side(host)])
             if unnoticed:
                 wrong.append(f"{host} has not noticed it for {_names(unnoticed)}")
         return _summary(wrong)
@@ -192,17 +194,19 @@ class Checks:
         healed = healed or (isinstance(action, a.Isolate) and not self.truth.mute.issuperset(subjects))
         return "it is healed" if healed else ""
 
-    def _unnoticed(self, host: str, mesh: str, action: a.Action, subjects: tuple[str, ...]) -> list[str]:
-        """The hosts of an event whose new state this host does not know yet."""
+    def _unnoticed(
+        self, host: str, mesh: str, action: a.Action, subjects: tuple[str, ...], dead: frozenset[str]
+    ) -> list[str]:
+        """The hosts of an event whose new state this host does not know yet. It should think the `dead` ones dead."""
         if action.news is News.MEMBERSHIP:
             new = isinstance(action, a.Join)
             return [one for one in subjects if self.stage.is_member(host, mesh, one) is not new and one != host]
-        view, right = self.stage.seen(host, mesh), self.truth.expected_dead(mesh, host)
+        view = self.stage.seen(host, mesh)
         if view is None:
             return [host]
         about = self.truth.members[mesh] & set(subjects) if subjects else self.truth.members[mesh]
-        either = self.truth.uncertain() - right
-        return sorted(about & (view.silent ^ right) - either - {host})
+        either = self.truth.uncertain() - dead
+        return sorted(about & (view.silent ^ dead) - either - {host})
 
     def _one_leader(self, mesh: str) -> str:
         followed: dict[int, Counter[str]] = {}
