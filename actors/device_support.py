@@ -14,9 +14,9 @@ from smeg.errors import LocalError, Problem
 from smeg.model.exits import NO_DEVICE_DNS
 from smeg.model.stored import StoredMesh
 
-_ONLY_IPV4 = (
-    "this host does not forward IPv6, so the device reaches other members only by IPv4, and no other mesh; set "
-    "`forwarding: host` in the configuration, and run `smeg-cli reload`"
+_NOT_FORWARDED = (
+    "this host does not forward IPv6, so the device cannot reach other members; remove `forwarding: none` from the "
+    "configuration, and run `smeg-cli reload`"
 )
 
 
@@ -63,7 +63,7 @@ class DeviceSupport:
         for kind, actor in self._factory.environment.optional.items():
             if actor.prepare is not None:
                 actor.prepare(mesh.interface if self._supervisor.have_ended([(kind, "")]) else "")
-        return [] if host.forwards_ipv6 else [_ONLY_IPV4]
+        return [] if host.forwards_ipv6 else [_NOT_FORWARDED]
 
     def _load(self) -> None:
         try:

@@ -15,10 +15,11 @@ from ipaddress import IPv4Network
 from smeg import messages as m
 from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.errors import Problem
-from smeg.host.forwarding import ForwardingPlan, forwards
+from smeg.host.forwarding import forwards
 from smeg.host.layout import Layout
 from smeg.model.device_numbers import address_in_file
 from smeg.model.exits import NO_DEVICE_DNS
+from smeg.model.forwarding import Mode
 from smeg.model.host_plan import MeshOnHost
 from smeg.model.kernel_routing import Network
 from smeg.model.load_sharing import DEFAULT
@@ -56,12 +57,8 @@ def for_devices(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None
     interface = next((each.interface for each in layout.meshes if uses_exit and each.has_ipv4_exit), "")
     may_leave = not uses_exit or (layout.settings.exit.or_direct and not interface)
     is_direct = layout.is_exit and may_be_exit and may_leave
-    return m.HostForDevices(mesh.id, interface, is_direct, may_be_exit, problem, _would_forward_ipv6(layout, mesh))
-
-
-def _would_forward_ipv6(layout: Layout, mesh: MeshOnHost) -> bool:
-    serving = replace(layout, meshes=(replace(mesh, forwards_between_members=True),))
-    return forwards({**layout.facts.sysctls, **ForwardingPlan(serving, is_filtered=True).sysctls()}, mesh.interface, 6)
+    may_forward = layout.settings.forwarding is not Mode.NONE or forwards(layout.facts.sysctls, mesh.interface, 6)
+    return m.HostForDevices(mesh.id, interface, is_direct, may_be_exit, problem, may_forward)
 
 
 def blocked_problem(layout: Layout) -> Problem | None:

@@ -95,7 +95,11 @@ class ForwardingPlan(Struct, frozen=True):
     def _opens(self, family: int) -> bool:
         if family == 6 and (self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router):
             return False
-        return self._by_command(family) and self._owners.get(WHOLE_HOST[family]) != _ON
+        return (self._by_command(family) or self._for_devices(family)) and self._owners.get(WHOLE_HOST[family]) != _ON
+
+    def _for_devices(self, family: int) -> bool:
+        """Whether devices from `device add` need the switch for the whole host."""
+        return family == 6 and self._ipv6_setting is Setting.HOST and self.is_filtered and bool(self.layout.devices)
 
     @property
     def _ipv6_setting(self) -> Setting:

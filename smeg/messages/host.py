@@ -83,7 +83,7 @@ class HostForDevices(Struct, frozen=True):
     problem: Problem | None = None
     """Why devices find no names."""
     forwards_ipv6: bool = True
-    """False if the configuration does not allow the forwarding that this kernel needs."""
+    """False if forwarding is off, and the configuration does not allow to turn it on."""
 
 
 class ExitDnsServed(Struct, frozen=True):

@@ -138,7 +138,7 @@ def route_to_internet(world: World, host: Host) -> None:
 
 
 def member(world: World, name: str) -> Node:
-    node = Node(world.host(name), world.wireguard(), forwarding="host")
+    node = Node(world.host(name), world.wireguard())
     route_to_internet(world, node.host)
     serve(node.host)
     return node

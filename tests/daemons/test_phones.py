@@ -105,9 +105,7 @@ def make_internet(world: World, users: list[Host]) -> Host:
 def places() -> Iterator[Places]:
     need("dnsmasq")
     with make_world() as world:
-        nodes = [
-            Node(world.host(name), world.wireguard(), forwarding="host") for name in ("gate", "first", "spare", "barn")
-        ]
+        nodes = [Node(world.host(name), world.wireguard()) for name in ("gate", "first", "spare", "barn")]
         gate, first, spare, barn = nodes
         phone, tablet, printer = Phone(world), Phone(world, "tablet", 8), world.host("printer")
         internet = make_internet(world, [*(node.host for node in nodes), phone.nat.router])

@@ -33,7 +33,7 @@ def reaches(node: Node, address: str) -> None:
 def test_members_follow_the_file_that_is_switched_on() -> None:
     with make_world() as world:
         names = ("first", "spare", "member", "guest")
-        first, spare, member, guest = (Node(world.host(name), world.wireguard(), forwarding="host") for name in names)
+        first, spare, member, guest = (Node(world.host(name), world.wireguard()) for name in names)
         spare.host.run(["nft", "-f", "-"], input=DOCKER)
         start_mesh([member, first, spare, guest], MESH)
         phone = Phone(world)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from smeg.host.devices import BLOCKED
+from smeg.host.forwarding import ForwardingPlan
+from smeg.host.layout import WHOLE_HOST
 from smeg.model.exits import NO_DEVICE_DNS, ExitSwitch
 from smeg.model.forwarding import Mode
 from smeg.model.load_sharing import DEFAULT
@@ -63,9 +65,17 @@ def test_without_nftables_devices_find_no_names() -> None:
 
 @pytest.mark.parametrize(
     ("is_old", "mode", "forwards"),
-    [(False, Mode.MESH, True), (True, Mode.MESH, False), (True, Mode.HOST, True), (False, Mode.NONE, False)],
+    [(False, Mode.MESH, True), (True, Mode.MESH, True), (True, Mode.HOST, True), (False, Mode.NONE, False)],
 )
 def test_it_is_known_before_the_first_device_whether_ipv6_is_forwarded(
     is_old: bool, mode: Mode, forwards: bool
 ) -> None:
     assert outcome(Case(mode=mode).with_facts(sysctls=sysctls(is_old=is_old))).for_devices[0].forwards_ipv6 == forwards
+
+
+@pytest.mark.parametrize("is_filtered", [True, False])
+def test_an_older_kernel_forwards_ipv6_for_a_device_only_behind_the_filter(is_filtered: bool) -> None:
+    layout, plan = Case(meshes=(SERVING,)).with_facts(sysctls=sysctls(is_old=True)).planned(is_filtered)
+    assert (WHOLE_HOST[6] in plan.sysctls, plan.lasting_sysctls) == (is_filtered, frozenset())
+    guarded = ForwardingPlan(layout, is_filtered).opened(6)
+    assert guarded == [link.name for link in layout.facts.links if is_filtered and not link.is_for_containers]

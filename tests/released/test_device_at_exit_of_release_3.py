@@ -23,7 +23,7 @@ def test_it_has_names_and_both_families_with_its_own_rights(
 
     make_internet(world)
     old = Node(world.host("old"), world.wireguard(), programs.install(3, tmp_path_factory.mktemp("release")))
-    peer = Node(world.host("peer"), world.wireguard(), role="peer", forwarding="host")
+    peer = Node(world.host("peer"), world.wireguard(), role="peer")
     for node in (old, peer):
         route_to_internet(world, node.host)
     side_by_side(old.start, peer.start)
