@@ -13,7 +13,7 @@ from typing import Any, Protocol
 from smeg.errors import Problem
 
 Message = Any
-"""One of the immutable dataclasses in `messages`."""
+"""One of the immutable values in `messages`."""
 
 
 class Core(Protocol):

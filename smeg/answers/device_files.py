@@ -44,7 +44,7 @@ class DeviceFiles:
             "mtu": plan.mtu,
             "domain": self._domain,
             "ipv4_network": str(view.ipv4.network),
-            "networks": list(map(str, self._networks(self._own))),
+            "networks": list(map(str, self._networks(self._own)[:MAX_NETWORKS])),
         }
 
     def outdated(self, peer: NodeKey, client: StaticClient, has_ipv4: bool) -> list[str]:
@@ -88,8 +88,7 @@ class DeviceFiles:
                 wanted = {network for network in wanted if address not in network}
         ipv4 = collapse_addresses(network for network in wanted if isinstance(network, IPv4Network))
         ipv6 = collapse_addresses(network for network in wanted if isinstance(network, IPv6Network))
-        networks: list[Network] = [*ipv4, *ipv6]
-        return networks[:MAX_NETWORKS]
+        return [*ipv4, *ipv6]
 
     @cached_property
     def _shared(self) -> list[Network]:
