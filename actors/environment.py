@@ -18,11 +18,11 @@ from smeg.config.configuration import Config
 from smeg.device.interface import OpenBackend
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk.configured_token import Marks
+from smeg.gossip_versions import VERSION
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
 from smeg.paths.ml_kem import INSTALLED, MlKem
 from smeg.tunnels.underlay import Underlay
-from smeg.wire import VERSION
 
 MakeEdge = Callable[[Keys], Actor]
 """Makes an actor that touches the outside world."""

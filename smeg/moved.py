@@ -12,6 +12,7 @@ from functools import partial
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec
+from operator import attrgetter
 from pathlib import Path
 from types import ModuleType
 
@@ -26,7 +27,7 @@ def _find_old_name(module: str, name: str) -> object:
     if present is None:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     present_module, present_name = present.split(":")
-    return getattr(import_module(present_module), present_name)
+    return attrgetter(present_name)(import_module(present_module))
 
 
 class _OldNamesLoader(SourceFileLoader):

@@ -11,34 +11,6 @@ from enum import Enum, unique
 
 from smeg.errors import RemoteError
 
-VERSION = 7
-"""The version of the gossip protocol that this program supports. Each node has it in its record. A record without
-it is of version 1.
-
-It grows with every new kind of payload on which others may rely. Nodes drop kinds that they do not know. So a node with
-a lower version is sent no message that it would have to understand. After a downgrade, a record may still have the
-newer version.
-"""
-CALM_SINCE = 5
-"""Nodes with a lower version expect an epoch in every interval, and a heartbeat per second from each client."""
-END_TO_END_SINCE = 6
-"""Nodes with a lower version have no tunnel with members that they reach through a relay. The relay decrypts their
-packets."""
-IPV4_SINCE = 6
-"""Nodes with a lower version have no IPv4 addresses in a mesh."""
-STATE_PARTS_SINCE = 7
-"""Nodes with a lower version do not know `STATE_PART` and `TAKEN_NUMBERS`."""
-SENIORITY_SINCE = 7
-"""Nodes with a lower version give an IPv4 address that two members have published to the lower key."""
-FORGETTING_SINCE = 7
-"""Nodes with a lower version keep the members that an admin has forgotten."""
-DEVICE_NUMBERS_SINCE = 7
-"""Nodes know the IPv4 addresses of devices, and their tags."""
-SPARES_SINCE = 7
-"""Nodes with a lower version cannot be the spare peer of a device, and know only its first peer."""
-EPHEMERAL_SINCE = 7
-"""Nodes with a lower version neither hide ephemeral members nor drop their documents, and do not know `LONG_DEAD`."""
-MAX_VERSION = 65_535
 MAX_PAYLOAD = 60_000
 """In bytes. Together with its headers, this fits into a frame of 64 KiB."""
 MAX_ITEMS = 4096
@@ -74,7 +46,7 @@ class PayloadKind(bytes, Enum):
     GET_OTHER_ANNEXES = b"K"
     """The key of a node, then the names of its annexes that the sender has. Asks for the node's other annexes."""
     CLOCK = b"U"
-    """The time at the sender: seconds since 1970, 8 bytes. Not sent to nodes of version 1."""
+    """The time at the sender: seconds since 1970, 8 bytes. See `Since.CLOCK`."""
     JOIN_REQUEST = b"A"
     """From a joining node: the certificates of the admin, of the invite and of the node, and a proof that it holds
     the WireGuard key."""
@@ -114,7 +86,7 @@ class PayloadKind(bytes, Enum):
     expects a handshake."""
     DIAL_BACK_RESULT = b"J"
     """The answer to `DIAL_BACK_REQUEST`: its number, then three octets that say whether TCP got through, whether UDP
-    did, and whether it came from outside. They are missing if the peer could not try. From version 6 on there is a
+    did, and whether it came from outside. They are missing if the peer could not try. With `Since.PINGS` there is a
     fourth octet: whether a ping through the mesh was answered."""
     DATAGRAMS = b"G"
     """A number of 4 bytes, then WireGuard packets for the receiver's interface."""

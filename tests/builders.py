@@ -35,12 +35,12 @@ from smeg.documents.records import OwnRecord, Record, seal_record
 from smeg.documents.removes import AdminDocument, Leave, NodeEviction, Remove, cancellation_key, seal_evict, seal_leave
 from smeg.documents.signing import Document
 from smeg.documents.verifier import Verifier
+from smeg.gossip_versions import Since
 from smeg.membership.admission import Admission
 from smeg.membership.ledger import Ledger
 from smeg.membership.ledger_changes import LedgerChanges
 from smeg.model.members import Members
 from smeg.replacing import replace
-from smeg.wire import END_TO_END_SINCE
 
 WALL = 1_800_000_000
 """In seconds since 1970: the current time in tests."""
@@ -329,7 +329,7 @@ class NodeLedger:
 def older(members: Members, keys: Iterable[NodeKey]) -> Members:
     """The same members, but these run a release that knows only relays that decrypt."""
     return members.change(
-        {key: replace(members[key], record=replace(members[key].record, protocol=END_TO_END_SINCE - 1)) for key in keys}
+        {key: replace(members[key], record=replace(members[key].record, protocol=Since.END_TO_END - 1)) for key in keys}
     )
 
 

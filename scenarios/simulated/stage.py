@@ -31,19 +31,19 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
+from smeg.gossip_versions import Since
 from smeg.membership.core import Membership
 from smeg.membership.ledger import Ledger
 from smeg.model.device import DeviceState
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
-from smeg.wire import EPHEMERAL_SINCE
 
 WARM_UP = 12.0
 """Seconds that hosts need at least after their start until they are idle."""
 IDLE_TIMEOUT = 60.0
 HANDSHAKE_INTERVAL = 5.0
 """In seconds, as in the daemon."""
-RELEASE_3 = {"protocol": EPHEMERAL_SINCE - 1, "hide_after": 1e9}
+RELEASE_3 = {"protocol": Since.EPHEMERAL - 1, "hide_after": 1e9}
 """With these settings a daemon treats ephemeral members as release 3 does, and the others take it for that release."""
 NEEDS_INTERFACES = (e.Reachable, e.Unreachable, e.NoLoop, e.SharesWithin, e.LeadsThrough, e.NoInterfaceLeft, a.Traffic)
 

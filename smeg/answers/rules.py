@@ -11,6 +11,7 @@ from smeg.answers.mesh_view import MeshView
 from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRules, RulesInForce, RulesMistake
 from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting
+from smeg.gossip_versions import Since
 from smeg.model.enforced_rules import SETTING, read_body
 from smeg.model.standing import NO_CLOCK, Rival, standing_of
 from smeg.rules.access import Access, indexes
@@ -19,7 +20,6 @@ from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind, as_network, in_words, known_entities
 from smeg.rules.reading import read
 from smeg.rules.signed_rules import Remarks, SignedRules, check_proposal, rules_of
-from smeg.wire import END_TO_END_SINCE
 
 _FORGEABLE = {
     Kind.PHONE: "the member that serves a phone can send in its name",
@@ -107,7 +107,7 @@ class RulesReport:
         member, present = self._view.table[key], self._current
         version, problem = read_body(self._view.member_annexes.get(key, {}))
         # Rules came with the same version of gossip as encrypted relaying.
-        if member.record.protocol < END_TO_END_SINCE:
+        if member.record.protocol < Since.RULES:
             problem = "runs an older version of smegmesh"
         wanted = present.version if present is not None and present.value else 0
         liveness = self._view.state_of(key)

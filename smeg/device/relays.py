@@ -28,9 +28,9 @@ from msgspec import Struct
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_VIA, Member
+from smeg.gossip_versions import Since
 from smeg.model.members import Members
 from smeg.schedule import Schedule
-from smeg.wire import END_TO_END_SINCE
 
 RETURN_AFTER = 60.0
 """Seconds for which a better peer has to be alive before a client leaves a relay that works."""
@@ -113,7 +113,7 @@ class Relays:
         decrypting, member = self._members.decrypting_relays, self._members.get(key)
         if not decrypting or member is None:
             return False
-        if member.record.protocol < END_TO_END_SINCE:
+        if member.record.protocol < Since.END_TO_END:
             return True
         own_relays = self.of(member) if member.role is Role.CLIENT else None
         return own_relays is not None and own_relays.relay in decrypting

@@ -26,7 +26,7 @@ from smeg.documents.presence_reports import DAY, presence_report_in
 from smeg.documents.profile import BLANK, NodeProfile, read_profile
 from smeg.documents.signing import Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import RemoteError
-from smeg.wire import MAX_VERSION, VERSION
+from smeg.gossip_versions import MAX_VERSION, VERSION
 
 MAX_COUNTER = 2**53 - 1
 MAX_STEP = 2**32
@@ -74,7 +74,7 @@ class Record:
     """Annexes of this node with a lower counter are void."""
     profile: NodeProfile = BLANK
     protocol: int = 1
-    """The version of gossip that the node understands: see `wire.VERSION`."""
+    """The version of gossip that the node understands: see `smeg/gossip_versions.py`."""
     client: str = ""
     """The reason why the node is a client although its certificate would let it be a peer. Empty if the node does not
     choose to be one."""

@@ -13,6 +13,7 @@ from smeg.core import Message
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
+from smeg.gossip_versions import Since
 from smeg.host.devices import with_devices
 from smeg.host.nft_text import collapsed
 from smeg.model import ipv4
@@ -22,7 +23,6 @@ from smeg.model.members import Members
 from smeg.model.static_clients import StaticClient
 from smeg.replacing import replace
 from smeg.routing.problems import exit_gone
-from smeg.wire import DEVICE_NUMBERS_SINCE
 
 _ALL_INPUTS = frozenset({m.RoutesChanged, m.StaticClientsServed, m.ForwardingNeeded, m.FilterWanted})
 
@@ -138,7 +138,7 @@ class HostMeshes:
 
 def _with_exits(mesh: _Mesh) -> MeshOnHost:
     exits = (mesh.members[key] for key in mesh.exits if key in mesh.members)
-    if mesh.on_host.exit_devices and any(each.record.protocol < DEVICE_NUMBERS_SINCE for each in exits):
+    if mesh.on_host.exit_devices and any(each.record.protocol < Since.DEVICE_NUMBERS for each in exits):
         return replace(mesh.on_host, has_older_exit=True)
     return mesh.on_host
 

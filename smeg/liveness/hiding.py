@@ -20,12 +20,13 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES
 from smeg.errors import RemoteError
+from smeg.gossip_versions import Since
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import Refresh
 from smeg.model.rings import NOBODY
 from smeg.schedule import Schedule
-from smeg.wire import EPHEMERAL_SINCE, PayloadKind, chunks, pack
+from smeg.wire import PayloadKind, chunks, pack
 
 DIAL_INTERVAL_SECONDS = 10.0
 """Between two attempts of this node to reach a hidden peer."""
@@ -122,7 +123,7 @@ class Hiding:
         if self._asks_until is None or now >= self._asks_until or len(self._asked) >= ASKED_MEMBERS:
             return []
         member = self._recipients.members.get(key)
-        if member is None or key in self._asked or member.record.protocol < EPHEMERAL_SINCE:
+        if member is None or key in self._asked or member.record.protocol < Since.EPHEMERAL:
             return []
         self._asked.add(key)
         return [self._recipients.send(key, pack(PayloadKind.LONG_DEAD, []))]

@@ -21,15 +21,12 @@ from smeg.commands.meshes import PortTest, PortTests
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret, x25519_public
+from smeg.gossip_versions import Since
 from smeg.local.discovery import seen_address
 from smeg.model.members import Members
 from smeg.model.round_trip import RoundTrip
 from smeg.wire import PayloadKind, expect, pack, unpack
 
-DIALS_BACK_SINCE = 2
-"""The first version of gossip with this protocol."""
-PINGS_SINCE = 6
-"""The first version of gossip in which `DIAL_BACK_RESULT` has the result of a ping."""
 NUMBER_BYTES = 8
 RESULT_BYTES = 3
 """A result has one byte each for whether TCP got through, whether UDP did, and whether the tester is on another
@@ -138,7 +135,7 @@ class DialBacks:
         member = self._members.get(message.sender) if message.sender is not None else None
         if member is None:
             return []
-        pinged = str(member.address) if member.record.protocol >= PINGS_SINCE else ""
+        pinged = str(member.address) if member.record.protocol >= Since.PINGS else ""
         can_be_dialled = member.certified.role is Role.PEER and member.record.wireguard
         if not (can_be_dialled or pinged) or not self._allowances.take(member.key, now):
             return []
@@ -153,7 +150,7 @@ class DialBacks:
             octets += ip_address(result.unpublished).packed
         items = [message.number.to_bytes(NUMBER_BYTES, "big"), octets]
         member = self._members.get(message.member)
-        if member is not None and member.record.protocol >= PINGS_SINCE:
+        if member is not None and member.record.protocol >= Since.PINGS:
             items.append(bytes((message.ping_answered,)))
         payload = pack(PayloadKind.DIAL_BACK_RESULT, items)
         return [m.SendMember(self._mesh, m.Channel.DIAL_BACK, message.member, payload)]

@@ -20,13 +20,13 @@ from smeg.documents.certificates import Role
 from smeg.documents.records import MAX_ADMITTED, Member
 from smeg.documents.tokens import MAX_CONTACTS
 from smeg.errors import LocalError
+from smeg.gossip_versions import Since
 from smeg.local.carrying_out import carries_out
 from smeg.local.contacts import introduce
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory, members_called
 from smeg.local.saving import Change
 from smeg.schedule import Schedule
-from smeg.wire import FORGETTING_SINCE
 
 
 @carries_out(FORGET)
@@ -50,7 +50,7 @@ def forget(context: MeshContext, arguments: ChoosingDead) -> Change[Forgotten]:
     answer: Forgotten = {
         "forgotten": _names(chosen),
         "admins": _names([member for member in dead if member.key in admins]),
-        "older": _names([member for member in living if chosen and member.record.protocol < FORGETTING_SINCE]),
+        "older": _names([member for member in living if chosen and member.record.protocol < Since.FORGETTING]),
         "changed": bool(documents),
     }
     return Change(documents=(admin.document.raw, *documents) if documents else (), answer=answer)

@@ -14,6 +14,7 @@ from smeg.documents.certificates import TERM, Grant, Role
 from smeg.documents.records import Member
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError
+from smeg.gossip_versions import Since
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.device_identity import grant_to_device
@@ -36,7 +37,7 @@ class Granting:
         if (of_device := grant_to_device(context, arguments)) is not None:
             return of_device
         member = context.directory.find_any(arguments["node"])
-        if member.record.protocol < 2:
+        if member.record.protocol < Since.RENEWALS:
             hint = "upgrade smeg-node there, or let it join again with a new token"
             raise LocalError("old-version", f"{member.record.name} runs release 1, which cannot change this", hint)
         before = self._renewing.newest_grant(member)

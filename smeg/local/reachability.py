@@ -22,7 +22,8 @@ from smeg.core import Message
 from smeg.documents.endpoints import is_private
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.documents.records import Record
-from smeg.local.dial_backs import DIALS_BACK_SINCE, Round
+from smeg.gossip_versions import Since
+from smeg.local.dial_backs import Round
 from smeg.model.members import Members
 from smeg.model.round_trip import UNKNOWN
 from smeg.public_addresses import is_public
@@ -181,7 +182,7 @@ class Testers:
 
     def names_of_outdated_peers(self) -> list[str]:
         records = (self.members[key].record for key in self.members.rings.peers if self.is_living_peer(key))
-        return sorted(record.name for record in records if record.protocol < DIALS_BACK_SINCE)
+        return sorted(record.name for record in records if record.protocol < Since.DIAL_BACKS)
 
     def _elsewhere(self, peers: list[NodeKey]) -> list[NodeKey]:
         """If this node has private IPv4 addresses, the peers that have none in the same networks."""
@@ -195,7 +196,7 @@ class Testers:
 
     def _able(self, keys: Iterable[NodeKey]) -> Iterator[NodeKey]:
         for key in keys:
-            if key != self._own and key not in self.pruned and self.members[key].record.protocol >= DIALS_BACK_SINCE:
+            if key != self._own and key not in self.pruned and self.members[key].record.protocol >= Since.DIAL_BACKS:
                 yield key
 
 

@@ -20,10 +20,11 @@ from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import new_secret, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.errors import LocalError
+from smeg.gossip_versions import Since
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
-from smeg.model.new_keys import LABEL, NEW_KEYS_VERSION, KeptKey, KeyRequest, PlannedKey
+from smeg.model.new_keys import LABEL, KeptKey, KeyRequest, PlannedKey
 from smeg.model.static_clients import still_valid
 from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
@@ -129,7 +130,7 @@ class Rekeying(Behaviour):
             names = ", ".join(everybody[node].record.name for node in admin_nodes if node in everybody)
             hint = f"start smeg-node on {names}" if names else "make a member an admin: see `smeg-cli admin add --help`"
             raise LocalError("no-admin-up", "an admin has to sign this, and none can be reached", hint)
-        if signer.record.protocol < NEW_KEYS_VERSION:
+        if signer.record.protocol < Since.NEW_KEYS:
             hint = "upgrade smeg-node there"
             raise LocalError("old-version", f"{signer.record.name} has to sign this, but runs an older version", hint)
         return signer.record.name
@@ -137,9 +138,7 @@ class Rekeying(Behaviour):
     def _answer(self, planned: PlannedKey) -> Rotated:
         stored = self._saving.stored
         old = [
-            member.record.name
-            for member in self._directory.members.values()
-            if member.record.protocol < NEW_KEYS_VERSION
+            member.record.name for member in self._directory.members.values() if member.record.protocol < Since.NEW_KEYS
         ]
         return {
             "mesh": stored.name,

@@ -20,6 +20,7 @@ from smeg.documents.certificates import TERM, AdminCertificate, Grant, NodeCerti
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError, RemoteError
+from smeg.gossip_versions import Since
 from smeg.local.admins import renew_admins
 from smeg.local.context import Behaviour, MeshContext
 from smeg.model.annex_table import labelled
@@ -250,7 +251,7 @@ class Renewing(Behaviour):
             for member in self._directory.members.values()
             if 2 * (member.certified.expires - wall) < until - wall
             and member.key not in self._pending
-            and member.record.protocol > 1
+            and member.record.protocol >= Since.RENEWALS
             and not self._directory.is_time_limited(member.certified)
             and self._directory.is_up(member.key)
             and is_responsible_for(member.key)

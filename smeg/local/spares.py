@@ -11,6 +11,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, from_base64, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import LocalError
+from smeg.gossip_versions import Since
 from smeg.local.context import MeshContext
 from smeg.local.directory import find_member
 from smeg.model.device_details import DeviceDetails
@@ -18,7 +19,6 @@ from smeg.model.device_proofs import is_proven
 from smeg.model.members import Members
 from smeg.model.static_clients import StaticClient, listings, spare_of, static_clients
 from smeg.replacing import replace
-from smeg.wire import SPARES_SINCE
 
 MAX_AS_SPARE = 64
 """Devices for which one peer is the spare."""
@@ -47,7 +47,7 @@ def with_spare(context: MeshContext, details: DeviceDetails, name: str | None) -
         reason = "it is the device's first peer"
     elif spare.role is not Role.PEER or not spare.record.wireguard:
         reason = "it is a client, so devices cannot connect to it"
-    elif spare.record.protocol < SPARES_SINCE:
+    elif spare.record.protocol < Since.SPARES:
         reason = "it runs an older release"
     elif len(naming(spare.key, directory.members, devices)) >= MAX_AS_SPARE:
         reason = f"it is the spare of {MAX_AS_SPARE} devices already"

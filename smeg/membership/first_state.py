@@ -18,12 +18,13 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.documents.signing import MAX_DOCUMENT
 from smeg.errors import RemoteError
+from smeg.gossip_versions import Since
 from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import DIGEST_BYTES
 from smeg.model import ipv4
 from smeg.model.arrival import Arrival
 from smeg.schedule import Schedule
-from smeg.wire import MAX_PAYLOAD, STATE_PARTS_SINCE, PayloadKind, expect, pack
+from smeg.wire import MAX_PAYLOAD, PayloadKind, expect, pack
 
 INTERRUPTED_AFTER = 5.0
 """Seconds without a payload."""
@@ -100,7 +101,7 @@ class FirstState:
         ledger = self._ledger
         of_members, others = ledger.repair.full_state((self._own, asker.key), ledger.roster.members, _PART.size + 2)
         payloads = [*of_members, *others]
-        if asker.record.protocol < STATE_PARTS_SINCE or len(payloads) > _MOST_PARTS:
+        if asker.record.protocol < Since.STATE_PARTS or len(payloads) > _MOST_PARTS:
             return payloads
         counts = 0 if self.is_misleading else len(of_members), 0 if self.arrival.is_awaited else len(payloads)
         state = ledger.replica.digest.of()

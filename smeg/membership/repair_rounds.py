@@ -12,6 +12,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
+from smeg.gossip_versions import Since
 from smeg.membership.clocks import time_payload
 from smeg.membership.introductions import introduction_payload
 from smeg.membership.ledger import Ledger
@@ -62,7 +63,7 @@ class RepairRounds:
         ledger = self._ledger
         other = ledger.roster.members.get(partner)
         payloads = [ledger.repair.opening()]
-        if other is not None and other.record.protocol > 1:
+        if other is not None and other.record.protocol >= Since.CLOCK:
             payloads.append(time_payload(wall))
         out: list[Message] = [m.SendMember(ledger.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
         own = ledger.roster.members.get(self._own)

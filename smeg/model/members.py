@@ -21,11 +21,11 @@ from smeg.documents.addresses import overlay_address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
+from smeg.gossip_versions import Since
 from smeg.model.rings import NOBODY, Rings, sorted_differences
 from smeg.model.role_reasons import METERED
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
-from smeg.wire import CALM_SINCE, END_TO_END_SINCE, EPHEMERAL_SINCE, FORGETTING_SINCE
 
 V = TypeVar("V")
 
@@ -321,19 +321,19 @@ def _is_client(member: Member) -> bool:
 
 
 def _runs_release_1(member: Member) -> bool:
-    return member.record.protocol == 1
+    return member.record.protocol < Since.ROLES_AND_OBSERVERS
 
 
 def _lacks_forgetting(member: Member) -> bool:
-    return member.record.protocol < FORGETTING_SINCE
+    return member.record.protocol < Since.FORGETTING
 
 
 def _lacks_calm(member: Member) -> bool:
-    return member.record.protocol < CALM_SINCE
+    return member.record.protocol < Since.CALM
 
 
 def keeps_the_past(member: Member) -> bool:
-    return member.record.protocol < EPHEMERAL_SINCE
+    return member.record.protocol < Since.EPHEMERAL
 
 
 def _is_rekeyed(member: Member) -> bool:
@@ -347,7 +347,7 @@ def _declares_client(member: Member) -> bool:
 def _must_decrypt(member: Member) -> bool:
     """Whether a member has to read the packets that it relays, or would have to if it were a peer."""
     can_relay = member.record.relays or not _may_be_peer(member)
-    return member.record.protocol < END_TO_END_SINCE or not can_relay
+    return member.record.protocol < Since.END_TO_END or not can_relay
 
 
 def _is_metered(member: Member) -> bool:

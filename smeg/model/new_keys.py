@@ -19,8 +19,6 @@ from smeg.limits import MAX_OVERLAP
 
 LABEL = "new-key"
 """The label of the annex."""
-NEW_KEYS_VERSION = 5
-"""The first gossip version in which admins sign for another key, and members can still be reached by the former one."""
 
 
 class PlannedKey(Struct, frozen=True):

@@ -10,9 +10,9 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint
 from smeg.documents.profile import Service
 from smeg.documents.records import OwnRecord
+from smeg.gossip_versions import VERSION
 from smeg.model.role_reasons import CHOSEN, METERED
 from smeg.replacing import replace
-from smeg.wire import VERSION
 
 
 class RoleSetting(StrEnum):

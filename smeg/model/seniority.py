@@ -17,7 +17,7 @@ import orjson
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.wire import IPV4_SINCE, SENIORITY_SINCE
+from smeg.gossip_versions import Since
 
 LABEL = "held-for"
 """The label of the annex."""
@@ -54,7 +54,7 @@ def _read(text: bytes) -> Mapping[str, int]:
 
 def knows_only_keys(member: Member) -> bool:
     """Whether a member lets the lower key win in any case."""
-    return IPV4_SINCE <= member.record.protocol < SENIORITY_SINCE
+    return Since.IPV4 <= member.record.protocol < Since.SENIORITY
 
 
 def counts(members: Mapping[NodeKey, Member]) -> bool:

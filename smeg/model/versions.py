@@ -7,15 +7,12 @@ from functools import lru_cache
 
 from smeg import __version__
 from smeg.documents.records import Record
-from smeg.wire import VERSION
-
-_RELEASES = {1: "0.1.0", 5: "1.1.0", 6: "1.2.0"}
-"""The releases whose records name no version, by their version of gossip."""
+from smeg.gossip_versions import PROGRAM_VERSIONS, VERSION
 
 
 def version_of(record: Record) -> str | None:
     """None if the record does not tell."""
-    return record.version or _RELEASES.get(record.protocol)
+    return record.version or PROGRAM_VERSIONS.get(record.protocol)
 
 
 def is_older(record: Record) -> bool:

@@ -16,11 +16,10 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.errors import LocalError
+from smeg.gossip_versions import Since
 from smeg.paths.context import PathContext
 from smeg.paths.path_messages import Kind, PathMessage
 
-ANSWERS_SINCE = 4
-"""The lowest version of the gossip protocol with which a member answers."""
 REQUEST_INTERVAL = 0.5
 """Seconds between two requests to a member that has not answered."""
 MAX_ASKED = 128
@@ -56,7 +55,7 @@ class EvictionChecks:
             gone.add(context.own)
         left = {key: member for key, member in context.members.items() if key not in gone}
         unreached = context.offline & left.keys()
-        unknown = {key for key, member in left.items() if member.record.protocol < ANSWERS_SINCE} - unreached
+        unknown = {key for key, member in left.items() if member.record.protocol < Since.EVICTION_ANSWERS} - unreached
         waiting = left.keys() - unreached - unknown
         out: list[Message] = []
         if is_new or now >= self._ask_at:

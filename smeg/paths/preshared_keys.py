@@ -25,6 +25,7 @@ from smeg.allowance import TokenBucket
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Entropy, NodeKey, Secret
+from smeg.gossip_versions import Since
 from smeg.paths.context import PathContext
 from smeg.paths.key_agreement import Ends, accept, complete, name_of, offer
 from smeg.paths.key_messages import KeyMessage, Step, pack, read
@@ -35,8 +36,6 @@ from smeg.paths.tunnels_in_use import TunnelsInUse
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-KEYS_SINCE = 5
-"""The lowest version of gossip with which a node agrees on keys (see `wire.VERSION`)."""
 RENEW_AFTER = 3600.0
 """Seconds for which a key is used. It is used for longer while no packets pass."""
 FRESH_FOR = 100.0
@@ -193,7 +192,7 @@ class KeyNegotiator:
             return []
         must_compare = self._needs_comparison(key, pair, now)
         leads = self._leads(key)
-        if self._context.members[key].record.protocol < KEYS_SINCE:
+        if self._context.members[key].record.protocol < Since.PRESHARED_KEYS:
             pair.no_key_reason = m.NoKeyReason.OLDER
             pair.unsure = False
             if must_compare:

@@ -17,13 +17,12 @@ from random import Random
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
+from smeg.gossip_versions import Since
 from smeg.paths.context import PathContext
 from smeg.paths.member_backoffs import MemberBackoffs
 from smeg.paths.path_messages import Kind, PathMessage
 from smeg.schedule import Schedule
 
-TCP_SINCE = 3
-"""The lowest version of gossip with which a node accepts such packets (see `wire.VERSION`)."""
 DELAY = 5.0
 """Seconds for which a single peer has to be unreachable while others answer. Usually another peer relays by then."""
 JITTER_PER_PEER = 0.05
@@ -178,7 +177,7 @@ class TcpFallback:
             if self._udp_fails(key)
             and key not in self._begun
             and key not in context.agreed
-            and context.members[key].record.protocol >= TCP_SINCE
+            and context.members[key].record.protocol >= Since.TCP
         ]
 
     def _asks_at(self, key: NodeKey) -> float:

@@ -7,10 +7,10 @@ from ipaddress import IPv4Network, IPv6Network
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
+from smeg.gossip_versions import Since
 from smeg.model.ipv4 import plain
 from smeg.model.members import Members
 from smeg.model.tracked_map import changed_keys
-from smeg.wire import DEVICE_NUMBERS_SINCE
 
 
 class OlderDestinations:
@@ -29,7 +29,7 @@ class OlderDestinations:
         Returns whether `networks` has changed."""
         changed = members.changed_since(self._members) | changed_keys(self._addresses, addresses)
         before = {key: self._older.pop(key) for key in changed if key in self._older}
-        older = (key for key in changed if key in members and members[key].record.protocol < DEVICE_NUMBERS_SINCE)
+        older = (key for key in changed if key in members and members[key].record.protocol < Since.DEVICE_NUMBERS)
         after = {key: addresses[key] for key in older if key in addresses}
         self._older |= after
         is_same = before == after and routes == self._routes

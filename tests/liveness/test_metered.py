@@ -10,13 +10,13 @@ import pytest
 
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
+from smeg.gossip_versions import VERSION, Since
 from smeg.liveness.beat import METERED_EVERY
 from smeg.liveness.core import Detection
 from smeg.liveness.probes import METERED_TIMEOUT
 from smeg.model.members import Members
 from smeg.model.role_reasons import METERED
 from smeg.replacing import replace
-from smeg.wire import CALM_SINCE, VERSION
 from tests.liveness.liveness_bench import Bench, members, sent
 
 FAST = Detection()
@@ -101,7 +101,7 @@ def test_a_metered_laptop_that_slept_is_back_soon() -> None:
     assert bench.run(30.0, bench.agree)
 
 
-@pytest.mark.parametrize("protocol", [1, CALM_SINCE - 1])
+@pytest.mark.parametrize("protocol", [1, Since.CALM - 1])
 def test_no_client_is_metered_while_a_member_runs_an_older_version(protocol: int) -> None:
     """An older version would take the client's silence for death."""
     metered = CLIENTS[0]

@@ -11,11 +11,12 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import possession, x25519_public
 from smeg.documents.records import MAX_RECORD_BYTES, OwnRecord
 from smeg.documents.tallies import MAX_COUNTS, Count, Tally, read_tally, uses_by_invite
+from smeg.gossip_versions import Since
 from smeg.membership import history
 from smeg.membership.ledger import Ledger
 from smeg.membership.roster import Verdict
 from smeg.replacing import replace
-from smeg.wire import EPHEMERAL_SINCE, PayloadKind, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 from tests.builders import DAY, VERIFIER, Node, grant, record_of
 from tests.membership.fleet import HOUR, STEP, Fleet, Peer
 
@@ -117,7 +118,7 @@ def test_evicted_and_orphaned_jobs_stay_out_when_they_return_with_new_records() 
 def test_nothing_is_dropped_while_an_older_release_is_a_member() -> None:
     fleet = Fleet(1, peers=2)
     peer, old = fleet.peers[0], fleet.mesh.founder("old")
-    peer.receive([*old.certificates, old.record(1, OwnRecord("old", protocol=EPHEMERAL_SINCE - 1)).raw])
+    peer.receive([*old.certificates, old.record(1, OwnRecord("old", protocol=Since.EPHEMERAL - 1)).raw])
     (job,) = finished_jobs(fleet, 1)
     fleet.run(UNTIL_DROPPED)
     assert peer.knows(job)
@@ -125,7 +126,7 @@ def test_nothing_is_dropped_while_an_older_release_is_a_member() -> None:
     fleet.run(HOUR)
     assert not peer.knows(job)
 
-    peer.receive([old.record(3, OwnRecord("old", protocol=EPHEMERAL_SINCE - 1)).raw])
+    peer.receive([old.record(3, OwnRecord("old", protocol=Since.EPHEMERAL - 1)).raw])
     peer.receive([*job.certificates, job.record(1, OwnRecord("job", ends=fleet.wall - 2 * DAY)).raw])
     assert peer.knows(job), "after a downgrade, the replicas can still become equal"
     assert peer.uses(fleet.token) == 1

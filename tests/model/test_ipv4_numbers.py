@@ -7,11 +7,11 @@ from random import Random
 import pytest
 
 from smeg.documents.annexes import Annex
+from smeg.gossip_versions import Since
 from smeg.model import ipv4, seniority
 from smeg.model.annex_table import AnnexTable, authors, labelled
 from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.replacing import replace
-from smeg.wire import IPV4_SINCE
 from tests.actors.device_bench import members
 
 
@@ -23,7 +23,7 @@ def test_numbers_and_labels_follow_the_changes(seed: int) -> None:
         node, number = random.choice(everybody.ranks.keys), random.randrange(6)
         if random.random() < 0.3:
             member = everybody[node]
-            older = replace(member, record=replace(member.record, protocol=IPV4_SINCE))
+            older = replace(member, record=replace(member.record, protocol=Since.IPV4))
             present = present.change({node: random.choice((None, older, *[member] * 8))})
         else:
             held = seniority.body({seniority.number_claim(number): random.randrange(1, 9)})

@@ -9,9 +9,9 @@ import os
 
 import pytest
 
+from smeg.gossip_versions import Since
 from smeg.model.record_settings import MeshSettings
 from smeg.replacing import replace
-from smeg.wire import END_TO_END_SINCE
 from tests.paths.random_networks import RandomNetwork
 
 NETWORKS = int(os.environ.get("SMEG_NETWORKS", "80"))
@@ -39,7 +39,7 @@ def test_members_of_an_older_version_are_reached_too(seeds: range, monkeypatch: 
 
     def as_older(settings: MeshSettings, *arguments: object) -> object:
         record = made(settings, *arguments)
-        return replace(record, protocol=END_TO_END_SINCE - 1) if record.name in old else record
+        return replace(record, protocol=Since.END_TO_END - 1) if record.name in old else record
 
     monkeypatch.setattr(MeshSettings, "own_record", as_older)
     found = {}

@@ -16,9 +16,9 @@ from scenarios.script.selectors import Everyone
 from scenarios.simulated.internet import UDP_TEST_PORT
 from scenarios.simulated.wireguard import Tunnel
 from smeg.device.relays import Relays
+from smeg.gossip_versions import Since
 from smeg.model.record_settings import MeshSettings
 from smeg.replacing import replace
-from smeg.wire import END_TO_END_SINCE
 from tests.paths.random_networks import started_stage
 
 STEP = 0.2
@@ -145,7 +145,7 @@ def test_an_older_client_gets_a_direct_path_to_a_spare_relay_that_has_lost_their
     """The client does not notice the loss, because the tunnel carries only keepalives. The end with the lower key has
     to see a handshake, and the seeds give that key to either end."""
     made = MeshSettings.own_record
-    monkeypatch.setattr(MeshSettings, "own_record", lambda *given: replace(made(*given), protocol=END_TO_END_SINCE - 1))
+    monkeypatch.setattr(MeshSettings, "own_record", lambda *given: replace(made(*given), protocol=Since.END_TO_END - 1))
     stage = started_stage({"open": 2, "walled": 1}, seed)
     stage.tunnels.decrypting_relays = frozenset(stage.hosts)
     stage.run(5.0)

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 import pytest
 
 from scenarios.real.hosts import World
-from smeg.wire import VERSION
+from smeg.gossip_versions import VERSION
 from tests import nodes as today
 from tests.released import network, office, programs
 from tests.released.comparing import lacking_in_answers

@@ -17,7 +17,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import Secret
 from smeg.edges.disk.sealed import unseal
 from smeg.errors import LocalError
-from smeg.wire import VERSION
+from smeg.gossip_versions import VERSION
 from tests.released.kept import RELEASES, since
 from tests.released.network import NAMES, PASSPHRASE
 from tests.released.reopening import Reopened, reopened

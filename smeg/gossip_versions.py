@@ -1,0 +1,97 @@
+"""The versions of the gossip protocol: what each can do, and which code exists only for members with an older one.
+
+Each node names its version in its record, as `protocol`. A record without that field is of version 1. After a
+downgrade, a record may still name the newer version. Code asks `member.record.protocol < Since.CALM`, and never
+compares with a bare number. `docs/compatibility.md` says what users notice of older members.
+
+Some code serves older members without asking for their version:
+
+| For | What is done | Where |
+|---|---|---|
+| release 1 | An eviction is signed a second time, in the form that release 1 reads. | `smeg/local/evicting.py` |
+| release 1 | New documents of admins have the format of a removal. | `smeg/documents/removes.py` |
+| releases 1, 2 | A record may lack a report of presence. | `smeg/membership/presence.py` |
+| release 2 | A dial-back that has given up too early does not count. | `smeg/local/dial_backs.py` |
+| release 3 | The setting that counts is signed again with the highest number. | `smeg/local/setting_copies.py` |
+| release 3 | Merged tags are signed again. | `smeg/model/tags.py` |
+| release 3 | It is inferred which settings an admin had seen. | `smeg/model/setting_versions.py` |
+| release 3 | An exit answers DNS queries to any address. | `smeg/host/packet_path.py` |
+| release 3 | The test of an exit accepts answers from the exit's DNS server. | `smeg/edges/system/exit_probe.py` |
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+VERSION = 7
+"""The version that this program speaks. It grows with every new kind of payload on which others may rely.
+
+Nodes drop kinds that they do not know. So a member is sent no message that its version would have to understand.
+"""
+MAX_VERSION = 65_535
+PROGRAM_VERSIONS = {1: "0.1.0", 5: "1.1.0", 6: "1.2.0"}
+"""The versions of releases 1 to 3, by their version of gossip. Later releases name their own in the record."""
+
+
+class Since:
+    """The first version of gossip with each ability, and what is done for members with a lower version."""
+
+    # Release 1 speaks version 1. Versions 2 to 4 were spoken between releases.
+
+    CLOCK: Final = 2
+    """Older members are not sent the time: `smeg/membership/repair_rounds.py`."""
+    RENEWALS: Final = 2
+    """Older members get no renewed or changed certificate: `smeg/local/renewing.py`, `smeg/local/granting.py`."""
+    DIAL_BACKS: Final = 2
+    """Older members are not asked to dial this node: `smeg/local/reachability.py`."""
+    ROLES_AND_OBSERVERS: Final = 2
+    """While a member is older, the roles in the certificates count for everybody (`smeg/model/members.py`), and all
+    observers of a member get and judge its heartbeats (`with_release_1` in `smeg/liveness/`)."""
+    TCP: Final = 3
+    """Older members are sent no packets of WireGuard over TCP: `smeg/paths/tcp_fallback.py`."""
+    EVICTION_ANSWERS: Final = 4
+    """Older members are listed as unable to confirm an eviction: `smeg/paths/evictions.py`."""
+
+    # Release 2 speaks version 5.
+
+    CALM: Final = 5
+    """While a member is older, there is an epoch in every interval (`smeg/liveness/leader.py`), and no link counts as
+    metered (`smeg/model/members.py`)."""
+    PRESHARED_KEYS: Final = 5
+    """Tunnels with older members have no preshared key: `smeg/paths/preshared_keys.py`."""
+    NEW_KEYS: Final = 5
+    """Older admins cannot sign for a new WireGuard key, and older members do not reach the address of the former key.
+    `smeg/local/rekeying.py` says so."""
+
+    # Release 3 speaks version 6.
+
+    END_TO_END: Final = 6
+    """Older members have no tunnel through a relay, so the relay decrypts their packets: `smeg/device/relays.py`,
+    `smeg/device/host_forwarding.py`, and all of `smeg/device/older/` and `smeg/paths/older/`. The same code serves
+    relays that lack the capability NET_RAW."""
+    RULES: Final = 6
+    """Older members are listed as not enforcing the rules: `smeg/answers/rules.py`."""
+    IPV4: Final = 6
+    """Older members have no IPv4 address, so they have no say in who keeps one: `smeg/model/seniority.py`."""
+    PINGS: Final = 6
+    """A dial-back to an older member includes no ping through the mesh: `smeg/local/dial_backs.py`."""
+
+    # Release 4 speaks version 7.
+
+    STATE_PARTS: Final = 7
+    """Older members get the first documents as `FULL_STATE`, without `STATE_PART` and `TAKEN_NUMBERS`:
+    `smeg/membership/first_state.py`."""
+    SENIORITY: Final = 7
+    """While a member with IPv4 is older, the lower key keeps an address that two members have published:
+    `smeg/model/seniority.py`, `smeg/routing/claims.py`."""
+    FORGETTING: Final = 7
+    """Older members keep the members that an admin has forgotten. `smeg/local/forgetting.py` says so, and the forgotten
+    stay in the lists on which liveness agrees: `smeg/liveness/core.py`, `smeg/liveness/member_states.py`."""
+    DEVICE_NUMBERS: Final = 7
+    """Older members know neither the IPv4 addresses nor the tags of devices. A device's peer translates its packets to
+    them: all of `smeg/routing/older_destinations.py`, and `smeg/host/meshes.py`, `smeg/host/packet_path.py`."""
+    SPARES: Final = 7
+    """Older members cannot be the spare peer of a device, and know only its first peer: `smeg/local/spares.py`."""
+    EPHEMERAL: Final = 7
+    """Older members are not asked for `LONG_DEAD` (`smeg/liveness/hiding.py`). While a member is older, nobody drops
+    the documents of ephemeral members: `smeg/membership/past.py`, `smeg/membership/upkeep.py`."""
