@@ -19,7 +19,7 @@ from msgspec import Struct
 
 from smeg.edges.gossip.descriptors import answer, end, measure, own_address, round_trip, source
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
-from smeg.edges.gossip.key_queries import QUERY
+from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY
 from smeg.edges.gossip.routers import Limits
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule
@@ -218,7 +218,8 @@ class Connections:
             if measured is None:
                 self.closed(descriptor)
                 continue
-            if measured.received == len(QUERY) and not connection.delivered:
+            # libzmq reports a connection before its own thread has sent the greeting, which the answer has to follow.
+            if measured.received == len(QUERY) and measured.sent >= GREETING_BYTES and not connection.delivered:
                 answer(descriptor, len(QUERY), self.key_answer())
                 self._forget(descriptor)
                 end(descriptor)

@@ -21,8 +21,8 @@ from smeg.model.round_trip import UNKNOWN, RoundTrip
 
 _TCP_INFO = 11
 """Linux's number of this option. Other systems do not know it, and then no descriptor seems to be a TCP connection."""
-_INFO = struct.Struct("=68xII52xQ")
-"""tcpi_rtt, tcpi_rttvar and tcpi_bytes_received in Linux's struct tcp_info (linux/tcp.h, since 4.1)."""
+_INFO = struct.Struct("=68xII52xQ64xQ")
+"""tcpi_rtt, tcpi_rttvar, tcpi_bytes_received and tcpi_bytes_sent in struct tcp_info (linux/tcp.h, since Linux 4.19)."""
 _MICROSECOND = 1e-6
 _LINK_BITS = 64
 """An IPv6 host may use all addresses that begin with the same 64 bits."""
@@ -34,6 +34,8 @@ class Measured(Struct, frozen=True):
     round_trip: RoundTrip = UNKNOWN
     received: int = 0
     """The bytes that have been received."""
+    sent: int = 0
+    """The bytes that have been sent, with those that were sent again."""
 
 
 def measure(descriptor: int) -> Measured | None:
@@ -45,8 +47,8 @@ def measure(descriptor: int) -> Measured | None:
         return None
     if len(info) < _INFO.size:
         return Measured()
-    smoothed, variation, received = _INFO.unpack(info)
-    return Measured(RoundTrip(smoothed * _MICROSECOND, variation * _MICROSECOND), received)
+    smoothed, variation, received, sent = _INFO.unpack(info)
+    return Measured(RoundTrip(smoothed * _MICROSECOND, variation * _MICROSECOND), received, sent)
 
 
 def round_trip(descriptor: int) -> RoundTrip:
