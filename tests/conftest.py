@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from scenarios.real.hosts import World
 
-pytest_plugins = ("tests.alone", "tests.left_out")
+pytest_plugins = ("tests.alone", "tests.left_out", "tests.seeds", "tests.evidence", "tests.kernel.interfaces")
 
 LONGEST = (
     "all_versions", "random_networks", "random_hosts", "mixed_versions", "restart", "bad_links", "backends",

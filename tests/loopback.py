@@ -13,7 +13,7 @@ import subprocess
 import sys
 from base64 import b64decode, b64encode, urlsafe_b64encode
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
@@ -24,6 +24,7 @@ from click.testing import CliRunner
 from smeg.cli.main import main
 from smeg.edges.serving.control import call
 from smeg.errors import LocalError
+from tests import evidence, exhibits
 from tests.nodes import PATIENCE, wait_for
 
 PROGRAMS = Path(sys.executable).parent
@@ -229,15 +230,23 @@ def daemon_factory() -> Iterator[Callable[..., Daemon]]:
         made.append(Daemon(folder, **keys))
         return made[-1]
 
-    try:
-        yield make
+    def witness() -> Iterator[evidence.Exhibit]:
         for daemon in made:
-            assert TRACEBACK not in daemon.log(), daemon.log()
-    finally:
+            yield from exhibits.of_daemon(daemon.name, [daemon.log_file], daemon.socket)
+
+    def kill_all() -> None:
         for daemon in made:
             if daemon.process is not None and daemon.process.poll() is None:
                 os.killpg(daemon.process.pid, signal.SIGKILL)
                 daemon.process.wait()
+
+    with ExitStack() as ending:
+        ending.callback(kill_all)
+        evidence.opened(witness)
+        ending.callback(evidence.closing, witness)
+        yield make
+        for daemon in made:
+            assert TRACEBACK not in daemon.log(), daemon.log()
 
 
 def form_mesh(mesh: str, first: Daemon, *others: Daemon) -> str:

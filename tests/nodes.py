@@ -8,9 +8,10 @@ import re
 import select
 import signal
 import time
+from base64 import b32decode
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Literal
 
@@ -22,6 +23,8 @@ from smeg.cli.main import main
 from smeg.edges.serving.control import call
 from smeg.edges.wireguard.routes import PROTOCOL
 from smeg.errors import LocalError
+from tests import evidence, exhibits
+from tests.kernel.interfaces import OPEN_WORLDS, look_at
 from tests.left_out import need
 
 PATIENCE = float(os.environ.get("SMEG_PATIENCE", "1"))
@@ -63,7 +66,24 @@ def wait_for_value(what: str, read: Callable[[], object], expected: object, seco
 why_no_world = cache(World.check)
 
 
-class _SkippingWorld(World):
+class _WorldOfTests(World):
+    """A world whose hosts are in the report of a failed test."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._witness = partial(exhibits.of_world, self)
+        evidence.opened(self._witness)
+        OPEN_WORLDS.append(self)
+
+    def close(self) -> None:
+        try:
+            if self in OPEN_WORLDS:
+                OPEN_WORLDS.remove(self)
+                evidence.closing(self._witness)
+                look_at(self.hosts.values())
+        finally:
+            super().close()
+
     def wireguard(self) -> Literal["kernel", "userspace"]:
         """Skips the test if this machine cannot have tunnels, or lacks the programs with which tests look at them."""
         need("wg", "nft")
@@ -79,7 +99,7 @@ def make_world() -> World:
     if problem is not None:
         pytest.skip(str(problem))
     need("ping", "ps", "sysctl")
-    return _SkippingWorld()
+    return _WorldOfTests()
 
 
 def control_socket(host: Host) -> Path:
@@ -136,6 +156,7 @@ class Node:
     def stop(self, number: signal.Signals = signal.SIGINT) -> None:
         """End the daemon, and check its exit status. After SIGTERM its tunnels stay for a while."""
         assert self.daemon is not None
+        look_at([self.host])
         os.kill(self.daemon.pid, number)
         assert self.daemon.wait(GENEROUS) == 0
 
@@ -186,6 +207,10 @@ class Node:
     def problems(self) -> list[str]:
         """The codes of the problems that `status` shows."""
         return [problem["code"] for problem in self.call("status")["problems"]]
+
+    def key(self) -> bytes:
+        """The public key by which members are ordered. Where that order decides, test both orders."""
+        return b32decode(self.call("status")["node"].upper() + "====")
 
     def address(self, mesh: str) -> str:
         return str(next(row["address"] for row in self.members(mesh).values() if row["self"]))

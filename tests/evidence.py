@@ -1,0 +1,82 @@
+"""A plugin for pytest: the report of a failed test shows the state of its daemons, and names a folder that has more.
+
+A *witness* is something that runs daemons, such as a world. It is questioned when a test fails. A witness that the test
+has made itself is gone by then, so it is questioned while the failure closes it.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+import shutil
+import sys
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
+
+import pytest
+
+from tests.seeds import SEED
+
+FOLDER = "build/failures"
+MAX_FOLDER_NAME = 200
+REPEAT = pytest.StashKey[str]()
+"""The command that runs a test again, with `{test}` in place of the test's id."""
+
+
+class Exhibit(NamedTuple):
+    host: str
+    title: str
+    text: str
+    shown_lines: int
+    """The report has so many of the last lines. The kept folder has all."""
+
+
+Witness = Callable[[], Iterable[Exhibit]]
+_witnesses: list[Witness] = []
+_of_closed_witnesses: list[Exhibit] = []
+
+
+def opened(witness: Witness) -> None:
+    _witnesses.append(witness)
+
+
+def closing(witness: Witness) -> None:
+    """Call this before the daemons of a witness are ended. A second call does nothing."""
+    if witness in _witnesses:
+        _witnesses.remove(witness)
+        if isinstance(sys.exception(), Exception | pytest.fail.Exception):
+            _of_closed_witnesses.extend(witness())
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item: pytest.Item):
+    report = yield
+    exhibits = _of_closed_witnesses.copy()
+    _of_closed_witnesses.clear()
+    if report.failed and (exhibits := exhibits + [exhibit for witness in _witnesses for exhibit in witness()]):
+        report.sections += [*_by_host(exhibits), ("evidence", _keep(item, report.when, exhibits))]
+    return report
+
+
+def _by_host(exhibits: list[Exhibit]) -> list[tuple[str, str]]:
+    texts: defaultdict[str, str] = defaultdict(str)
+    for host, title, text, shown_lines in exhibits:
+        if shown_lines and (lines := text.strip("\n").splitlines()):
+            part = f" (the last {shown_lines} of {len(lines)} lines)" if len(lines) > shown_lines else ""
+            texts[host] += f"{title}{part}:\n" + "".join(f"  {line}".rstrip() + "\n" for line in lines[-shown_lines:])
+    return [(f"host {host}", text) for host, text in texts.items()]
+
+
+def _keep(item: pytest.Item, phase: str, exhibits: list[Exhibit]) -> str:
+    """Write all exhibits to a folder. Returns the last lines of the report."""
+    name = re.sub(r"[^\w.]+", "-", item.nodeid.removeprefix("tests/"))[:MAX_FOLDER_NAME].strip("-")
+    folder = item.config.rootpath / FOLDER / (name if phase == "call" else f"{name}-{phase}")
+    if folder.exists():
+        shutil.rmtree(folder)
+    for host, title, text, _ in exhibits:
+        (folder / host).mkdir(parents=True, exist_ok=True)
+        with (folder / host / title.replace(" ", "-")).open("a") as file:
+            file.write(text)
+    command = item.config.stash.get(REPEAT, ".venv/bin/python -m pytest {test}").format(test=shlex.quote(item.nodeid))
+    return f"kept in: {folder}\nseed: {SEED}\nrepeat: SMEG_SEED={SEED} {command}"
