@@ -18,6 +18,7 @@ class Pings:
     """Pings an address ten times a second, until `stop` is called or the world ends."""
 
     def __init__(self, host: Host, address: str) -> None:
+        self._pings = f"the pings from {host.name} to {address}"
         log = host.folder / f"ping-{next(_numbers)}.log"
         self._process = host.start(["ping", "-n", "-i0.1", "-W30", address], log=log)
 
@@ -25,9 +26,9 @@ class Pings:
         """The sequence numbers of the answered pings. The first ping has the number 1."""
         return {int(number) for number in re.findall(r"icmp_seq=(\d+) ttl=", self._process.log.read_text())}
 
-    def wait_for_answers(self, more: int = 10) -> None:
+    def wait_for_answers(self, more: int = 10, through: str = "the mesh") -> None:
         expected = len(self.answered()) + more
-        wait_for("pings are answered", lambda: len(self.answered()) >= expected, 20)
+        wait_for(f"{self._pings} are answered through {through}", lambda: len(self.answered()) >= expected, 20)
 
     def unanswered(self) -> list[int]:
         """The pings that were lost since the tunnel began to work: between the first answer and now. Waits for late
