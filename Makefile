@@ -2,6 +2,7 @@
 # make test            style, types, and the tests that take seconds; its last lines say what this machine has left out
 # make test-long       the slow variations, and tests that take minutes
 # make test-hosts      200 random hosts against a model of who reaches what; SEED=2 draws others, COUNT=20 fewer
+# make test-kernel     tests with WireGuard in the kernel: this machine's, or a guest's. SMOKE=1 runs the quickest
 # make test-machines   whole Debian machines with systemd; needs root. SMOKE=1 runs the quickest
 # make test-versions   the quick tests in a new environment: with another PYTHON=..., or with LOWEST=1 for the oldest
 #                      Python packages that setup.cfg allows
@@ -122,7 +123,7 @@ service_python = $(shell for each in python3 /usr/bin/python3 /usr/bin/python3.1
 kernel_wireguard = unshare $$([ "$$(id -u)" = 0 ] || echo --user --map-root-user) --net \
 	ip link add probe type wireguard 2>/dev/null
 
-.PHONY: demo test test-long test-hosts test-machines test-versions check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
+.PHONY: demo test test-long test-hosts test-kernel kernel-packages test-machines test-versions check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
 
 demo: .venv/installed | demo-packages
 	@KEEP='$(KEEP)' $(bin)/python -m scenarios.demo
@@ -138,6 +139,11 @@ test-long: .venv/installed-dev | test-packages
 test-hosts: .venv/installed-dev | test-packages
 	SMEG_HOSTS_SEED='$(SEED)' SMEG_HOSTS_COUNT='$(or $(COUNT),200)' SMEG_HOSTS_ONLY='$(ONLY)' \
 	  $(bin)/python -m pytest --maxfail=5 --tb=short tests/random_hosts
+
+# ONLY=... names files or tests. KERNEL=host, user-mode or qemu chooses the kernel.
+test-kernel: .venv/installed-dev | test-packages kernel-packages
+	@$(bin)/python -m compileall -q smeg actors scenarios
+	$(bin)/python -m tests.kernel.suite $(if $(SMOKE),--smoke) $(addprefix --kernel=,$(KERNEL)) $(if $(ONLY),'$(ONLY)')
 
 test-machines: WORKERS = 3
 test-machines: .venv/installed-dev
@@ -270,3 +276,9 @@ test-packages: | python-packages
 	  traceroute:traceroute dig:bind9-dnsutils dnsmasq:dnsmasq-base dot:graphviz curl:curl miniupnpd:miniupnpd \
 	  tayga:tayga ethtool:ethtool zbarimg:zbar-tools)) || true
 	@($(call need,chromium:chromium)) || true
+
+# A guest is needed unless root has a kernel with WireGuard. QEMU is needed only if User-Mode Linux cannot be built.
+kernel-packages: .venv/installed-dev
+	@[ -z '$(filter-out host,$(KERNEL))' ] && [ "$$(id -u)" = 0 ] && $(kernel_wireguard) || { \
+	  $(call need,modprobe:kmod gcc:gcc flex:flex bison:bison bc:bc xz:xz-utils); \
+	  [ '$(KERNEL)' != qemu ] && $(bin)/python -m tests.kernel.user_mode || { $(call need,qemu-system-x86_64:qemu-system-x86); }; }

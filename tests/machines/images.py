@@ -13,8 +13,8 @@ import os
 import re
 from pathlib import Path
 
+from tests.cache import build_step, cached
 from tests.machines import packages, trees
-from tests.machines.cache import build_step, cached
 from tests.machines.machine import Machine
 
 DOCKER = ("docker.io", "docker-cli", "docker-buildx", "docker-compose")

@@ -12,7 +12,7 @@ import tarfile
 from functools import cache
 from pathlib import Path
 
-from tests.machines.cache import build_step, cached, forget_unused
+from tests.cache import build_step, cached, forget_unused
 from tests.machines.trees import layers
 
 TOP = Path(__file__).parents[2]

@@ -1,4 +1,4 @@
-"""The cache of the test machines: folders that take long to build, kept outside the repository."""
+"""The cache of test machines and guest kernels: folders that take long to build, kept outside the repository."""
 
 from __future__ import annotations
 

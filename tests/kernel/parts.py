@@ -1,0 +1,49 @@
+"""The tests that `make test-kernel` runs. Most of them also run with wireguard-go, in `make test` or `make test-long`."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Part(NamedTuple):
+    """One run of pytest, in a guest of its own."""
+
+    file: str
+    options: tuple[str, ...] = ()
+    real_clock: bool = False
+    """The quick clock hides faults of slowness, so some parts do without it."""
+    smoke: bool = False
+    """Whether it belongs to the quickest parts, which CI runs."""
+
+
+ONLY_KERNEL = ("-m", "kernel")
+
+PARTS = (
+    Part("tests/random_hosts/test_random_hosts.py", ("-k", "real_packets")),
+    Part("tests/daemons/test_bad_lines.py"),
+    # Rules and shares.
+    Part("tests/daemons/test_rules.py", smoke=True),
+    Part("tests/daemons/test_shared_networks.py", smoke=True),
+    # Exits.
+    Part("tests/daemons/test_exit_closed.py", smoke=True),
+    Part("tests/daemons/test_exit_use.py"),
+    Part("tests/daemons/test_exit_daemons.py", real_clock=True),
+    Part("tests/daemons/test_default_route.py"),
+    # Devices.
+    Part("tests/daemons/test_phones.py"),
+    Part("tests/daemons/test_spare_peers.py", smoke=True),
+    # Path MTU, relays and TCP.
+    Part("tests/daemons/test_bad_links.py"),
+    Part("tests/daemons/test_move_to_direct_path.py", smoke=True),
+    Part("tests/daemons/test_clients.py", real_clock=True),
+    Part("tests/edges/test_relay_of_joined_packets.py", smoke=True),
+    # Restarts without loss.
+    Part("tests/daemons/test_restart.py"),
+    # The interface, its routes and the tables.
+    Part("tests/daemons/test_kernel_bridges.py"),
+    Part("tests/daemons/test_kernel_mesh.py", real_clock=True, smoke=True),
+    Part("tests/edges/test_backends.py", ONLY_KERNEL, smoke=True),
+    Part("tests/edges/test_every_table.py", smoke=True),
+    Part("tests/scenarios/test_hosts.py", ONLY_KERNEL),
+)
+RANDOM_HOSTS = 20
