@@ -44,12 +44,23 @@ from tests.actors.device_bench import (
     members,
 )
 from tests.builders import older
+from tests.variations import long_cases
 
 # The pause between two plans.
 
 
-@pytest.mark.parametrize(("count", "pause"), [(FEW, FEW * PAUSE_PER_MEMBER), (MANY, LONGEST_PAUSE)])
-def test_the_pause_between_plans_grows_with_the_members_and_the_last_change_counts(count: int, pause: float) -> None:
+@pytest.mark.parametrize(
+    ("count", "per_member", "pause"),
+    [
+        (FEW, PAUSE_PER_MEMBER, FEW * PAUSE_PER_MEMBER),
+        (FEW, PAUSE_PER_MEMBER * MANY / FEW, LONGEST_PAUSE),
+        *long_cases((MANY, PAUSE_PER_MEMBER, LONGEST_PAUSE)),
+    ],
+)
+def test_the_pause_between_plans_grows_with_the_members_and_the_last_change_counts(
+    count: int, per_member: float, pause: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("smeg.tunnels.controller.PAUSE_PER_MEMBER", per_member)
     bench = Bench(count)
     for number in range(1, 101):
         endpoint = HERE if number % 2 else THERE

@@ -28,6 +28,7 @@ from tests.actors.failing import (
     raising,
     two_meshes,
 )
+from tests.variations import long_cases
 
 
 @pytest.fixture
@@ -149,7 +150,7 @@ def test_everybody_stuck_takes_the_sum_of_the_limits_and_no_more(world: World) -
     assert world.runtime.time - began == pytest.approx(sum(limit for _, limit in STAGES), abs=0.5)
 
 
-@pytest.mark.parametrize("kind", [*MESH_ACTORS, ActorKind.GOSSIP, ActorKind.STORE])
+@pytest.mark.parametrize("kind", [MESH_ACTORS[0], *long_cases(*MESH_ACTORS[1:]), ActorKind.GOSSIP, ActorKind.STORE])
 def test_an_actor_that_fails_during_the_end_neither_delays_it_nor_comes_back(world: World, kind: ActorKind) -> None:
     host = world.hosts[1]
     broken = actor_of(host, kind, "one" if kind in MESH_ACTORS else "")
@@ -173,7 +174,7 @@ def test_interfaces_stay_for_the_next_daemon_even_if_a_device_actor_fails(world:
     assert devices_of(host).existing == ["smeg-one", "smeg-two"]
 
 
-@pytest.mark.parametrize("seconds", [0.0, 0.05, 0.2, 1.0])
+@pytest.mark.parametrize("seconds", [0.05, *long_cases(0.0, 0.2, 1.0)])
 def test_an_end_while_a_mesh_is_being_restarted_removes_its_device_too(world: World, seconds: float) -> None:
     host = world.hosts[1]
     for _ in range(3):

@@ -15,6 +15,7 @@ from smeg.errors import Problem
 from smeg.model.members import Members
 from tests.actors.failing import actor_of, codes, fail, is_working, two_meshes
 from tests.actors.test_virtual_runtime import Probe, started
+from tests.variations import long_cases
 
 BROKEN = Problem("broken", "it is broken")
 
@@ -68,7 +69,13 @@ def test_a_reply_does_not_overtake_the_problem_that_its_command_has_caused() -> 
 
 
 @pytest.mark.parametrize(
-    ("kind", "mesh"), [(ActorKind.GOSSIP, ""), (ActorKind.ROUTING, ""), *((kind, "one") for kind in MESH_ACTORS)]
+    ("kind", "mesh"),
+    [
+        (ActorKind.GOSSIP, ""),
+        (ActorKind.ROUTING, ""),
+        (MESH_ACTORS[0], "one"),
+        *long_cases(*((kind, "one") for kind in MESH_ACTORS[1:])),
+    ],
 )
 def test_no_problem_is_left_over_after_a_restart(kind: ActorKind, mesh: str) -> None:
     world = two_meshes(hosts=2)

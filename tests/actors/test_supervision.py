@@ -39,6 +39,13 @@ from tests.actors.failing import (
     row_of,
     two_meshes,
 )
+from tests.variations import long_cases
+
+MESH_ACTOR_CASES = [
+    ActorKind.MEMBERSHIP,
+    ActorKind.MESH,
+    *long_cases(ActorKind.DEVICE, ActorKind.PATHS, ActorKind.HEARTBEAT),
+]
 
 
 @pytest.fixture
@@ -252,7 +259,7 @@ def test_a_leave_is_finished_although_the_store_failed_in_its_middle(world: Worl
     assert not host.disk._meshes
 
 
-@pytest.mark.parametrize("kind", MESH_ACTORS)
+@pytest.mark.parametrize("kind", MESH_ACTOR_CASES)
 def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world: World, kind: ActorKind) -> None:
     host = Host(world, 30)
     devices = give_devices(host)
@@ -276,7 +283,7 @@ def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world
     assert not [row for row in host.dashboard.status(None, 0.0)["actors"] if "@" in row["name"]]
 
 
-@pytest.mark.parametrize("kind", MESH_ACTORS)
+@pytest.mark.parametrize("kind", MESH_ACTOR_CASES)
 def test_a_failure_while_leaving_neither_stops_the_leave_nor_restarts_the_mesh(world: World, kind: ActorKind) -> None:
     host = world.hosts[1]
     mesh = host.dashboard.find("one").id

@@ -11,11 +11,12 @@ from scenarios.simulated.packets import End, Packets
 from smeg.model.device import DeviceState, WgPeer
 from smeg.routing import path_vector
 from tests.daemons.bridged_world import SETTLING, BridgedWorld, Topology, joined, random_topology, try_topology
+from tests.variations import long_cases
 
 WIDE = IPv6Network("fd00::/16")
 
 
-@pytest.mark.parametrize(("seed", "loss"), [(11, 0.0), (12, 0.05)])
+@pytest.mark.parametrize(("seed", "loss"), [*long_cases((11, 0.0)), (12, 0.05)])
 def test_random_topologies_are_routed_as_an_oracle_says(seed: int, loss: float) -> None:
     verdict = try_topology(random_topology(seed, 30, 40), seed, loss)
     assert verdict.wrong == []
@@ -29,8 +30,9 @@ def test_the_oracle_finds_missing_routes(monkeypatch: pytest.MonkeyPatch) -> Non
     assert try_topology(topology, 1, events=0).wrong
 
 
-def test_meshes_that_bridges_join_are_one_network() -> None:
-    world = BridgedWorld(3, joined(3, 5, 4, 6))
+@pytest.mark.parametrize(("meshes", "each", "bridges"), [(3, 3, 3), *long_cases((5, 4, 6))])
+def test_meshes_that_bridges_join_are_one_network(meshes: int, each: int, bridges: int) -> None:
+    world = BridgedWorld(3, joined(3, meshes, each, bridges))
     world.start()
     world.run(SETTLING)
     memberships = [(number, mesh) for number, within in enumerate(world.topology.hosts) for mesh in within]

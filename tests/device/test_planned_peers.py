@@ -11,6 +11,7 @@ from smeg.model.device import DeviceState
 from smeg.model.tracked_map import changed_keys
 from smeg.replacing import replace
 from tests.device.changing_mesh import ChangingMesh
+from tests.variations import long_cases
 
 ROLES = (Role.PEER, Role.CLIENT)
 PLANS = 100
@@ -46,7 +47,7 @@ def check_random_changes(seed: int) -> None:
         assert mesh.planner.relayed_keys() == set(mesh.planner.wireguard_keys(view.hops.relayed).values()), story
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", [*range(6), *long_cases(*range(6, 20))])
 def test_after_any_changes_the_interface_is_what_a_full_plan_gives(seed: int) -> None:
     check_random_changes(seed)
 

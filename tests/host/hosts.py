@@ -17,6 +17,7 @@ from smeg.model.route_policy import RoutePolicy
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 from smeg.replacing import replace
+from tests.variations import long_cases
 
 LAN, FAR_LAN, PUBLIC = map(IPv4Network, ("192.168.1.0/24", "192.168.7.0/24", "198.51.100.0/24"))
 LAN_6, FAR_LAN_6, ADVERTISED = map(IPv6Network, ("2001:db8:1::/64", "2001:db8:7::/64", "2001:db8:80::/41"))
@@ -27,6 +28,8 @@ INSIDE = HostLink("lan", (ip_interface("192.168.1.1/24"), ip_interface("2001:db8
 CONTAINERS = HostLink("docker0", (ip_interface("172.17.0.1/16"),), is_for_containers=True)
 DEVICE = (IPv6Network("fd0a::d/128"), IPv4Network("10.7.192.9/32"))
 INTERFACES = ("all", "default", "wan", "lan", "docker0", HOME.interface, WORK.interface)
+SEED_RANGES = [range(50), *long_cases(range(50, 150))]
+"""The seeds of the random hosts."""
 
 
 def sysctls(forwards: bool = False, rp_filter: int = 0, is_old: bool = False) -> dict[str, str]:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from ipaddress import IPv4Network
 from random import Random
 
+import pytest
+
 from smeg.errors import Problem
 from smeg.host.outcome import Applied, Outcome
 from smeg.model.exits import ExitSwitch
@@ -13,7 +15,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 from smeg.replacing import replace
-from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, UPLINK, Case, random_case
+from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, SEED_RANGES, UPLINK, Case, random_case
 
 OFFERING = Case(ExitSwitch(offer=True), SharedHere((Share(LAN, "oslo"),), {LAN_6: True}))
 ALL = {DEFAULT, mapped(LAN), LAN_6}
@@ -23,7 +25,7 @@ NO_NFT = "nft is not installed"
 def outcome(case: Case, refused: str = "nothing", dns: Problem | None = None, **errors: object) -> Outcome:
     """`refused`: the kernel does not accept the settings whose names begin with this."""
     layout, plan = case.planned()
-    wanted = case.plan(is_filtered="table_error" not in errors).sysctls
+    wanted = (case.plan(is_filtered=False) if "table_error" in errors else plan).sysctls
     kernel = {**case.facts.sysctls, **{name: value for name, value in wanted.items() if not name.startswith(refused)}}
     return Outcome(layout, plan, Applied(sysctls=kernel, **errors), dns)
 
@@ -80,8 +82,9 @@ def test_the_use_of_an_exit_fails_without_its_table() -> None:
     assert [each.code for each in found.exit_problems()] == ["exit-open"]
 
 
-def test_every_offer_that_fails_has_its_problem_in_status() -> None:
-    for random in map(Random, range(150)):
+@pytest.mark.parametrize("seeds", SEED_RANGES)
+def test_every_offer_that_fails_has_its_problem_in_status(seeds: range) -> None:
+    for random in map(Random, seeds):
         errors = {"table_error": NO_NFT} if random.random() < 0.3 else {}
         found = outcome(random_case(random), random.choice(["nothing", "ipv4", "ipv6"]), **errors)
         assert {problem for _, failed in found.offers for problem in failed.values()} <= set(found.problems)

@@ -17,11 +17,33 @@ from smeg.model.kernel_routing import MAIN_TABLE
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 from smeg.replacing import replace
-from tests.host.hosts import ADVERTISED, FAR_LAN, HOME, INSIDE, LAN, LAN_6, UPLINK, WORK, Case, random_case, sysctls
+from tests.host.hosts import (
+    ADVERTISED,
+    FAR_LAN,
+    HOME,
+    INSIDE,
+    LAN,
+    LAN_6,
+    SEED_RANGES,
+    UPLINK,
+    WORK,
+    Case,
+    random_case,
+    sysctls,
+)
 
 SHARING = Case(shared=SharedHere((Share(LAN, "oslo"),)))
 USING = Case(exit=ExitSwitch(use=True))
-CASES = [random_case(Random(seed)) for seed in range(150)]
+
+
+@pytest.fixture(scope="module", params=SEED_RANGES)
+def random_cases(request: pytest.FixtureRequest) -> list[Case]:
+    return [random_case(Random(seed)) for seed in request.param]
+
+
+@pytest.fixture(scope="module")
+def random_plans(random_cases: list[Case]) -> list[HostPlan]:
+    return [case.plan() for case in random_cases]
 
 
 def test_a_host_without_meshes_and_exit_needs_nothing() -> None:
@@ -65,9 +87,11 @@ def test_a_share_does_not_capture_the_gateway_or_the_dns_server() -> None:
     assert first.priority < min(rule.priority for rule in rules if rule.source)
 
 
-def test_a_share_opens_single_interfaces_and_leaves_the_switch_of_the_whole_host_to_its_owner() -> None:
+def test_a_share_opens_single_interfaces_and_leaves_the_switch_of_the_whole_host_to_its_owner(
+    random_plans: list[HostPlan],
+) -> None:
     assert set(SHARING.plan().sysctls) == {forwarding_of(name, 4) for name in ("smeg-home", "wan", "lan")}
-    assert all(WHOLE_HOST[4] not in case.plan().sysctls for case in CASES)
+    assert all(WHOLE_HOST[4] not in plan.sysctls for plan in random_plans)
 
 
 def test_an_older_kernel_keeps_its_router_advertisements_when_ipv6_forwarding_is_turned_on() -> None:
@@ -98,16 +122,15 @@ def test_forwarding_host_makes_a_router_for_good() -> None:
     assert WHOLE_HOST[6] in Case(advertised=frozenset({ADVERTISED}), mode=Mode.HOST).plan().lasting_sysctls
 
 
-def test_without_the_table_commands_open_nothing() -> None:
-    for case in CASES:
+def test_without_the_table_commands_open_nothing(random_cases: list[Case]) -> None:
+    for case in random_cases:
         meshes = tuple(replace(mesh, forwards_between_members=False) for mesh in case.meshes)
         plan = replace(case, advertised=frozenset(), meshes=meshes).plan(is_filtered=False)
         assert ([name for name in plan.sysctls if "forwarding" in name], plan.openings) == ([], ())
 
 
-def test_every_interface_that_a_command_opens_is_guarded_by_a_held_table() -> None:
-    for case in CASES:
-        plan = case.plan()
+def test_every_interface_that_a_command_opens_is_guarded_by_a_held_table(random_plans: list[HostPlan]) -> None:
+    for plan in random_plans:
         for link in (UPLINK, INSIDE):
             for family in (4, 6):
                 if forwarding_of(link.name, family) in plan.sysctls:
@@ -134,9 +157,8 @@ def test_the_table_for_the_boot_names_no_network_of_the_host_and_outlasts_a_paus
     assert paused.packet_path == Case().plan().packet_path
 
 
-def test_a_host_that_uses_no_exit_has_none_of_its_chains() -> None:
-    for case in CASES:
-        plan = case.plan()
+def test_a_host_that_uses_no_exit_has_none_of_its_chains(random_plans: list[HostPlan]) -> None:
+    for plan in random_plans:
         chains = plan.packet_path.chains if plan.packet_path is not None else ""
         names = {line.split()[1] for line in chains.split("\n") if line.startswith("  chain exit_")}
         assert names <= set(EXIT_CHAINS), "`exit off` without a daemon removes these"

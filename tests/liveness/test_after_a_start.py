@@ -7,6 +7,7 @@ import pytest
 from scenarios.simulated.stage import SimulatedStage
 from smeg.answers.metrics import Process
 from tests.paths.random_networks import started_stage
+from tests.variations import long_cases
 
 STEP = 0.2
 """Seconds between two pings."""
@@ -17,7 +18,7 @@ def path_events(stage: SimulatedStage, host: str) -> list[str]:
     return [event["text"] for event in events if event["kind"] == "path"]
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", [1, *long_cases(2, 3)])
 @pytest.mark.parametrize("peers", [2, 3])
 def test_the_tunnel_to_a_peer_that_was_stopped_is_direct_again_without_a_detour(peers: int, seed: int) -> None:
     """As in a reboot, the interface goes with the daemon, and the others find the tunnel silent meanwhile."""
@@ -55,7 +56,7 @@ def alive_according_to(stage: SimulatedStage, host: str) -> set[int]:
     }
 
 
-@pytest.mark.parametrize("first", ["open-1", "home-1"])
+@pytest.mark.parametrize("first", [*long_cases("open-1"), "home-1"])
 def test_a_node_calls_no_other_member_alive_until_it_has_heard_from_one(first: str) -> None:
     stage = started_stage({"open": 2, "home": 2}, 1)
     for host in stage.hosts.values():

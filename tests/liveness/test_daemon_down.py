@@ -23,6 +23,7 @@ from tests.liveness.liveness_bench import (
     refresh,
 )
 from tests.liveness.observing import OTHERS, SUBJECT, UNWATCHED, Observer
+from tests.variations import long_cases
 
 # Two observers are needed.
 
@@ -66,7 +67,7 @@ def test_a_restarted_daemon_is_down_at_once_and_back_at_once_and_stays(size: int
     assert bench.thought_dead == {}
 
 
-@pytest.mark.parametrize(("peers", "clients"), [(1, 1), (1, 2), (3, 2), (9, 2)])
+@pytest.mark.parametrize(("peers", "clients"), [(1, 1), (1, 2), (3, 2), *long_cases((9, 2))])
 def test_a_daemon_that_announces_its_restart_is_down_and_back_at_once_also_behind_nat(peers: int, clients: int) -> None:
     bench = Bench(members(peers, clients))
     bench.run(12.0)
@@ -80,7 +81,7 @@ def test_a_daemon_that_announces_its_restart_is_down_and_back_at_once_also_behin
         assert bench.run(3.0, bench.agree)
 
 
-@pytest.mark.parametrize(("peers", "clients"), [(1, 1), (3, 2), (9, 2)])
+@pytest.mark.parametrize(("peers", "clients"), [(1, 1), (3, 2), *long_cases((9, 2))])
 @pytest.mark.parametrize("answers", [True, False])
 def test_a_client_whose_daemon_is_killed_is_down_as_long_as_its_host_answers_by_its_tunnel(
     peers: int, clients: int, answers: bool

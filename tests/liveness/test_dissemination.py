@@ -9,6 +9,7 @@ from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.wire import PayloadKind, pack, unpack
 from tests.liveness.liveness_bench import FAST, SECOND, Bench, OneCore, members
+from tests.variations import long_cases
 
 FORTY = members(40)
 NEAR = FORTY.rings.neighbours(SECOND)
@@ -67,7 +68,7 @@ def seconds_until_back(seed: int) -> float:
     return bench.now - began
 
 
-@pytest.mark.parametrize("seed", [2, 4])
+@pytest.mark.parametrize("seed", [2, *long_cases(4)])
 def test_a_member_that_is_thought_dead_refutes_that_after_its_next_heartbeat(seed: int) -> None:
     assert seconds_until_back(seed) < BEAT_EVERY + 0.3
 

@@ -18,6 +18,7 @@ from smeg.model.members import Members
 from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FAST, HB, MESH, SLOW, Bench, OneCore, members
 from tests.liveness.observing import KNOWN, OTHERS, OWN, STEP, SUBJECT, TIMEOUT, UNWATCHED, Observer
+from tests.variations import long_cases
 
 # Timeouts.
 
@@ -139,7 +140,7 @@ def test_it_takes_two_observers_and_four_of_eight_with_those_that_died_recently(
     assert (SUBJECT in observer.pruned) == is_pruned
 
 
-@pytest.mark.parametrize("size", [3, 12])
+@pytest.mark.parametrize("size", [3, *long_cases(12)])
 def test_a_bad_link_between_two_members_prunes_nobody(size: int) -> None:
     bench = Bench(members(size), seed=size)
     bench.run(12.0)
@@ -154,7 +155,7 @@ def test_a_loss_of_one_message_in_five_prunes_nobody() -> None:
     assert not bench.thought_dead
 
 
-@pytest.mark.parametrize("seed", range(1, 9))
+@pytest.mark.parametrize("seed", [1, 2, 3, *long_cases(*range(4, 9))])
 def test_two_members_that_were_cut_off_together_do_not_confirm_each_others_suspicions(seed: int) -> None:
     bench = Bench(members(4), seed=seed)
     bench.run(12.0 + seed / 10)

@@ -12,6 +12,7 @@ from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import FIRST, HB, LAST, SECOND, THIRD, Bench, OneCore, members, received
+from tests.variations import long_cases
 
 SAMPLE_EVERY = 0.07
 """Seconds between two checks of which members are thought dead."""
@@ -54,7 +55,7 @@ class Lies:
         return wrong / samples
 
 
-@pytest.mark.parametrize(("peers", "every"), [(5, SAMPLE_EVERY), (10, 0.5)])
+@pytest.mark.parametrize(("peers", "every"), [(5, SAMPLE_EVERY), *long_cases((10, 0.5))])
 def test_repeated_false_reports_soon_prune_nobody(peers: int, every: float) -> None:
     lies = Lies(peers)
     lies.run(10.0, every)

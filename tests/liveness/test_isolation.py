@@ -25,6 +25,7 @@ from tests.liveness.liveness_bench import (
     members,
     refresh,
 )
+from tests.variations import long_cases
 
 KEYS = tuple(NodeKey(number.to_bytes(2, "big") * 16) for number in range(500))
 
@@ -164,7 +165,7 @@ def test_an_isolated_peer_starts_an_epoch_a_little_after_the_interval() -> None:
     assert node.leader == FIRST, "it is not given up"
 
 
-@pytest.mark.parametrize(("seed", "size", "small"), [(1, 24, 4), (0, 10, 2)])
+@pytest.mark.parametrize(("seed", "size", "small"), [(0, 10, 2), *long_cases((1, 24, 4))])
 def test_the_smaller_side_of_a_partition_sees_it_and_keeps_together(seed: int, size: int, small: int) -> None:
     known = members(size)
     bench = Bench(known, FAST, seed=seed)

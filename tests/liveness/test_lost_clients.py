@@ -14,6 +14,7 @@ from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import GRACE
 from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, Bench, OneCore, members, refresh
+from tests.variations import long_cases
 
 FAST = Detection()
 KNOWN = members(40, 4)
@@ -40,7 +41,7 @@ def test_a_client_whose_peers_and_their_successors_die_stays_alive_and_learns_of
     assert bench.false_deaths() == set()
 
 
-@pytest.mark.parametrize(("peers", "interval"), [(1, 1.0), (2, 5.0), (4, 5.0)])
+@pytest.mark.parametrize(("peers", "interval"), [(1, 1.0), (2, 5.0), *long_cases((4, 5.0))])
 def test_clients_that_lose_all_peers_do_not_take_each_other_for_dead(peers: int, interval: float) -> None:
     """Hosts behind one router still talk to each other when it loses its connection to the outside."""
     known = members(peers, 4)

@@ -43,6 +43,7 @@ from tests.liveness.liveness_bench import (
     refresh,
     run_epochs,
 )
+from tests.variations import long_cases
 
 GRACE = 30.0
 KEYS = [NodeKey(bytes([number]) * 32) for number in range(3)]
@@ -266,7 +267,7 @@ def refutations(seconds: float) -> int:
     return sum(read_update(item).state is MemberState.ALIVE for item in raw)
 
 
-@pytest.mark.parametrize("seconds", [5.0, 20.0])
+@pytest.mark.parametrize("seconds", [*long_cases(5.0), 20.0])
 def test_a_healed_partition_causes_no_storm_of_refutations(seconds: float) -> None:
     assert PARTITION_DEATHS < 12
     assert refutations(seconds) < 8

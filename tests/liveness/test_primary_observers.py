@@ -15,6 +15,7 @@ from smeg.model.rings import RINGS
 from smeg.replacing import replace
 from smeg.wire import PayloadKind
 from tests.liveness.liveness_bench import Bench, members
+from tests.variations import long_cases
 
 TIMEOUT = 3.0
 KNOWN = members(16)
@@ -62,7 +63,7 @@ def test_as_long_as_a_member_runs_release_1_all_observers_get_every_beat() -> No
     assert beats_of_each(quiet(known=old), 10.0) > RINGS - 2
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, *long_cases(1)])
 def test_a_crash_is_known_to_all_within_the_timeout(seed: int) -> None:
     """This holds even if the peer dies right after a heartbeat to the first primary observer, when the second one has
     not got its own yet."""
@@ -75,7 +76,7 @@ def test_a_crash_is_known_to_all_within_the_timeout(seed: int) -> None:
     assert bench.run(TIMEOUT, lambda: bench.agree(victim))
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, *long_cases(1)])
 def test_a_peer_that_dies_with_its_primary_observers_is_found_too(seed: int) -> None:
     bench = quiet(seed)
     victim = bench.random.choice(bench.living)

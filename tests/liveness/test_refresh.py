@@ -33,6 +33,7 @@ from tests.liveness.liveness_bench import (
     refresh_of,
     run_epochs,
 )
+from tests.variations import long_cases
 
 # Bitmaps.
 
@@ -160,7 +161,7 @@ def test_many_clients_of_few_peers_keep_nobody_from_being_heard() -> None:
 # Nodes that stood still.
 
 
-@pytest.mark.parametrize("seconds", [8.0, 13.0, 100.0])
+@pytest.mark.parametrize("seconds", [8.0, 13.0, *long_cases(100.0)])
 def test_a_node_that_has_stalled_prunes_nobody_for_that_time(seconds: float) -> None:
     bench = Bench(members(6), SLOW)
     bench.run(22.0)

@@ -13,6 +13,7 @@ from tests.local.worlds import (
     days_pass,
     formed_mesh,
 )
+from tests.variations import long_cases
 
 HOUR = 3600.0
 
@@ -70,7 +71,7 @@ def test_all_come_back_one_after_another_who_were_off_together_for_more_than_a_y
         assert world.run(HOUR, lambda: all(min(days_left(host)) > 182 for host in world.hosts))
 
 
-@pytest.mark.parametrize("size", [2, 4])
+@pytest.mark.parametrize("size", [2, *long_cases(4)])
 def test_a_node_that_alone_was_off_for_over_a_year_expires_and_learns_it(size: int) -> None:
     world = formed_mesh(size, repair_interval=10.0)
     *others, gone = world.hosts

@@ -8,8 +8,9 @@ from scenarios.simulated.simulation import Host
 from smeg.answers.mesh_view import find_memberships
 from smeg.names.index import MeshNames
 from tests.local.worlds import UntracedWorld
+from tests.variations import long_cases
 
-SEEDS = range(4)
+SEEDS = [0, 1, *long_cases(2, 3)]
 
 
 def led_to(seen_by: Host, name: str) -> set[str]:

@@ -16,6 +16,7 @@ from smeg.errors import LocalError
 from smeg.model import tags
 from tests.local.admins_world import EVERYTHING, AdminsWorld, Member, port_in
 from tests.local.worlds import DAY
+from tests.variations import long_cases
 
 STEPS = 30
 TRIAL_SECONDS = 20
@@ -148,7 +149,7 @@ class Play:
             assert host.tags_of(self.tagged) == host.tags_for_release_3(self.tagged) == expected
 
 
-@pytest.mark.parametrize("seed", [1, 2, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(3, 60))])
+@pytest.mark.parametrize("seed", [2, *long_cases(1, *range(3, 60))])
 def test_the_last_thing_that_an_admin_did_stays_done(seed: int) -> None:
     play = Play(seed)
     for _ in range(STEPS):

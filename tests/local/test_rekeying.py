@@ -15,6 +15,7 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.model.device import Backend, DeviceState, InterfaceSpec
 from tests.builders import secret
 from tests.local.worlds import UntracedWorld, refusal
+from tests.variations import long_cases
 
 DAY = 24 * 3600
 
@@ -205,7 +206,7 @@ def test_a_former_key_can_be_ended_before_its_time_and_the_key_be_replaced_again
     assert world.run(10.0, lambda: own_addresses(host) == {*again})
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, *long_cases(1)])
 def test_a_former_key_ends_though_its_node_is_killed_meanwhile_and_no_admin_is_up_for_long(seed: int) -> None:
     world, chance = mesh_of(3), Random(seed)
     admin, host, other = world.hosts

@@ -9,12 +9,13 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.paths.preshared_keys import RENEW_AFTER
 from tests.paths.key_exchange_bench import REJECT, Couple
+from tests.variations import long_cases
 
 SOON = 15.0
 """Seconds within which two members that exchange packets have agreed on a key."""
 
 
-@pytest.mark.parametrize("client", [False, True])
+@pytest.mark.parametrize("client", [False, *long_cases(True)])
 def test_a_tunnel_in_use_has_a_key_within_seconds_and_another_after_an_hour(client: bool) -> None:
     couple = Couple(client=client)
     couple.run(SOON)

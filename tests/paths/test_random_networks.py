@@ -15,7 +15,7 @@ from smeg.replacing import replace
 from tests.paths.random_networks import RandomNetwork
 
 NETWORKS = int(os.environ.get("SMEG_NETWORKS", "80"))
-QUICK_NETWORKS = 9
+QUICK_NETWORKS = 6
 
 
 def quick_and_long(quick: int, total: int) -> list:

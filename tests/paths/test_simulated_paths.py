@@ -20,6 +20,7 @@ from smeg.gossip_versions import Since
 from smeg.model.record_settings import MeshSettings
 from smeg.replacing import replace
 from tests.paths.random_networks import started_stage
+from tests.variations import long_cases
 
 STEP = 0.2
 """Seconds between two pings."""
@@ -33,7 +34,9 @@ def talk(stage, pairs: list[tuple[str, str]], seconds: float) -> list[tuple[str,
     return [pair for pair, path in zip(pairs, stage.ping_pairs(pairs), strict=True) if not path.arrived]
 
 
-@pytest.mark.parametrize(("seed", "talked_for"), list(enumerate([0.0, 0.0, 0.2, 0.6, 1.0, 5.0])))
+@pytest.mark.parametrize(
+    ("seed", "talked_for"), [(0, 0.0), (3, 0.6), *long_cases((1, 0.0), (2, 0.2), (4, 1.0), (5, 5.0))]
+)
 def test_a_client_is_reached_a_second_after_the_death_of_its_relay_is_known(seed: int, talked_for: float) -> None:
     """`talked_for`: seconds from the first packets until the death. With 0, the first handshakes are lost."""
     stage = started_stage({"open": 5, "home": 2, "phone": 2}, seed)

@@ -24,6 +24,7 @@ from smeg.rules.senders import senders
 from smeg.rules.services import Service, read_service
 from smeg.rules.signed_rules import Checked, SignedRules, check
 from tests.rules.entities import BO, ENTITIES, MESH, OFFICE, SHARED, key, member
+from tests.variations import long_cases
 
 HOME, WORK = "b" * 32, "a" * 32
 MESHES = {HOME: "home", WORK: "work"}
@@ -162,7 +163,7 @@ def spelt(random: Random, machine: Machine) -> str:
     return machine.entity.name.upper() if is_host and random.random() < 0.5 else str(machine.address[0])
 
 
-@pytest.mark.parametrize("seed", [*range(10), *(pytest.param(each, marks=pytest.mark.long) for each in range(10, 150))])
+@pytest.mark.parametrize("seed", [*range(5), *long_cases(*range(5, 150))])
 def test_why_and_the_tests_of_a_file_say_what_the_kernels_do(seed: int) -> None:
     random = Random(seed)
     entities = random_mesh(random)
