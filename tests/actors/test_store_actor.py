@@ -65,3 +65,16 @@ def test_a_new_store_gets_the_documents_that_arrived_while_there_was_none() -> N
     fail(actor_of(host, ActorKind.STORE))
     other.ask("put-alias", mesh="one", alias="late")
     assert world.run(10.0, is_saved)
+
+
+def test_own_documents_are_on_disk_when_the_actor_says_so() -> None:
+    actor, disk = started()
+    assert list(actor.handle(m.SaveOwn(ID, (b"own",), 7), 0.0)) == [m.Saved(ID, 7)]
+    assert disk.load_mesh(ID).documents == (b"own",)
+
+
+def test_documents_that_still_wait_are_written_when_the_actor_ends() -> None:
+    actor, disk = started()
+    actor.handle(m.Learned(ID, (b"last",)), 0.0)
+    actor.close()
+    assert disk.load_mesh(ID).documents == (b"last",)

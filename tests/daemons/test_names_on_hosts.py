@@ -237,3 +237,6 @@ def test_a_server_on_a_mesh_address_answers_members_and_nobody_else(world: World
     for how in ("+notcp", "+tcp"):
         question = ["dig", f"@{address}", how, "+time=1", "+tries=1", *asked]
         assert stranger.run(question, check=False).returncode != 0
+        # nftables has dropped that query. It lets this host's own queries pass, so the server has to refuse them.
+        assert node.host.run([*question, "-b", str(node.host.address(6))], check=False).returncode != 0
+    assert len(dig(node, address, "-b", address, *asked)) == 1

@@ -1,6 +1,6 @@
 """A peer takes its turn for a device that calls it, and all members learn when devices were connected.
 
-The simulated hosts have no tunnels, so the tests report handshakes in place of the Device actor.
+The simulated hosts have no tunnels, so most tests report handshakes in place of the Device actor.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from smeg.documents.keys import wireguard_text
 from smeg.local.served_devices import GONE_AFTER_SECONDS, TURN_INTERVAL_SECONDS, TURNS_AT_ONCE
 from smeg.local.spares import naming
 from smeg.membership.core import Membership
+from smeg.model.device import PeerStats
 from smeg.model.device_details import DeviceDetails
 from smeg.model.device_sightings import LABEL, sighting
 from smeg.model.static_clients import NEVER, StaticClient
@@ -148,3 +149,16 @@ def test_no_peer_crowds_the_devices_of_another_out_of_a_spare() -> None:
     details = DeviceDetails(KEY, spare=spare.key, spare_wireguard=members[spare.key].certified.wireguard)
     devices = [(peer.key, StaticClient("phone", KEY, NEVER, details, peer.key)) for peer in (greedy,) * 9 + (modest,)]
     assert [each.first_peer for each in naming(spare.key, members, devices)[:2]] == [greedy.key, modest.key]
+
+
+def test_members_learn_of_a_handshake_that_the_interface_shows() -> None:
+    world = UntracedWorld(1, 2, handshake_interval=1.0)
+    world.start()
+    world.form()
+    member, peer = world.hosts
+    peer.ask("add-static", mesh="demo", **PHONE)
+    world.run(2.0)
+    assert not rows(member)[0]["connected"]
+    others = peer.backend.handshakes
+    vars(peer.backend)["handshakes"] = lambda: {**others(), KEY: PeerStats(None, 1.0, 148, 92)}
+    assert world.run(60.0, lambda: rows(member)[0]["connected"])

@@ -1,0 +1,39 @@
+"""The Gossip actor passes on the messages of members, and only while their mesh runs on this node."""
+
+from __future__ import annotations
+
+import time
+from contextlib import ExitStack
+
+from smeg import messages as m
+from smeg.documents.keys import x25519_public
+from tests.actors.test_watched_links import HOME, OBSERVER, PEER, Processes, at
+from tests.edges.transports import Outside
+
+
+def test_the_members_of_a_mesh_that_has_stopped_are_strangers() -> None:
+    with ExitStack() as stack:
+        own, own_key = Processes(stack).observer({PEER: ()}), x25519_public(OBSERVER.curve)
+        peer = Outside(stack).node(curve=PEER.curve)
+        peer.transport.admit({own_key})
+        peer.transport.dial(own_key, at(own.port), time.monotonic())
+
+        def is_connected() -> bool:
+            peer.step()
+            return peer.transport.reaches(own_key)
+
+        def received() -> list[tuple[m.Channel, bytes | None]]:
+            return [(each.channel, each.sender) for each in own.sent if isinstance(each, m.Received)]
+
+        def passed_on() -> list[tuple[m.Channel, bytes | None]]:
+            """Anybody may ask to join, so the arrival of that request shows that the first message was handled."""
+            own.sent.clear()
+            for channel in (m.Channel.MEMBERSHIP, m.Channel.JOIN):
+                assert peer.transport.send(own_key, HOME.id, channel.value, b"x")
+            assert own.until(lambda: m.Channel.JOIN in dict(received()))
+            return received()
+
+        assert own.until(is_connected)
+        assert passed_on() == [(m.Channel.MEMBERSHIP, PEER.key), (m.Channel.JOIN, PEER.key)]
+        own.handle(m.MeshStopped(HOME.id))
+        assert passed_on() == [(m.Channel.JOIN, None)]

@@ -1,0 +1,44 @@
+"""The Rules actor: a new interface stays closed until its rules are known, and the table follows the devices."""
+
+from __future__ import annotations
+
+from ipaddress import IPv6Network
+
+from actors.rules import RulesActor
+from actors.virtual import VirtualRuntime
+from smeg import messages as m
+from smeg.documents.addresses import overlay_address
+from smeg.documents.keys import wireguard_text
+from smeg.host.rules_filter import open_filter
+from tests.builders import MadeMesh
+from tests.local.admins_world import MESH, AdminsWorld
+
+HOME = MadeMesh("home")
+PHONE_KEY = b"p" * 32
+
+
+def test_a_new_interface_is_closed_until_the_node_knows_whether_the_mesh_has_rules() -> None:
+    actor = RulesActor(VirtualRuntime(1).host("host"), HOME.founder("own").key)
+
+    def filters_after(message: m.DeviceReady | m.MeshStarted) -> list[object]:
+        sent = [*actor.handle(message, 0.0), *actor.settle(0.0)]
+        return [each.filter for each in sent if isinstance(each, m.FilterWanted)]
+
+    assert filters_after(m.DeviceReady(HOME.id, "smeg-home", "kernel", 51820)) == [None]
+    assert filters_after(m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home")) == [open_filter("smeg-home", "")]
+
+
+def test_the_table_of_a_peer_protects_a_device_from_its_addition_until_its_removal() -> None:
+    world = AdminsWorld(1, hosts=2, admins=1)
+    admin, peer = world.hosts
+    admin.apply(22)
+    phone = IPv6Network(overlay_address(admin.dashboard.find(MESH).id, PHONE_KEY))
+
+    def is_protected() -> bool:
+        return any(phone in target.networks for target in peer.table._targets or ())
+
+    world.run(2.0)
+    peer.do("add-device", name="phone", wireguard=wireguard_text(PHONE_KEY))
+    assert world.run(5.0, is_protected)
+    peer.do("delete-static", name="phone")
+    assert world.run(5.0, lambda: not is_protected())
