@@ -1,0 +1,6 @@
+"""The soak test: one mesh with all features on goes through one everyday mishap after another. See `docs/soak.md`.
+
+`network.py` builds the machines, and `company.py` forms their mesh. `mishaps.py` does something to it, and
+`observer.py` waits until all that `expectations.py` allows works again. After each mishap `resources.py` measures the
+daemons, and in the end `growth.py` judges these figures. `soak.py` has the loop, and `story.py` writes down each step.
+"""
