@@ -231,6 +231,9 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     protected = [(index, entity) for index, entity in enumerate(access.entities) if entity.is_protected_by(own)]
     protected.sort(key=lambda each: (-_longest_prefix(each[1]), each[1].id))
     found = tuple(_target(access, index, phones, addresses) for index, _ in protected)
+    if not any(target.is_self for target in found):
+        # A node that has left or was evicted keeps its interface for a moment, and lets nobody in.
+        found = (Target((), is_self=True), *found)
     if any(entity.kind is Kind.INTERNET for _, entity in protected):
         return found
     # An exit may see these phones with the address of this node, so their way to the internet is judged here, too.

@@ -178,3 +178,11 @@ def test_signed_rules_are_read_as_they_were_written():
     rules = signed([{"from": ["ada"], "to": ["web"]}])
     assert unpack(pack(rules)) == rules
     assert unpack(pack(rules)).equals_but_for_version(rules.numbered(7))
+
+
+def test_a_node_that_is_no_member_any_more_lets_nobody_in() -> None:
+    """For a moment after a node has left or was evicted, it still has its interface."""
+    access = signed([{"from": "all"}]).access(tuple(entity for entity in ENTITIES if entity is not ADA))
+    protected = targets(access, key("ada"), [MESH])
+    assert [target.is_self for target in protected] == [True, False]
+    assert not any(lets_in(target, BO, protocol, port) for target in protected for protocol, port in PACKETS)
