@@ -1,4 +1,4 @@
-"""The everyday mishaps. Each returns when its cause is over and all daemons run. The mesh then has to heal by itself."""
+"""The everyday mishaps. Each returns when its cause is over and all daemons run. Then the mesh has to heal."""
 
 from __future__ import annotations
 
@@ -17,7 +17,9 @@ from tests.soak.story import Story
 
 # Without its interface, wireguard-go ends. At boot, smeg-exit.service loads exit.nft.
 _AS_AFTER_BOOT = f"""
-for interface in $(ls /sys/class/net | grep ^smeg); do ip link delete $interface || [ ! -e /sys/class/net/$interface ]; done
+for interface in $(ls /sys/class/net | grep ^smeg); do
+  ip link delete $interface || [ ! -e /sys/class/net/$interface ]
+done
 (echo flush ruleset; [ ! -e state/exit.nft ] || cat state/exit.nft) | nft -f -
 for family in -4 -6; do
   ip $family rule flush protocol {PROTOCOL}
@@ -107,7 +109,9 @@ class Mishaps:
     def outage(self) -> None:
         name, seconds = self._random.choice((*SERVERS, self._place_of_a_laptop())), self._random.choice((8, 25))
         self._tell(f"the line of {name} is down for {seconds} s")
-        with self._network.cut_off(self._network.places[name].router if name not in SERVERS else self._nodes[name].host):
+        with self._network.cut_off(
+            self._network.places[name].router if name not in SERVERS else self._nodes[name].host
+        ):
             self._observer.watch(seconds)
 
     def new_nat_address(self) -> None:

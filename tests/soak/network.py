@@ -1,7 +1,7 @@
 """The machines of a small company, and the ways in which their network changes.
 
 The underlay of the world stands for the internet. The servers and the routers of the NATs are connected to it, and so
-is `web`: their gateway, their DNS server, and a site with public addresses. `desktop` is in the network behind `office`.
+is `web`: their gateway, their DNS server, and a site with public addresses. `desktop` is behind `office`.
 """
 
 from __future__ import annotations

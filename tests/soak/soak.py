@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 from collections import defaultdict
 
 from scenarios.real.hosts import World
@@ -32,11 +33,15 @@ class Soak:
         survivors = " and ".join(self._survivors)
         self.story.tell(f"the mesh works, with WireGuard in {self.company.backend}; {survivors} run until the end")
 
-    def go_through_a_mishap(self) -> None:
+    def go_through_a_mishap(self, pause: float) -> None:
+        """After it has healed, the mesh is left alone for `pause` seconds."""
         self.count += 1
         self.story.tell(f"mishap {self.count}")
         next(self._mishaps)()
         self.story.tell(f"healed after {self.observer.wait_until_healed():.0f} s")
+        if pause:
+            time.sleep(pause)
+            self.story.tell(f"after the pause, all works within {self.observer.wait_until_healed():.0f} s")
         self._check_for_failures()
         self._take_samples()
 

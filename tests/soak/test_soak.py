@@ -1,9 +1,8 @@
-"""The mesh heals after each mishap, lets nothing forbidden pass, and does not grow. `docs/soak.md` says how to run it."""
+"""The mesh heals after each mishap, lets nothing forbidden pass, and does not grow. See `docs/soak.md`."""
 
 from __future__ import annotations
 
 import os
-import time
 
 import pytest
 
@@ -14,7 +13,6 @@ from tests.soak.soak import Soak
 SEED = int(os.environ.get("SMEG_SEED") or 1)
 MINUTES = float(os.environ.get("SMEG_SOAK_MINUTES") or 0)
 PAUSE = float(os.environ.get("SMEG_SOAK_PAUSE") or 0)
-"""Seconds after each mishap in which the mesh is left alone."""
 FEWEST_MISHAPS = 4
 
 
@@ -25,6 +23,5 @@ def test_the_mesh_heals_after_each_mishap_and_nothing_keeps_growing() -> None:
     with make_world() as world:
         soak = Soak(world, SEED)
         while soak.count < FEWEST_MISHAPS or soak.story.seconds < 60 * MINUTES:
-            soak.go_through_a_mishap()
-            time.sleep(PAUSE)
+            soak.go_through_a_mishap(PAUSE)
         soak.check_growth()
