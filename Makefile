@@ -6,6 +6,8 @@
 # make test-machines   whole Debian machines with systemd; needs root. SMOKE=1 runs the quickest
 # make test-versions   the quick tests in a new environment: with another PYTHON=..., or with LOWEST=1 for the oldest
 #                      Python packages that setup.cfg allows
+# make soak            one mesh with all features on, and one mishap after another for MINUTES=30; SEED=2 draws others.
+#                      CLOCK=quick runs it in a guest whose clock jumps over waits; PAUSE=600 puts seconds between mishaps
 # make check           style, types, and the quick tests of the folders in which something has changed
 # make lint            style, types and the directions of imports
 # make bench [QUICK=1] measures the figures in docs/performance.md
@@ -123,7 +125,7 @@ service_python = $(shell for each in python3 /usr/bin/python3 /usr/bin/python3.1
 kernel_wireguard = unshare $$([ "$$(id -u)" = 0 ] || echo --user --map-root-user) --net \
 	ip link add probe type wireguard 2>/dev/null
 
-.PHONY: demo test test-long test-hosts test-kernel kernel-packages test-machines test-versions check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
+.PHONY: demo test test-long test-hosts test-kernel kernel-packages test-machines test-versions soak check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
 
 demo: .venv/installed | demo-packages
 	@KEEP='$(KEEP)' $(bin)/python -m scenarios.demo
@@ -161,6 +163,13 @@ test-versions: | test-packages
 	$(versions)/bin/pip install --quiet --disable-pip-version-check uv
 	$(versions)/bin/uv pip install --quiet --python $(versions) $(if $(LOWEST),--resolution lowest-direct) --editable '.[dev]'
 	$(versions)/bin/python -m pytest -m 'not kernel and not long and not machines' $(PYTEST_FLAGS) $(TESTS)
+
+soak: .venv/installed-dev | test-packages $(if $(CLOCK),kernel-packages)
+	$(if $(filter-out quick,$(CLOCK)),$(error CLOCK is either `quick` or not set))
+	@$(bin)/python -m compileall -q smeg actors scenarios
+	SMEG_SOAK_MINUTES='$(or $(MINUTES),30)' SMEG_SOAK_PAUSE='$(PAUSE)' SMEG_SEED='$(or $(SEED),1)' \
+	  $(if $(CLOCK),$(bin)/python -m tests.kernel.run --quick-clock --) \
+	  $(bin)/python -m pytest --capture=no --tb=short tests/soak/test_soak.py
 
 # Tests the folders with uncommitted changes. If there are none, it tests those that the last commit has changed.
 check: lint

@@ -8,9 +8,9 @@ import pytest
 
 from tests.left_out import need
 from tests.nodes import PATIENCE, make_world
+from tests.seeds import SEED
 from tests.soak.soak import Soak
 
-SEED = int(os.environ.get("SMEG_SEED") or 1)
 MINUTES = float(os.environ.get("SMEG_SOAK_MINUTES") or 0)
 PAUSE = float(os.environ.get("SMEG_SOAK_PAUSE") or 0)
 FEWEST_MISHAPS = 4
@@ -20,6 +20,7 @@ FEWEST_MISHAPS = 4
 @pytest.mark.timeout(60 * MINUTES + FEWEST_MISHAPS * (PAUSE + 300 * PATIENCE))
 def test_the_mesh_heals_after_each_mishap_and_nothing_keeps_growing() -> None:
     need("bridge", "getent")
+    print(f"to repeat this run: make soak SEED={SEED} MINUTES={MINUTES:g} PAUSE={PAUSE:g}")
     with make_world() as world:
         soak = Soak(world, SEED)
         while soak.count < FEWEST_MISHAPS or soak.story.seconds < 60 * MINUTES:
