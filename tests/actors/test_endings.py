@@ -28,6 +28,7 @@ from tests.actors.failing import (
     raising,
     two_meshes,
 )
+from tests.local.worlds import UntracedWorld
 from tests.variations import long_cases
 
 
@@ -74,7 +75,7 @@ def record_ends(host: Host) -> list[str]:
 
 
 def test_the_order_of_ending_is_the_stated_one_and_no_device_stays() -> None:
-    made = World(1, 3, heartbeat_interval=HB)
+    made = UntracedWorld(1, 3, heartbeat_interval=HB)
     devices = [give_devices(host) for host in made.hosts]
     made.start()
     made.form("one")
@@ -112,7 +113,7 @@ def test_a_receiver_is_stopped_after_its_senders() -> None:
 
 
 def test_a_daemon_that_was_ended_comes_back_as_the_same_member() -> None:
-    made = World(1, 3, heartbeat_interval=HB)
+    made = UntracedWorld(1, 3, heartbeat_interval=HB)
     made.start()
     made.form("one")
     host = made.hosts[1]
@@ -204,8 +205,8 @@ def deliver(world: World, messages: int) -> None:
             ready.remove(inbox)
 
 
-@pytest.mark.parametrize("meshes", [(), ("demo",)])
-def test_an_end_at_any_moment_of_the_start_leaves_nothing(meshes: tuple[str, ...]) -> None:
+@pytest.mark.parametrize(("meshes", "step"), [((), 2), (("demo",), 6), *long_cases((("demo",), 2))])
+def test_an_end_at_any_moment_of_the_start_leaves_nothing(meshes: tuple[str, ...], step: int) -> None:
     world = World(1, 1)
     world.runtime.tracing = False
     (host,) = world.hosts
@@ -213,7 +214,7 @@ def test_an_end_at_any_moment_of_the_start_leaves_nothing(meshes: tuple[str, ...
     world.start()
     for name in meshes:
         host.ask("new-mesh", name=name)
-    for messages in range(0, 100, 2):
+    for messages in range(0, 100, step):
         host.shut_down()
         world.run(30.0)
         assert host.ended == [None]

@@ -10,13 +10,14 @@ from scenarios.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError
+from tests.local.worlds import UntracedWorld
 
 HIDE_AFTER = 40.0
 
 
 def fleet(jobs: int, spare: int = 0, permanent: int = 1, **invitation: Any) -> tuple[World, str]:
     """The first hosts are permanent members, the next `jobs` are ephemeral, and the last `spare` have not joined."""
-    world = World(seed=1, hosts=permanent + jobs + spare, hide_after=HIDE_AFTER, restart_grace=5.0)
+    world = UntracedWorld(seed=1, hosts=permanent + jobs + spare, hide_after=HIDE_AFTER, restart_grace=5.0)
     world.start()
     admin = world.hosts[0]
     admin.ask("new-mesh", name="ci")

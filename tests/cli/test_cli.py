@@ -29,6 +29,7 @@ from smeg.cli.service import service
 from smeg.errors import Problem
 from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import ALL_COMMANDS, LONG, MEMBER, ROOT, STATUS, TOKEN, process, run
+from tests.variations import long_cases
 
 NOBODY = 65534
 SLOW = (
@@ -308,7 +309,7 @@ def test_an_interrupt_ends_quietly(daemon: CannedDaemon) -> None:
     assert (asking.returncode, out, err.strip()) == (130, b"", b"")
 
 
-@pytest.mark.parametrize("typed", ["status", "status --json", "members paris --json"])
+@pytest.mark.parametrize("typed", ["status", "status --json", *long_cases("members paris --json")])
 def test_a_pipe_that_nobody_reads_ends_quietly(daemon: CannedDaemon, typed: str) -> None:
     daemon.answers = {"status": STATUS}
     reading, writing = os.pipe()

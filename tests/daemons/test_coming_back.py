@@ -10,6 +10,7 @@ from smeg.local.record import LOST_STEP
 from smeg.membership.core import Membership
 from smeg.replacing import replace
 from tests.daemons.simulated import HB, all_see, core, cut, digests, world
+from tests.local.worlds import UntracedWorld
 
 
 def test_a_lost_database_comes_back_by_the_contacts_and_the_counter_goes_on_above() -> None:
@@ -87,7 +88,7 @@ def test_an_idle_mesh_sends_few_messages() -> None:
 def test_a_clock_that_is_wrong_or_started_elsewhere_changes_nothing() -> None:
     """Monotonic clocks can start at any value, and rounding must not make a timer fire for ever. A wrong wall clock
     must not get anybody pruned."""
-    made = World(3, 6, heartbeat_interval=HB, repair_interval=2.0)
+    made = UntracedWorld(3, 6, heartbeat_interval=HB, repair_interval=2.0)
     for number, host in enumerate(made.hosts):
         host.runtime.offset = -(1e6 / 3) * (number + 0.1)
         host.runtime.wall_error = number * 40

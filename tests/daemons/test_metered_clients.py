@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from scenarios.simulated.simulation import World
+from tests.local.worlds import UntracedWorld
 
 
 def test_a_client_on_a_metered_line_may_be_silent_for_longer_than_another() -> None:
-    world = World(5, 4, heartbeat_interval=1.0)
+    world = UntracedWorld(5, 4, heartbeat_interval=1.0)
     peer, _, laptop, desk = world.hosts
     for host, role in zip(world.hosts, ("peer", "peer", "metered", "client"), strict=True):
         host.start(role=role)

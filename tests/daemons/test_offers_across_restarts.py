@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from ipaddress import IPv4Network
 
-from scenarios.simulated.simulation import World
 from smeg.documents.addresses import node_id
 from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
@@ -12,13 +11,14 @@ from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
 from smeg.replacing import replace
 from tests.daemons.test_bridged_daemons import annexes
+from tests.local.worlds import UntracedWorld
 
 OFFICE = IPv4Network("192.168.1.0/24")
 EXIT = RoutePolicy(frozenset({DEFAULT}), ipv4=True)
 
 
 def test_a_restart_changes_no_annex_even_if_the_host_is_slow_to_report() -> None:
-    world = World(46, 2)
+    world = UntracedWorld(46, 2)
     far, home = world.hosts
     far.start(routes=EXIT)
     home.start()

@@ -52,7 +52,7 @@ def test_a_refusal_counts_only_for_a_watched_member_and_an_unreachable_host_only
     assert observer.sent(PayloadKind.SUSPECT) == []
 
 
-@pytest.mark.parametrize("size", [2, 3, 12])
+@pytest.mark.parametrize("size", [2, 3, *long_cases(12)])
 def test_a_restarted_daemon_is_down_at_once_and_back_at_once_and_stays(size: int) -> None:
     bench = Bench(members(size))
     bench.run(12.0)

@@ -139,7 +139,7 @@ def mesh_id(host: Host) -> str:
     return str(host.dashboard.list_meshes()["meshes"][0]["id"])
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", [0, 1, 2, *long_cases(3, 4)])
 def test_a_rotation_completes_although_the_daemon_is_killed_meanwhile(seed: int) -> None:
     world, chance = mesh_of(3), Random(seed)
     host, other = world.hosts[seed % 2], world.hosts[2]

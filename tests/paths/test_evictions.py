@@ -9,10 +9,11 @@ import pytest
 
 from scenarios.simulated.simulation import Host, World
 from smeg.errors import LocalError
+from tests.local.worlds import UntracedWorld
 
 
 def mesh_of(peers: int, clients: int) -> World:
-    world = World(3, peers + clients, heartbeat_interval=1.0, repair_interval=2.0)
+    world = UntracedWorld(3, peers + clients, heartbeat_interval=1.0, repair_interval=2.0)
     world.start()
     first, *others = world.hosts
     first.ask("new-mesh", name="demo")

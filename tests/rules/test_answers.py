@@ -17,6 +17,7 @@ from smeg.model.shares import range_of
 from smeg.replacing import replace
 from tests.answers.test_route_reports import views
 from tests.builders import WALL, older, secret
+from tests.local.worlds import UntracedWorld
 from tests.rules.test_both_ways import offices
 
 RULES = """allow:
@@ -27,7 +28,7 @@ RULES = """allow:
 
 @pytest.fixture(scope="module")
 def world() -> World:
-    world = World(38, 2)
+    world = UntracedWorld(38, 2)
     world.start()
     world.form()
     admin = world.hosts[0]
