@@ -1,15 +1,16 @@
-"""Names that `scenarios.planned_runs` had in releases 1 and 2, for programs that still import them (`smeg/moved.txt`).
+"""Names that `scenarios.planned_runs` had in a release, for programs that still import them (`smeg/moved.txt`).
 
 smegmesh itself describes a run by `Run` alone.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
-from scenarios.planned_runs import Run, check_size
+from scenarios.planned_runs import Run, check_size, plan_runs
 from scenarios.script.files import again
 from scenarios.script.model import Script
 
@@ -62,3 +63,16 @@ def plan(script: Script, origin: Origin, record: Path | None) -> Planned:
     run = Run(script, origin.nodes, origin.seed, origin.world, origin.patience)
     check_size(run)
     return Planned(run.recorded_in(record) if record is not None else run, origin, record)
+
+
+def plan_all(files: Sequence[str], *values: Any, **named: Any) -> list[list[Run]] | list[list[Planned]]:
+    """The same as `plan_runs`. Releases 1 and 2 took one `Asked` instead of the options, and returned `Planned`."""
+    asked = values[0] if values else named.get("asked")
+    if not isinstance(asked, Asked):
+        return plan_runs(files, *values, **named)
+    scripts = plan_runs(files, asked.world, asked.nodes, asked.seeds, asked.report, asked.patience)
+    return [[Planned(run, _origin_of(run), run.record) for run in runs] for runs in scripts]
+
+
+def _origin_of(run: Run) -> Origin:
+    return Origin(run.script.source, run.script.text, run.world, run.nodes, run.seed, run.patience)

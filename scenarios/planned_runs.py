@@ -23,7 +23,7 @@ def check_size(run: Run) -> None:
         raise LocalError("too-many-nodes", message, f"at most --nodes {MOST_HOSTS}; the simulated world takes more")
 
 
-def plan_all(
+def plan_runs(
     files: Sequence[str], world: str, nodes: int | None, seeds: Iterable[int], report: Path | None, patience: float
 ) -> list[list[Run]]:
     """The runs of each script, with records in the folder `report`. Raises `LocalError` if one of them cannot be

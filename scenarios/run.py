@@ -15,7 +15,7 @@ from pathlib import Path
 
 import click
 
-from scenarios.planned_runs import check_size, plan_all
+from scenarios.planned_runs import check_size, plan_runs
 from scenarios.playing import run_record
 from scenarios.playing.director import Director, Progress
 from scenarios.playing.run_record import MOST_SEED, Run, check_writable
@@ -139,7 +139,7 @@ def run_command(
     """Play scenarios: files, or names from `smeg-scenario list`."""
     if seed + seeds - 1 > MOST_SEED:
         raise click.BadParameter(f"the last of {seeds} would be larger than {MOST_SEED}", param_hint="--seeds")
-    end(lambda: _play_all(plan_all(files, world, nodes, range(seed, seed + seeds), report, patience), quiet))
+    end(lambda: _play_all(plan_runs(files, world, nodes, range(seed, seed + seeds), report, patience), quiet))
 
 
 def _play_all(scripts: Sequence[Sequence[Run]], quiet: bool) -> int:

@@ -1,7 +1,8 @@
 """Lets programs import modules and names from where they were in a release. `moved.txt` lists them.
 
-An import hook does two things. A module that has moved is found by its old name. And a module from which names have
-moved gets a `__getattr__` that fetches them. `docs/compatibility.md` has the promise, and `tests/released/` tests it.
+An import hook does three things. A module that has moved is found by its old name. A module from which names have moved
+gets a `__getattr__` that fetches them. And a class gets the attributes that it had in a release.
+`docs/compatibility.md` has the promise, and `tests/released/` tests it.
 """
 
 from __future__ import annotations
@@ -15,19 +16,45 @@ from importlib.util import find_spec
 from operator import attrgetter
 from pathlib import Path
 from types import ModuleType
+from typing import Any
 
 _LINES = Path(__file__).with_suffix(".txt").read_text().splitlines()
 PRESENT_NAMES = dict(line.split() for line in _LINES if line and not line.startswith("#"))
-"""The present name of each `module` and `module:name`, by its old one."""
+"""The present name of each `module`, `module:name` and `module:Class.attribute`, by its old one."""
 _MODULES_WITH_OLD_NAMES = {old.partition(":")[0] for old in PRESENT_NAMES if ":" in old}
+_OLD_ATTRIBUTES = [old for old in PRESENT_NAMES if "." in old.partition(":")[2]]
 
 
 def _find_old_name(module: str, name: str) -> object:
     present = PRESENT_NAMES.get(f"{module}:{name}")
     if present is None:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
-    present_module, present_name = present.split(":")
-    return attrgetter(present_name)(import_module(present_module))
+    return _find(present)
+
+
+def _find(present: str) -> Any:
+    module, name = present.split(":")
+    return attrgetter(name)(import_module(module))
+
+
+class _OldAttribute:
+    """Stands for another attribute of the same object, or for a function or a property at `module:name`."""
+
+    def __init__(self, present: str) -> None:
+        self._present = present
+
+    def __get__(self, instance: object, owner: type) -> object:
+        if ":" in self._present:
+            return _find(self._present).__get__(instance, owner)
+        return getattr(owner if instance is None else instance, self._present)
+
+    def __set__(self, instance: object, value: object) -> None:
+        if ":" not in self._present:
+            setattr(instance, self._present, value)
+        elif isinstance(found := _find(self._present), property):
+            found.__set__(instance, value)
+        else:
+            raise AttributeError(f"{self._present} cannot be replaced")
 
 
 class _OldNamesLoader(SourceFileLoader):
@@ -36,6 +63,11 @@ class _OldNamesLoader(SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
         vars(module)["__getattr__"] = partial(_find_old_name, self.name)
+        for old in _OLD_ATTRIBUTES:
+            place, _, name = old.partition(":")
+            if place == self.name:
+                kind, attribute = name.split(".")
+                setattr(getattr(module, kind), attribute, _OldAttribute(PRESENT_NAMES[old]))
 
 
 class _MovedModuleLoader(SourceFileLoader):

@@ -155,6 +155,10 @@ class Network:
         each time."""
 
     @property
+    def stations(self) -> Iterable[Station]:
+        return self._named.values()
+
+    @property
     def messages(self) -> int:
         return sum(station.messages for station in self._named.values())
 
@@ -230,9 +234,9 @@ class Network:
             other.connections.pop(station.curve, None)
         station.connections.clear()
 
-    def move(self, station: Station, *addresses: str) -> None:
+    def move(self, station: Station, address: str | None = None, *addresses: str) -> None:
         """A host that can be dialled has another address from now on, and has lost its connections."""
-        self.set_addresses(station, addresses)
+        self.set_addresses(station, () if address is None else (address, *addresses))
         self.endpoints_change = True
         self.forget(station)
 

@@ -23,6 +23,7 @@ from scenarios.simulated.stand_ins import Console, LiteralUnderlay, MemoryDisk, 
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.config.configuration import Config
+from smeg.config.former_orders import with_former_orders
 from smeg.core import Message
 from smeg.documents.keys import NodeKey, new_secret, node_key, x25519_public
 from smeg.documents.verifier import Verifier
@@ -36,6 +37,7 @@ from smeg.model.route_policy import RoutePolicy
 _OF_ENVIRONMENT = ("handshake_interval", "fast_detection", "protocol")
 
 
+@with_former_orders
 @dataclass(frozen=True, slots=True)
 class SimulatedConfig(Config):
     """A configuration whose routes are given directly, not by keys."""

@@ -12,6 +12,7 @@ from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
+from smeg.config.former_orders import with_former_orders
 from smeg.config.keys import KEYS, FileConfig, Key
 from smeg.config.offers import ANY_EXIT, NO_EXIT
 from smeg.config.reading import read
@@ -30,6 +31,7 @@ from smeg.replacing import replace
 __all__ = ["KEYS", "Config", "PublicEndpoint", "control_socket", "default_text", "defaults", "parse", "table"]
 
 
+@with_former_orders
 @dataclass(frozen=True, slots=True)
 class Config(FileConfig):
     """A node's configuration, complete and checked: the keys of the file, and what commands have set."""
@@ -41,7 +43,7 @@ class Config(FileConfig):
     combines it with the other keys."""
     shared: SharedHere = field(default_factory=SharedHere)
     """The networks of `smeg-cli share`. They come in addition to `advertise`; `shared_in_force` adds `share`."""
-    token: Secret | None = field(default=None, repr=False)
+    token: Secret | None = field(default=None, repr=False, kw_only=True)
     """The text in `SMEG_TOKEN`. It takes precedence over `token_file`."""
 
     @property

@@ -2,8 +2,8 @@
 
 To add a key:
 
-1. Add a field to `FileConfig`. The reader, the environment variable, `smeg-cli config init` and `smeg-cli reload`
-   follow from the field. Set `restart=True` if a reload cannot apply it.
+1. Add a field to `FileConfig`, with `kw_only=True` so that it shifts no argument. The reader, the environment variable,
+   `smeg-cli config init` and `smeg-cli reload` follow from it. Set `restart=True` if a reload cannot apply it.
 2. Pass `config.<field>` to the code that needs it: in `actors/factory.py` for an actor of a mesh, or in
    `actors/daemon.py` for an actor of the daemon. A reload replaces an actor of `_optional_actors` there when one of its
    arguments has changed.
@@ -13,13 +13,14 @@ The keys of the predecessor and of other programs are at the end.
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from pathlib import Path
 from typing import Annotated, Any, Literal, get_args
 
 from smeg import notation
 from smeg.config import offers
+from smeg.config.former_orders import with_former_orders
 from smeg.config.values import (
     MAX_SOCKET_PATH,
     Check,
@@ -131,6 +132,7 @@ _RULES = ValueType("an IPv6 or IPv4 prefix, with ! before it to exclude it, or a
 
 
 # fmt: off
+@with_former_orders
 @dataclass(frozen=True, slots=True)
 class FileConfig:
     """One field for each key of the file."""
@@ -160,7 +162,7 @@ class FileConfig:
     token_file: Annotated[str, Key(
         ValueType("an absolute path", token_path),
         "A file with a token. The node joins that mesh by itself, and tries until it is a member.",
-        default="none")] = ""
+        default="none")] = field(default="", kw_only=True)
 
     # Gossip.
 
@@ -227,7 +229,8 @@ class FileConfig:
         _duration(0, 3600), "How long a member keeps its tunnels while its host is up but its daemon is not.",
         restart=True)] = 30.0
     hide_after: Annotated[float, Key(
-        _duration(1, 86400), "How long an ephemeral member is pruned before this node hides it.", restart=True)] = 600.0
+        _duration(1, 86400), "How long an ephemeral member is pruned before this node hides it.", restart=True,
+    )] = field(default=600.0, kw_only=True)
     repair_interval: Annotated[float, Key(
         _duration(0.1, 3600), "How often this node compares its state with another node.", restart=True)] = 10.0
 
@@ -272,29 +275,33 @@ class FileConfig:
         ValueType("a network, or a mapping of network, as, site, translate and bothWays; or a list of them",
                   offers.share, "", offers.share_with_options, offers.different_networks),
         f"Networks to share, as by `smeg-cli share`; at most {MAX_SHARES}. The node's token must allow them.",
-        max_values=MAX_SHARES)] = ()
+        max_values=MAX_SHARES)] = field(default=(), kw_only=True)
     exit_offer: Annotated[bool | None, Key(
         ValueType("true or false", offers.optional_truth),
-        "Whether this node is an exit, as by `smeg-cli exit offer`. Its token must allow it.", default="none")] = None
+        "Whether this node is an exit, as by `smeg-cli exit offer`. Its token must allow it.", default="none",
+    )] = field(default=None, kw_only=True)
     exit_use: Annotated[str, Key(
         ValueType("the name or id of an exit, any, or off", offers.exit_choice),
         "The exit for this host's internet traffic, as by `smeg-cli exit use`. Without it, that traffic is blocked.",
-        default="none")] = ""
+        default="none")] = field(default="", kw_only=True)
     exit_or_direct: Annotated[bool, Key(
-        _BOOLEAN, "With exitUse: whether traffic leaves directly while there is no exit.")] = False
+        _BOOLEAN, "With exitUse: whether traffic leaves directly while there is no exit.",
+    )] = field(default=False, kw_only=True)
     exit_local_names: Annotated[bool, Key(
-        _BOOLEAN, "With exitUse: whether queries to the local network's DNS server leave directly.")] = False
+        _BOOLEAN, "With exitUse: whether queries to the local network's DNS server leave directly.",
+    )] = field(default=False, kw_only=True)
 
     # Names.
 
     alias: Annotated[str, Key(
         ValueType(f"a name: {NAME_WORDS}", offers.optional_label),
-        "A second name of this node, as by `smeg-cli put-alias`.", default="none", each_mesh=True)] = ""
+        "A second name of this node, as by `smeg-cli put-alias`.", default="none", each_mesh=True,
+    )] = field(default="", kw_only=True)
     services: Annotated[tuple[Service, ...], Key(
         ValueType("NAME:PORT, NAME:PORT/udp, or a mapping of name, port, protocol and text; or a list of them",
                   offers.service, "", offers.service_with_options, offers.fitting_services),
         f"Services to announce, as by `smeg-cli set-service`; at most {MAX_SERVICES}.",
-        max_values=MAX_SERVICES, each_mesh=True)] = ()
+        max_values=MAX_SERVICES, each_mesh=True)] = field(default=(), kw_only=True)
     dns_address: Annotated[tuple[IPv4Address | IPv6Address, ...], Key(
         ValueType("a loopback or unique local IP address, or a list of them", private_address),
         f"Where this node answers DNS queries; at most {MAX_TARGETS}. ::1 serves this host.",

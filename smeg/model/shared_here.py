@@ -9,6 +9,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 from smeg.commands.shares import NewShare
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
+from smeg.former_keywords import with_former_keyword
 from smeg.model.shares import MAX_SHARES, Share, check, read_shares
 from smeg.replacing import replace
 
@@ -40,9 +41,11 @@ class SharedHere:
         share = Share(network, site, chosen, translated)
         return replace(others, ipv4=self.ipv4 if share in self.ipv4 else (*others.ipv4, share))
 
-    def unshared(self, text: str) -> SharedHere:
-        """The settings after an `unshare` request. Raises `LocalError` (`bad-argument`, `not-shared`)."""
-        network = read_network(text)
+    @with_former_keyword("asked", "text")
+    def unshared(self, text: str | Mapping[str, object]) -> SharedHere:
+        """The settings without this network. Programs for release 3 pass the whole `unshare` request. Raises
+        `LocalError` (`bad-argument`, `not-shared`)."""
+        network = read_network(text if isinstance(text, str) else str(text.get("network", "")))
         others = self._without(network)
         if others == self:
             known = ", ".join(map(str, [*(each.network for each in self.ipv4), *self.ipv6])) or "none"

@@ -37,6 +37,7 @@ from smeg.edges.serving.control_group import (
     open_to_group,
 )
 from smeg.errors import LocalError, Problem, RemoteError
+from smeg.former_keywords import with_former_keyword
 from smeg.requests import (
     MAX_REQUEST,
     Command,
@@ -166,6 +167,7 @@ class ControlServer:
             raise RemoteError("no-permission", "this process is not in a group that may use the socket")
         return True
 
+    @with_former_keyword("asker", "client")
     def reply(self, client: bytes, answer: Mapping[str, Any] | Problem) -> None:
         """Answer a request. If the answer cannot be sent as it is, the client gets the problem with it instead."""
         try:

@@ -1,0 +1,81 @@
+"""Functions, methods and properties that only programs for releases 1 and 2 use. `smeg/moved.txt` says where each of
+them appears."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from scenarios.playing.verdicts import Play
+from scenarios.script.reading import ScriptReader
+from scenarios.simulated.network import Network, Station
+from smeg.cli.sections import Sections
+
+
+def as_installed() -> dict[str, str]:
+    """The environment, without the variable that keeps Python from saving compiled code."""
+    return {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+
+
+def in_sections(self: Sections, names: Iterable[str]) -> list[tuple[str, list[str]]]:
+    """Each heading of the help that has any of these commands, with these commands."""
+    wanted, known = list(names), [name for row in self.sections.values() for name in row]
+    rest = [name for name in wanted if name not in known]
+    headings = {**self.sections, "Other commands" if known else "Commands": rest}
+    found = [(heading, [name for name in row if name in wanted]) for heading, row in headings.items()]
+    return [(heading, row) for heading, row in found if row]
+
+
+def wrong(self: ScriptReader, line: int, place: str, what: str, expected: str) -> None:
+    self.add_mistake(line, place, what, expected)
+
+
+def cut(self: Network, source: Iterable[bytes], target: Iterable[bytes]) -> None:
+    """Nothing that the first group of CURVE keys sends reaches the second group. This replaces earlier cuts."""
+    sending, receiving = set(source), set(target)
+    senders = [station.name for station in self.stations if station.curve in sending]
+    receivers = [station.name for station in self.stations if station.curve in receiving]
+    self.heal()
+    self.blocked |= {(sender, receiver) for sender in senders for receiver in receivers}
+
+
+def passes(self: Network, source: Station, target: Station) -> bool:
+    """Whether packets between two hosts pass in both directions."""
+    return self.connects(source.name, target.name)
+
+
+@dataclass(frozen=True, slots=True)
+class _PayloadCounter:
+    """A recorder that adds up the bytes of payloads by their kind, which is their first byte."""
+
+    sizes: Counter[bytes]
+
+    def __call__(self, sender: str, receiver: str, payload: bytes) -> None:
+        self.sizes[payload[:1]] += len(payload)
+
+
+def _counted_payloads(self: Network) -> Counter[bytes] | None:
+    return self.recorder.sizes if isinstance(self.recorder, _PayloadCounter) else None
+
+
+def _count_payloads(self: Network, sizes: Counter[bytes] | None) -> None:
+    self.recorder = None if sizes is None else _PayloadCounter(sizes)
+
+
+def _volume(self: Network) -> int:
+    """The bytes that all hosts have sent."""
+    return sum(station.volume for station in self.stations)
+
+
+def _seen(self: Play) -> object:
+    return self.observations.record()
+
+
+def _story(self: Play) -> object:
+    return self.series.record()
+
+
+payloads = property(_counted_payloads, _count_payloads)
+volume, seen, story = property(_volume), property(_seen), property(_story)

@@ -1,0 +1,70 @@
+"""Functions, methods and properties that only programs for earlier releases use. `smeg/moved.txt` says where each of
+them appears."""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from smeg.answers.convergence import convergence
+from smeg.errors import LocalError
+from smeg.replacing import replace
+
+if TYPE_CHECKING:
+    from smeg.answers.dashboard import Dashboard
+    from smeg.model.exits import ExitSwitch
+    from smeg.model.forwarding import Setting
+
+
+def after_request(self: ExitSwitch, asked: Mapping[str, object]) -> ExitSwitch:
+    """The switch after a request with some of these fields. A request about `use` ends a pause. Raises `LocalError`
+    (`bad-argument`)."""
+    match asked:
+        case {"use": bool(use), "node": str(node), "or_direct": bool(or_direct)}:
+            return replace(self, use=use, node=node, or_direct=or_direct, paused_until=0)
+        case {"use": False}:
+            return replace(self, use=False, node="", or_direct=False, paused_until=0)
+        case {"offer": bool(offer)}:
+            return replace(self, offer=offer)
+    raise LocalError("bad-argument", "the request does not say what to change about exits", "use `smeg-cli exit`")
+
+
+@dataclass(frozen=True, slots=True)
+class Forwarding:
+    """Whether IPv6 packets are forwarded."""
+
+    host: bool
+    interface: bool | None
+    """For the interface of the mesh; None if there is only the setting for the whole host."""
+
+
+def forwarding(self: object) -> Forwarding:
+    """An interface in memory reports that forwarding is on, because it has no traffic that could lack forwarding."""
+    return Forwarding(host=True, interface=None)
+
+
+def turn_on(self: object, setting: Setting) -> None:
+    """An interface in memory has nothing to turn on."""
+
+
+def knows(self: Dashboard, mesh: str) -> bool:
+    """Whether this is the id of one of the node's meshes."""
+    return mesh in self.meshes
+
+
+def converge(self: Dashboard, text: str) -> Mapping[str, object]:
+    """The answer to `converge`. Raises `LocalError`."""
+    return convergence(self.find(text), self.node)
+
+
+def routes(self: Dashboard, text: str | None, wall: int) -> Mapping[str, object]:
+    """The answer to `routes`, for one mesh or for all. Raises `LocalError`."""
+    return self.route_reports(wall).routes(self.find(text) if text else None)
+
+
+def is_open_to_own_group(status: os.stat_result) -> bool:
+    """Whether a socket was given to a group of this process, and to nobody else."""
+    return stat.S_IMODE(status.st_mode) == 0o660 and status.st_gid in {os.getegid(), *os.getgroups()}
