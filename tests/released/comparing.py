@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import takewhile
 from typing import Any
 
 MOMENTARY = frozenset({
@@ -30,3 +31,29 @@ def lacking_in_answers(today: Mapping[str, Any], release: Mapping[str, Any]) -> 
             elif (now := fields[field] - {"NoneType"}) and (was := set(types) - {"NoneType"}) and not now & was:
                 found.append(f"{command}: {field} has the type {now}")
     return found
+
+
+def accepts_all_calls(today: list[str], before: list[str]) -> bool:
+    """Whether each call that fitted the parameters `before` means the same today. Both are results of
+    `describing.arguments`."""
+
+    def positional(parameters: list[str]) -> list[str]:
+        return [each.rstrip("=") for each in takewhile(lambda each: not each.startswith("*"), parameters)]
+
+    return (
+        positional(today)[: len(positional(before))] == positional(before)
+        and all(each in today or f"{each}=" in today for each in before if each != "*")
+        and all(each.endswith("=") or each.startswith("*") or each in before for each in today)
+    )
+
+
+def lost_in_python(today: Mapping[str, list[str] | None], release: Mapping[str, list[str] | None]) -> set[str]:
+    """The paths of `reachable.py` that are gone or have other parameters, without those that lead through a path that
+    is gone."""
+    gone = release.keys() - today.keys()
+    inside = tuple(f"{path}{mark}" for path in gone for mark in ".[(")
+    return {path for path in gone if not path.startswith(inside)} | {
+        path
+        for path, before in release.items()
+        if path in today and before is not None and (today[path] is None or not accepts_all_calls(today[path], before))
+    }

@@ -32,6 +32,8 @@ def plain(value: object) -> Any:
     """The value as JSON. Values of unknown types become text."""
     if is_dataclass(value):
         return {field.name: plain(getattr(value, field.name)) for field in fields(value)}
+    if hasattr(value, "__struct_fields__"):
+        return {name: plain(getattr(value, name)) for name in value.__struct_fields__}
     if isinstance(value, Mapping):
         return {str(name): plain(inner) for name, inner in value.items()}
     if isinstance(value, tuple | list):
@@ -43,6 +45,8 @@ def of_token(text: str) -> dict[str, Any]:
     token = read_token(text)
     contacts = [[contact.curve.hex(), *map(str, contact.endpoints)] for contact in token.contacts]
     grant = {name: plain(getattr(token.invite.grant, name)) for name in ("role", "prefixes", "exit")}
+    if hasattr(token, "via"):
+        grant |= {"via": [str(place) for place in token.via], "ephemeral": token.invite.grant.ephemeral}
     return {"name": token.name, "mesh": token.mesh, "uses": token.invite.uses, **grant, "contacts": contacts}
 
 

@@ -1,6 +1,6 @@
 """Makes a small mesh with what is new in release 3: rules, a tag, a shared network, an exit and IPv4 addresses.
 
-This works with release 3 and with today's program, and also if the hosts have different versions.
+This works with release 3, with later ones and with today's program, and also if the hosts have different versions.
 
 `one` has made the mesh `home`. It shares the network of an office and is an exit. `two` has the tag `server`, and
 `four` uses the exit. These two are clients without a direct path, so `one` relays their packets. The host `outside` is
@@ -105,12 +105,13 @@ def tables(host: Host) -> dict[str, str]:
     return {name: host.run(["nft", "-s", "list", "table", *name.split()]).stdout for name in sorted(table_names(host))}
 
 
+def pick(rows: list[dict[str, Any]], *fields: str) -> dict[str, list[Any]]:
+    """These fields of each row, by its name."""
+    return {row["name"]: [row.get(field) for field in fields] for row in rows}
+
+
 def lasting(answers: Mapping[str, Any]) -> dict[str, Any]:
     """The parts of the result of `settings` that do not change with time."""
-
-    def pick(rows: list[dict[str, Any]], *fields: str) -> dict[str, list[Any]]:
-        return {row["name"]: [row.get(field) for field in fields] for row in rows}
-
     rules, exits = answers["rules"], answers["exits"]
     return {
         "members": pick(answers["members"]["members"], "node", "address", "role", "ipv4", "tags"),

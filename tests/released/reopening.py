@@ -11,22 +11,25 @@ from typing import Any
 import dns.message
 import dns.rdatatype
 
+from actors.switches import with_switches
+from actors.virtual import WALL_START
 from scenarios.simulated.simulation import Host, World
 from smeg.config.configuration import defaults
+from smeg.config.variables import with_variables
 from smeg.core import Message
 from smeg.documents.keys import node_key, x25519_public
-from smeg.edges.disk.exit_switch import read_switch
-from smeg.edges.disk.shares_file import read_shared
 from smeg.edges.disk.store import Store
 from smeg.names.dns_messages import Responder
 from smeg.names.zone import Zone
-from tests.released.kept import put_state
+from tests.released.folders import put_state
 
 
 class Reopened(Host):
     """A simulated host that runs today's program with the state folder of a release."""
 
-    def __init__(self, world: World, number: int, name: str, folder: Path, state: Mapping[str, str]) -> None:
+    def __init__(
+        self, world: World, number: int, name: str, folder: Path, state: Mapping[str, str], environ: Mapping[str, str]
+    ) -> None:
         super().__init__(world, number, name)
         put_state(state, folder)
         self.disk = Store(folder, world.runtime.host(f"{name}'s disk").entropy)
@@ -37,10 +40,12 @@ class Reopened(Host):
         self.address = f"10.77.0.{number}"
         self.station = world.network.station(x25519_public(self.curve), name, self.address)
         self.zone = Zone((), self.runtime.wall)
-        self._routes = replace(defaults(name, True, {}), exit=read_switch(folder), shared=read_shared(folder)).routes
+        config = with_switches(with_variables(replace(defaults(name, True, {}), state_dir=folder), environ))
+        self.configured_name = config.name
+        self._keys = {"routes": config.routes, "alias": config.alias, "services": config.services}
 
     def start(self, **settings: Any) -> None:
-        super().start(routes=self._routes, **settings)
+        super().start(**self._keys, **settings)
 
     def on_message(self, message: Message) -> None:
         super().on_message(message)
@@ -56,10 +61,21 @@ class Reopened(Host):
 
 
 @contextmanager
-def reopened(states: Mapping[str, Mapping[str, str]], folder: Path) -> Iterator[Mapping[str, Reopened]]:
-    """The hosts by name, 30 s after they have been started again. `states` has them in the order of their addresses."""
+def reopened(
+    states: Mapping[str, Mapping[str, str]],
+    folder: Path,
+    wall: int = WALL_START,
+    variables: Mapping[str, Mapping[str, str]] | None = None,
+) -> Iterator[Mapping[str, Reopened]]:
+    """The hosts by name, 30 s after they have been started again. `states` has them in the order of their addresses.
+    `wall` is the time of the start, in seconds since 1970. `variables` has the environments of some hosts."""
     world = World(1, 0, heartbeat_interval=1.0)
-    world.hosts = [Reopened(world, number, name, folder / name, states[name]) for number, name in enumerate(states, 1)]
+    world.hosts = [
+        Reopened(world, number, name, folder / name, states[name], (variables or {}).get(name, {}))
+        for number, name in enumerate(states, 1)
+    ]
+    for host in world.hosts:
+        host.runtime.wall_error = wall - WALL_START
     try:
         world.start()
         world.run(30)

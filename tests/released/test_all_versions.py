@@ -19,7 +19,11 @@ from tests.released.network import PATIENT, Node, settle, side_by_side, until
 
 pytestmark = pytest.mark.long
 
-OLD = ({"one": 2, "two": 1, "four": 1, "five": 2}, {"one": 3, "two": 2, "four": 1, "five": 3})
+OLD = (
+    {"one": 2, "two": 1, "four": 1, "five": 2},
+    {"one": 3, "two": 2, "four": 1, "five": 3},
+    {"one": 4, "two": 3, "four": 2, "five": 1},
+)
 """The releases with which some hosts start: the founder of a mesh, a bridge, a client, and a host that is evicted. The
 others run today's version."""
 Environments = Mapping[int, programs.Environment]

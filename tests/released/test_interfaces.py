@@ -22,9 +22,11 @@ from smeg.answers.metrics import FAMILIES
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.config.configuration import defaults, parse
+from smeg.config.keys import KEYS
+from smeg.config.variables import with_variables
 from smeg.moved import PRESENT_NAMES
 from tests.released.describing import commands, modules, of_token, plain
-from tests.released.kept import RELEASES, each
+from tests.released.kept import RELEASES, each, newest_first, since
 
 # These take seconds. Processes that run other tests should not wait for them.
 
@@ -51,9 +53,14 @@ def arguments(typed: list[dict[str, Any]]) -> tuple[int, float]:
     return sum(abs(one["nargs"]) for one in words if one["required"]), most
 
 
-@pytest.mark.parametrize(("release", "command"), each("commands"))
-def test_a_command_keeps_its_arguments_and_options(release: int, command: str) -> None:
-    today, before = commands_today()[command], RELEASES[release]["commands"][command]
+@pytest.mark.parametrize("command", sorted({command for _, command in each("commands")}))
+def test_a_command_keeps_its_arguments_and_options(command: str) -> None:
+    for kept in RELEASES.values():
+        if command in kept["commands"]:
+            check_command(commands_today()[command], kept["commands"][command])
+
+
+def check_command(today: list[dict[str, Any]], before: list[dict[str, Any]]) -> None:
     (fewest, most), (fewest_before, most_before) = arguments(today), arguments(before)
     assert fewest <= fewest_before
     assert most >= most_before
@@ -153,7 +160,7 @@ def holds(today: Any, before: Any) -> bool:
     return bool(today == before)
 
 
-OTHER_DEFAULTS = {1: {"role": "auto"}, 2: {}, 3: {}}
+OTHER_DEFAULTS = {1: {"role": "auto"}, 2: {}, 3: {}, 4: {}}
 """Defaults that have changed since each release, with their old values. `docs/compatibility.md` explains the
 consequences."""
 
@@ -168,15 +175,28 @@ def test_a_configuration_keeps_its_meaning(release: int, text: str) -> None:
     assert differs.items() <= OTHER_DEFAULTS[release].items()
 
 
-@pytest.mark.parametrize(("text", "before"), [token for kept in RELEASES.values() for token in kept["tokens"]])
-def test_a_token_keeps_its_meaning(text: str, before: dict[str, Any]) -> None:
-    assert of_token(text) == before
+@pytest.mark.parametrize("release", since(4))
+def test_variables_keep_their_names_and_meanings(release: int) -> None:
+    recorded = RELEASES[release]["variables"]
+    assert {key.name: key.variable for key in KEYS}.items() >= recorded["names"].items()
+    for environ, before in recorded["meanings"]:
+        today = plain(with_variables(defaults("host", True, {}), environ))
+        assert [name for name in before if not holds(today[name], before[name])] == [], environ
 
 
-@pytest.mark.parametrize(("release", "name"), [(number, name) for number, name in each("scripts") if "drawn" in name])
-def test_a_script_that_was_drawn_is_right(release: int, name: str) -> None:
-    script = parse_script(RELEASES[release]["scripts"][name], name)
-    check_hosts(script, script.nodes)
+@pytest.mark.parametrize("release", RELEASES)
+def test_a_token_keeps_its_meaning(release: int) -> None:
+    kept = RELEASES[release]
+    for text, before in [*kept["tokens"], *kept.get("fleet", {}).get("tokens", ())]:
+        assert of_token(text) == {"via": [], "ephemeral": False} | before
+
+
+@pytest.mark.parametrize("release", newest_first())
+def test_the_scripts_that_were_drawn_are_right(release: int) -> None:
+    scripts = [parse_script(text, name) for name, text in RELEASES[release]["scripts"].items() if "drawn" in name]
+    assert scripts
+    for script in scripts:
+        check_hosts(script, script.nodes)
 
 
 @pytest.mark.parametrize("release", RELEASES)
@@ -209,7 +229,9 @@ def test_a_moved_module_can_be_the_first_import_of_a_program(package: str) -> No
 
 
 def test_each_old_name_leads_to_the_same_object_as_its_present_one() -> None:
-    assert [old for old, present in PRESENT_NAMES.items() if resolve_name(old) is not resolve_name(present)] == []
+    """`test_python_api.py` has the attributes of classes."""
+    names = {old: present for old, present in PRESENT_NAMES.items() if "." not in old.partition(":")[2]}
+    assert [old for old, present in names.items() if resolve_name(old) is not resolve_name(present)] == []
 
 
 def can_be_imported(module: str) -> bool:
@@ -220,16 +242,18 @@ def can_be_imported(module: str) -> bool:
     return True
 
 
-def test_names_that_have_moved_since_release_1_can_be_imported_from_their_old_modules() -> None:
-    """Old imports keep working. If only one module had a name in release 1, and only one has it today, it is the same
-    thing."""
-    modules = {module: names for module, names in RELEASES[1]["modules"].items() if module not in REMOVED}
-    today = Counter(name for names in modules_today().values() for name in names)
+@pytest.mark.parametrize("release", [pytest.param(1, marks=pytest.mark.long), *newest_first(4)])
+def test_names_that_have_moved_can_be_imported_from_their_old_modules(release: int) -> None:
+    """If only one module had a name in the release, and only one has it today, it is the same thing. That does not hold
+    for releases 2 and 3, some of whose names were given to other things."""
+    modules = {module: names for module, names in RELEASES[release]["modules"].items() if module not in REMOVED}
     before = Counter(name for names in modules.values() for name in names)
-    lost = [
-        f"{module}.{name}"
+    gone = [
+        (module, name)
         for module, names in modules.items()
         for name in names
-        if before[name] == today[name] == 1 and not hasattr(import_module(module), name)
+        if before[name] == 1 and not hasattr(import_module(module), name)
     ]
-    assert lost == []
+    assert [
+        (module, name) for module, name in gone if sum(name in names for names in modules_today().values()) == 1
+    ] == []

@@ -1,14 +1,14 @@
-"""Daemons of the newest release and of today work together with real WireGuard: with a relay, rules, a shared network
+"""Daemons of a release and of today work together with real WireGuard: with a relay, rules, a shared network
 and an exit. Then the old ones are upgraded, and today's daemons take over what these have left in the kernel.
 
-The tests build on each other. `test_all_versions.py` has the older releases.
+The tests build on each other. `test_all_versions.py` has the releases before the third.
 """
 
 from __future__ import annotations
 
 import signal
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 import pytest
 
@@ -18,7 +18,7 @@ from tests import nodes as today
 from tests.released import network, office, programs
 from tests.released.comparing import lacking_in_answers
 from tests.released.examples import EXAMPLES, NEEDS_DAEMON
-from tests.released.kept import NEWEST, PROTOCOLS, RELEASES
+from tests.released.kept import PROTOCOLS, RELEASES, newest_first
 from tests.released.network import PATIENT, Node, side_by_side, until
 
 OLD = ("one", "four")
@@ -26,9 +26,21 @@ OLD = ("one", "four")
 Nodes = Mapping[str, Node]
 
 
+@pytest.fixture(scope="module", params=newest_first(3))
+def number(request: pytest.FixtureRequest) -> int:
+    return int(request.param)
+
+
 @pytest.fixture(scope="module")
-def release(tmp_path_factory: pytest.TempPathFactory) -> programs.Environment:
-    return programs.install(NEWEST, tmp_path_factory.mktemp("release"))
+def world(number: int) -> Iterator[World]:
+    """Each release has hosts of its own."""
+    with today.make_world() as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def release(number: int, tmp_path_factory: pytest.TempPathFactory) -> programs.Environment:
+    return programs.install(number, tmp_path_factory.mktemp("release"))
 
 
 @pytest.fixture(scope="module")
@@ -52,10 +64,10 @@ def upgraded(nodes: Nodes) -> Nodes:
     return nodes
 
 
-def test_old_and_new_members_reach_what_the_rules_allow(nodes: Nodes) -> None:
+def test_old_and_new_members_reach_what_the_rules_allow(nodes: Nodes, number: int) -> None:
     office.wait_until_all_works(nodes)
     protocols = {name: row["protocol"] for name, row in nodes["two"].members("home").items()}
-    assert protocols == dict.fromkeys(OLD, PROTOCOLS[NEWEST]) | {"two": VERSION}
+    assert protocols == dict.fromkeys(OLD, PROTOCOLS[number]) | {"two": VERSION}
 
 
 def test_an_old_and_a_new_member_agree_on_a_preshared_key(nodes: Nodes) -> None:
@@ -98,9 +110,9 @@ def test_an_upgrade_keeps_interfaces_addresses_and_settings(nodes: Nodes, reques
     today.wait_for_value("all is as before", kept, before, 60)
 
 
-def test_commands_keep_their_exit_statuses_and_fields(upgraded: Nodes) -> None:
+def test_commands_keep_their_exit_statuses_and_fields(upgraded: Nodes, number: int) -> None:
     answers = network.answers([upgraded["one"]], office.TOUR)
-    assert lacking_in_answers(answers, RELEASES[NEWEST]["office"]["answers"]) == []
+    assert lacking_in_answers(answers, RELEASES[number]["office"]["answers"]) == []
 
 
 def test_what_the_release_has_set_up_can_be_undone_and_nothing_is_left(upgraded: Nodes) -> None:

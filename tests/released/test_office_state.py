@@ -13,11 +13,12 @@ from smeg.answers.exits import exits
 from smeg.answers.shares import shares_answer
 from smeg.host.packet_path import TABLE
 from tests.released import office
-from tests.released.kept import RELEASES, put_state, since
+from tests.released.folders import put_state
+from tests.released.kept import RELEASES, newest_first
 from tests.released.network import PATIENT, Node
 from tests.released.reopening import Reopened, reopened
 
-pytestmark = pytest.mark.parametrize("release", since(3))
+pytestmark = pytest.mark.parametrize("release", newest_first(3))
 
 
 def settings(host: Reopened) -> dict[str, Any]:

@@ -5,17 +5,16 @@ from __future__ import annotations
 
 import subprocess
 import sys
-from importlib import import_module
-from inspect import isclass
 from pathlib import Path
 
 import pytest
 
 from tests.nodes import Node, make_world, why_no_world
-from tests.released.describing import arguments
-from tests.released.examples import EXAMPLES, NEEDS_DAEMON, NEEDS_HOSTS, promised
+from tests.released.comparing import accepts_all_calls, lost_in_python
+from tests.released.examples import EXAMPLES, NEEDS_DAEMON, NEEDS_HOSTS
 from tests.released.kept import RELEASES
 from tests.released.network import PATIENT
+from tests.released.reachable import of_name, of_results
 
 
 @pytest.fixture(params=[title for title in EXAMPLES if title != NEEDS_DAEMON])
@@ -45,50 +44,44 @@ def test_the_example_that_asks_a_daemon_works() -> None:
     assert lines[1].startswith("unknown-mesh")
 
 
-@pytest.mark.parametrize("signatures", [kept["signatures"] for kept in RELEASES.values()], ids=RELEASES)
-@pytest.mark.parametrize(("module", "name"), sorted(set(promised())))
-def test_the_documented_api_keeps_its_arguments(module: str, name: str, signatures: dict[str, list[str]]) -> None:
-    today = getattr(import_module(module), name)
-    found = {f"{module}.{name}": today}
-    if isclass(today):
-        found |= {f"{module}.{name}.{part}": getattr(today, part, None) for part in dir(today)}
-    before = {path: parameters for path, parameters in signatures.items() if f"{path}.".startswith(f"{module}.{name}.")}
-    assert before
-    for path, parameters in before.items():
-        now = arguments(found[path])
-        assert [one for one in now if one in parameters] == parameters, path
-        assert all(one.endswith("=") or one.startswith("*") for one in now if one not in parameters), path
-        assert now[: len(parameters)] == parameters or "*" in parameters, path
+LOST = frozenset(
+    line for line in Path(__file__).with_name("lost_paths.txt").read_text().splitlines() if not line.startswith("#")
+)
+ADAPTED = frozenset({
+    "config()", "smeg.config:Config", "scenarios.simulation:SimulatedConfig", "config.shared.unshared",
+    "scenarios.planned_runs:plan_all", "smeg.edges.control:ControlServer.reply",
+})  # fmt: skip
+"""These take the arguments of a release although the signature does not show it. `test_former_names.py` calls them."""
+
+
+@pytest.fixture(scope="module")
+def lost() -> dict[int, set[str]]:
+    """By release, the paths that are gone or have other parameters."""
+    today = dict(of_results())
+    recorded = {release: kept["reachable"] for release, kept in RELEASES.items()}
+    for module, _, name in {path.partition(":") for paths in recorded.values() for path in paths}:
+        if name and "." not in name:
+            today.update(of_name(module, name))
+    return {release: lost_in_python(today, paths) for release, paths in recorded.items()}
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_a_documented_module_keeps_all_its_public_names(release: int) -> None:
-    """This includes the names that no example shows. They work under the module's name in the examples, and under the
-    name that it had in the release."""
-    modules, lost = RELEASES[release]["modules"], set()
-    for documented in {module for module, _ in promised()}:
-        present = import_module(documented).__name__
-        former = present if present in modules else documented
-        lost |= {
-            f"{module}.{name}"
-            for module in (documented, former)
-            for name in modules[former]
-            if not hasattr(import_module(module), name)
-        }
-    assert sorted(lost) == []
+def test_names_attributes_and_arguments_are_kept(release: int, lost: dict[int, set[str]]) -> None:
+    """`smeg/moved.txt` brings back what was renamed or moved. A new field goes to the end of its class."""
+    assert sorted(lost[release] - ADAPTED - (LOST if release < 3 else set())) == []
 
 
-def test_names_that_the_examples_do_not_show_work_as_in_release_2(tmp_path: Path) -> None:
-    from scenarios.script_reading import Reading
-    from smeg.keys import FROM_URL
+def test_each_exception_is_needed(lost: dict[int, set[str]]) -> None:
+    assert sorted((ADAPTED | LOST).difference(*lost.values())) == []
 
-    from scenarios.planned_runs import plan
-    from scenarios.playing.run_record import Origin
 
-    assert b"a-b_".translate(FROM_URL) == b"a+b/"
-    assert [line for line, _ in Reading("", "empty", "empty.yaml").mistakes] == [1]
-    text = RELEASES[2]["scripts"]["leader-dies"]
-    origin = Origin("dies.yaml", text, "simulated", 4, 7)
-    planned = plan(Reading(text, "dies", "dies.yaml").script, origin, origin.record_in(tmp_path))
-    assert (planned.run.nodes, planned.run.seed, planned.run.logs) == (4, 7, tmp_path / "dies-simulated-4-7-logs")
-    assert planned.again.startswith("again: smeg-scenario run dies.yaml")
+@pytest.mark.parametrize(
+    ("today", "is_kept"),
+    [
+        ("a b= * c=", True), ("a= b= d= * c= e=", True), ("a b= c=", True),
+        ("a d= b= * c=", False), ("b= a= * c=", False), ("a b * c=", False), ("a * b= c=", False),
+        ("a x= * c=", False), ("a b=", False), ("a b= * c= d", False),
+    ],
+)  # fmt: skip
+def test_a_change_of_parameters_is_noticed_if_it_breaks_a_call(today: str, is_kept: bool) -> None:
+    assert accepts_all_calls(today.split(), ["a", "b=", "*", "c="]) == is_kept

@@ -18,7 +18,7 @@ from smeg.documents.keys import Secret
 from smeg.edges.disk.sealed import unseal
 from smeg.errors import LocalError
 from smeg.gossip_versions import VERSION
-from tests.released.kept import RELEASES, since
+from tests.released.kept import RELEASES, newest_first
 from tests.released.network import NAMES, PASSPHRASE
 from tests.released.reopening import Reopened, reopened
 
@@ -26,11 +26,11 @@ LASTING = (
     "node", "name", "alias", "description", "services", "address", "role", "wireguard", "endpoints",
 )  # fmt: skip
 """The fields of a member in `members` that do not change with time."""
-WITH_PASSPHRASES = [2, *(pytest.param(release, marks=pytest.mark.long) for release in since(3))]
+WITH_PASSPHRASES = newest_first(2)
 """The releases that have saved encrypted files. These are slow to open on purpose, and all have the same format."""
 
 
-@pytest.fixture(scope="module", params=RELEASES)
+@pytest.fixture(scope="module", params=newest_first())
 def release(request: pytest.FixtureRequest) -> int:
     return int(request.param)
 
@@ -71,7 +71,7 @@ def test_names_lead_where_they_led(release: int, hosts: Mapping[str, Reopened]) 
     assert {question: hosts["one"].answer(*question.split()) for question in before} == before
 
 
-@pytest.mark.parametrize("release", since(2), indirect=True)
+@pytest.mark.parametrize("release", newest_first(2), indirect=True)
 @pytest.mark.parametrize("name", NAMES[:4])
 def test_admins_tokens_and_history_are_known_as_before(release: int, hosts: Mapping[str, Reopened], name: str) -> None:
     for mesh, before in RELEASES[release]["known"][name].items():
@@ -85,7 +85,7 @@ def test_admins_tokens_and_history_are_known_as_before(release: int, hosts: Mapp
         )
 
 
-@pytest.mark.parametrize("release", since(2), indirect=True)
+@pytest.mark.parametrize("release", newest_first(2), indirect=True)
 def test_a_second_admin_lets_in_and_a_removed_one_does_not(hosts: Mapping[str, Reopened]) -> None:
     assert hosts["two"].ask("invite", mesh="home")["token"]
     with pytest.raises(LocalError, match="admin"):

@@ -5,7 +5,7 @@ folder into a checkout of that commit, run this there, and copy the new file bac
 
     .venv/bin/python -m tests.released.write
 
-A file may be written again, but must never lose anything that it contains.
+A file must never lose anything that it contains. If it exists, only the paths of `reachable.py` are added.
 """
 
 from __future__ import annotations
@@ -14,9 +14,7 @@ import json
 import lzma
 import subprocess
 import sys
-from collections.abc import Iterator
-from importlib import import_module
-from inspect import isclass
+import time
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -31,9 +29,9 @@ import smeg
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.config import defaults, parse
-from tests.released import office
-from tests.released.describing import arguments, commands, modules, of_token, plain
-from tests.released.examples import promised
+from tests.released import fleet, office, reachable
+from tests.released.describing import commands, modules, of_token, plain
+from tests.released.folders import get_state
 from tests.released.network import (
     DNS,
     INVITES,
@@ -52,7 +50,7 @@ from tests.released.network import (
     until,
 )
 
-NUMBERS = {"0.1.0": 1, "1.1.0": 2, "1.2.0": 3}
+NUMBERS = {"0.1.0": 1, "1.1.0": 2, "1.2.0": 3, "1.3.0": 4}
 """The number of each release by the version that its programs report."""
 CONFIGURATIONS = (
     "",
@@ -123,28 +121,44 @@ CONFIGURATIONS = (
     dnsZone: mesh.example.org
     hostsFile: /etc/hosts
     """,
+    """
+    tokenFile: /run/secrets/token
+    hideAfter: 2m
+    share: [192.168.1.0/24, {network: 192.168.2.0/24, site: lab, as: 10.201.0.0/24, bothWays: true}]
+    exitOffer: true
+    exitUse: gateway
+    exitOrDirect: true
+    exitLocalNames: true
+    alias: shop
+    services: [http:80, {name: dns, port: 53, protocol: udp, text: zone=home}]
+    importRoutes: [192.168.0.0/16, "!192.168.7.0/24"]
+    meshes:
+      office: {alias: desk, services: ssh:22}
+    """,
 )
-"""The last one has the keys that are new in release 2. Release 3 has no new keys."""
-
-
-def signatures() -> Iterator[tuple[str, list[str]]]:
-    """The parameters of each function, class and method of the Python API. Attributes have an empty list."""
-    for module, name in sorted(set(promised())):
-        found = getattr(import_module(module), name)
-        yield f"{module}.{name}", arguments(found)
-        for part in vars(found) if isclass(found) else ():
-            if not part.startswith("_"):
-                yield f"{module}.{name}.{part}", arguments(getattr(found, part))
+"""The last two have the keys that are new in releases 2 and 4. Release 3 has no new keys."""
+KNOWN_CONFIGURATIONS = {1: 4, 2: 5, 3: 5, 4: 6}
+"""How many of these configurations each release can read."""
+ENVIRONMENTS = (
+    fleet.VARIABLES,
+    {
+        "SMEG_NAME": "web-1",
+        "SMEG_GOSSIP_PORT": "700",
+        "SMEG_DNS_PORT": "tcp://10.0.0.1:53",
+        "SMEG_MTU": "",
+        "SMEG_PUBLIC_ENDPOINT": "192.0.2.7,[2001:db8::7]:51800",
+        "SMEG_POST_UP": "/bin/echo one,two",
+        "SMEG_SHARE": "[{network: 192.168.2.0/24, site: lab}]",
+        "SMEG_EXIT_OFFER": "true",
+        "SMEG_MESHES": "{office: {acceptDefaults: true}}",
+        "SMEG_TOKEN": "smeg1.AAAA",
+    },
+)
+"""Variables that configure a daemon, since release 4."""
 
 
 def state(node: Node) -> dict[str, str]:
-    """The files of the node's state folder as hexadecimal text, by path."""
-    folder = node.host.folder / "state"
-    return {
-        str(path.relative_to(folder)): path.read_bytes().hex()
-        for path in sorted(folder.rglob("*"))
-        if path.is_file() and path.name != "lock"
-    }
+    return get_state(node.host.folder / "state")
 
 
 def reports() -> dict[str, Any]:
@@ -173,18 +187,55 @@ def record_office() -> dict[str, Any]:
         return kept | {"states": {name: state(node) for name, node in nodes.items()}}
 
 
-def main() -> None:
-    number = NUMBERS.get(smeg.__version__)
-    if number is None:
-        sys.exit("this is for the program of a release: see its first lines")
+def record_fleet() -> dict[str, Any]:
+    """The files and answers of release 4 and later ones, for devices, ephemeral members, places and `rename`."""
+    with World() as world:
+        nodes = fleet.make(world)
+        token, one = fleet.play(nodes), nodes["one"]
+        ephemeral = one.ask("invite", "--ephemeral", "--via", "mesh.example.org", "--via", "[2001:db8::7]:700")["token"]
+        kept = {
+            "token": token,
+            "tokens": [[text, of_token(text)] for text in (token, ephemeral)],
+            "answers": answers([one], fleet.TOUR),
+            "settings": {name: fleet.settings(nodes[name]) for name in fleet.LIVING},
+            "names": {f"{name} {type_}": look_up(one, name, type_) for name, type_ in fleet.DNS},
+            "wall": int(time.time()),
+        }
+        # A killed daemon leaves the former values of the kernel's settings on its disk.
+        one.daemon.kill9()
+        side_by_side(nodes["two"].stop, nodes["job"].stop)
+        return kept | {"states": {name: state(node) for name, node in nodes.items()}}
+
+
+def record_jobs() -> dict[str, Any]:
+    """The files of release 4 and later ones, for tallies."""
+    from tests.released import jobs
+
+    with TemporaryDirectory() as folder:
+        return jobs.play(Path(folder)) | {"states": {name: get_state(Path(folder, name)) for name in jobs.NAMES}}
+
+
+def record_variables() -> dict[str, Any]:
+    """The variable of each key, and the configuration that each of `ENVIRONMENTS` gives."""
+    from smeg.config.keys import KEYS
+    from smeg.config.variables import with_variables
+
+    usual = defaults("host", True, {})
+    return {
+        "names": {key.name: key.variable for key in KEYS},
+        "meanings": [[environ, plain(with_variables(usual, environ))] for environ in ENVIRONMENTS],
+    }
+
+
+def record(number: int) -> dict[str, Any]:
     kept: dict[str, Any] = {
         "commands": dict(commands()),
         "modules": dict(modules()),
-        "signatures": dict(signatures()),
         "openapi": make_app(Daemon(Path("/nowhere"), 1.0)).openapi(),
         "metrics": {family.name: [family.kind, list(family.labels)] for family in FAMILIES},
         "configurations": [
-            [text, plain(parse(text, "-", defaults("host", True, {})))] for text in CONFIGURATIONS[: 3 + number]
+            [text, plain(parse(text, "-", defaults("host", True, {})))]
+            for text in CONFIGURATIONS[: KNOWN_CONFIGURATIONS[number]]
         ],
         **reports(),
         "scripts": {path.stem: path.read_text() for path in library()}
@@ -217,8 +268,20 @@ def main() -> None:
         kept["states"] = {name: state(nodes[name]) for name in NAMES}
     if number > 2:
         kept["office"] = record_office()
+    if number > 3:
+        kept |= {"fleet": record_fleet(), "jobs": record_jobs(), "variables": record_variables()}
+    return kept
+
+
+def main() -> None:
+    number = NUMBERS.get(smeg.__version__)
+    if number is None:
+        sys.exit("this is for the program of a release: see its first lines")
+    file = Path(__file__).with_name(f"release-{number}.json.xz")
+    kept = json.loads(lzma.decompress(file.read_bytes())) if file.exists() else record(number)
+    kept["reachable"] = kept.get("reachable", {}) | dict([*reachable.of_modules(), *reachable.of_results()])
     data = json.dumps(kept, separators=(",", ":"), default=sorted).encode()
-    Path(__file__).with_name(f"release-{number}.json.xz").write_bytes(lzma.compress(data, preset=9))
+    file.write_bytes(lzma.compress(data, preset=9))
 
 
 if __name__ == "__main__":
