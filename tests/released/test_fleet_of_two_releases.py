@@ -14,12 +14,23 @@ from tests.released.kept import RELEASES, since
 pytestmark = pytest.mark.long
 
 
+def has_ipv4(node: network.Node, member: str) -> bool:
+    return node.cli("members").returncode == 0 and "ipv4" in node.members("home").get(member, {})
+
+
 @pytest.mark.parametrize("release", since(4))
 @pytest.mark.parametrize("old", [("one", "job"), ("two", "gone")], ids="-".join)
-def test_an_upgrade_keeps_members_devices_and_answers(release: int, old: tuple[str, ...], tmp_path: Path) -> None:
+def test_a_place_admits_and_an_upgrade_keeps_all(release: int, old: tuple[str, ...], tmp_path: Path) -> None:
     with make_world() as world:
         nodes = fleet.make(world, dict.fromkeys(old, programs.install(release, tmp_path)))
-        fleet.play(nodes)
+        token = fleet.play(nodes)
+        # The token names only the key of `one`, so now `two` has to answer at the place.
+        nodes["one"].stop()
+        late = network.Node(world.host("late"), "dry-run", role="client")
+        late.start()
+        late.call("join-mesh", token=token)
+        nodes["one"].start()
+        network.until("all know late", lambda: all(has_ipv4(nodes[name], "late") for name in fleet.LIVING))
 
         def known() -> list[object]:
             return [fleet.lasting(fleet.settings(nodes[name])) for name in fleet.LIVING]
@@ -29,7 +40,7 @@ def test_an_upgrade_keeps_members_devices_and_answers(release: int, old: tuple[s
             nodes[name].stop()
             nodes[name].env = fleet.VARIABLES if name == "two" else None
             nodes[name].start()
-        network.settle(nodes["one"], "home", len(fleet.LIVING))
+        network.settle(nodes["one"], "home", len(fleet.LIVING) + 1)
         wait_for_value("all is as before", known, before, 60)
         answers = network.answers([nodes["one"]], fleet.TOUR)
         assert lacking_in_answers(answers, RELEASES[release]["fleet"]["answers"]) == []

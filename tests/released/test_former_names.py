@@ -74,7 +74,7 @@ def test_a_simulated_world_is_watched_and_disturbed_by_former_names() -> None:
     assert world.run(10, lambda: one.dashboard.converge("home")["converged"])
     assert (network.reordered, set(one.members("home"))) == (0.25, {"host1", "second"})
     assert 0 < network.payloads[b"A"] < network.payloads.total() < network.volume
-    assert one.dashboard.knows(one.dashboard.find("home").mesh)
+    assert one.dashboard.knows(one.dashboard.find("home").id)
     assert [row["mesh_name"] for row in one.dashboard.routes("home", one.runtime.wall())["routes"]] == ["home"]
     one.backend.turn_on(Setting.HOST)
     assert one.backend.forwarding() == Forwarding(host=True, interface=None)

@@ -254,6 +254,5 @@ def test_names_that_have_moved_can_be_imported_from_their_old_modules(release: i
         for name in names
         if before[name] == 1 and not hasattr(import_module(module), name)
     ]
-    assert [
-        (module, name) for module, name in gone if sum(name in names for names in modules_today().values()) == 1
-    ] == []
+    moved = [(module, name) for module, name in gone if sum(name in now for now in modules_today().values()) == 1]
+    assert moved == []
