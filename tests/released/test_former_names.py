@@ -11,6 +11,7 @@ import pytest
 from scenarios.simulation import SimulatedConfig, World
 
 from smeg.config import Config, parse
+from smeg.documents.addresses import overlay_prefix
 from smeg.errors import LocalError
 from tests.released.examples import EXAMPLES
 from tests.released.kept import RELEASES
@@ -75,7 +76,8 @@ def test_a_simulated_world_is_watched_and_disturbed_by_former_names() -> None:
     assert (network.reordered, set(one.members("home"))) == (0.25, {"host1", "second"})
     assert 0 < network.payloads[b"A"] < network.payloads.total() < network.volume
     assert one.dashboard.knows(one.dashboard.find("home").id)
-    assert [row["mesh_name"] for row in one.dashboard.routes("home", one.runtime.wall())["routes"]] == ["home"]
+    (route,) = one.dashboard.routes("home", one.runtime.wall())["routes"]
+    assert route["prefix"] == str(overlay_prefix(one.dashboard.find("home").id))
     one.backend.turn_on(Setting.HOST)
     assert one.backend.forwarding() == Forwarding(host=True, interface=None)
     assert network.passes(one.station, two.station)
