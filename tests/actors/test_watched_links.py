@@ -76,7 +76,8 @@ class Observer:
         runtime = ThreadedRuntime()
         keys = Keys(OBSERVER.identity, OBSERVER.curve)
         self.actor = GossipActor(runtime, keys, HOST, 0, limits)
-        self.sent: list[Message] = list(self.actor.begin(time.monotonic()))
+        self.clock = time.monotonic
+        self.sent: list[Message] = list(self.actor.begin(self.clock()))
         self.handle(members(HOME, {OBSERVER: (), **endpoints_of}))
 
     @property
@@ -84,8 +85,13 @@ class Observer:
         return self.actor.transport.port
 
     def handle(self, message: Message) -> None:
-        self.sent += self.actor.handle(message, time.monotonic())
-        self.sent += self.actor.settle(time.monotonic())
+        self.sent += self.actor.handle(message, self.clock())
+        self.sent += self.actor.settle(self.clock())
+
+    def stop_clock(self) -> None:
+        """From now on no timeout of the actor runs out, however long the machine takes to start a process."""
+        now = self.clock()
+        self.clock = lambda: now
 
     def watch(self, *nodes: Node) -> None:
         self.handle(m.Watched(nodes[0].mesh, tuple(node.key for node in nodes)))
@@ -266,6 +272,7 @@ def test_a_host_that_falls_silent_after_its_daemon_went_down_is_reported(process
 
 def test_a_held_message_is_sent_over_a_new_inbound_connection(processes: Processes, port: int) -> None:
     observer = processes.observer({PEER: at(port)})
+    observer.stop_clock()
     observer.write_to(PEER)
     assert observer.count("messages-out") == 0
 
