@@ -1,4 +1,4 @@
-"""The tests that `make test-kernel` runs. Most of them also run with wireguard-go, in `make test` or `make test-long`."""
+"""The tests that `make test-kernel` runs. Most of them also run with wireguard-go, in the other test targets."""
 
 from __future__ import annotations
 
