@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import os
+import socket
 import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 from smeg.documents.keys import new_secret, x25519_public
-from smeg.edges.gossip.events import Connected, Reason
+from smeg.edges.gossip.events import Connected, InboundOpened, Reason
 from smeg.edges.gossip.routers import Limits
 from smeg.replacing import replace
-from tests.edges.transports import MESH, QUICK, Outside, until
+from tests.edges.transports import MESH, QUICK, Outside, server_address, until
+from tests.nodes import GENEROUS, wait_for
 
 NO_STRANGERS = replace(QUICK, max_inbound_for_strangers=-1)
 
@@ -206,3 +209,26 @@ def test_members_are_asked_for_one_by_one_so_they_may_be_a_view(outside: Outside
     client.dial(server)
     assert until(lambda: client.events_of(Connected), server, client)
     server.transport.admit(View())
+
+
+def test_a_late_message_of_a_member_does_not_count_for_a_stranger_that_has_got_its_descriptor(outside: Outside) -> None:
+    def descriptors() -> int:
+        return len(os.listdir("/proc/self/fd"))
+
+    server = outside.node(Limits())
+    member = outside.member(server)
+    member.send_multipart([MESH.encode(), b"M", b"first"])
+    assert until(lambda: server.messages, server)
+    with ExitStack() as stack:
+        strangers = [stack.enter_context(socket.socket()) for _ in range(4)]
+        before = descriptors()
+        member.send_multipart([MESH.encode(), b"M", b"late"])
+        member.close(linger=int(GENEROUS * 1000))
+        # The connection has two ends, and the closed socket had a descriptor of its own.
+        wait_for("the end of the connection", lambda: descriptors() <= before - 3, 1)
+        for stranger in strangers:
+            stranger.bind(("127.0.0.2", 0))
+            stranger.connect(server_address(server))
+            assert stranger.recv(1)
+        assert until(lambda: len(server.messages) == 2, server)
+        assert len(server.events_of(InboundOpened)) == 1

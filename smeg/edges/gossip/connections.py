@@ -17,7 +17,7 @@ from collections.abc import Callable, Collection, Container, Iterator
 
 from msgspec import Struct
 
-from smeg.edges.gossip.descriptors import answer, end, measure, own_address, round_trip, source
+from smeg.edges.gossip.descriptors import answer, end, measure, own_address, remote_address, round_trip, source
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY
 from smeg.edges.gossip.routers import Limits
@@ -36,6 +36,7 @@ _PING_BYTES_RATE = 64.0
 
 class _Connection(Struct):
     since: float
+    address: str
     delivered: int = 0
     curve: bytes = b""
     """The key that the connection has proved, known from its first message on."""
@@ -90,9 +91,10 @@ class Connections:
     """Connections are named by descriptor, as in the events of the socket monitor and in the messages.
 
     libzmq may close a descriptor and open it again as something else, before the end of the old connection is reported
-    or its last messages are read. Then the wrong connection may be cut, or counted for the wrong key until its next
-    message. Both do little harm: only sockets can be shut down, a connection that was cut is made again, and no message
-    is accepted because of the key that is noted here.
+    or its last messages are read. So a message counts for a connection only if both come from the same address. The
+    wrong connection may still be cut, or counted for another key of its address until its next message. Both do little
+    harm: only sockets can be shut down, a connection that was cut is made again, and no message is accepted because of
+    the key that is noted here.
     """
 
     def __init__(self, limits: Limits) -> None:
@@ -122,6 +124,11 @@ class Connections:
     def __contains__(self, descriptor: int) -> bool:
         return descriptor in self._open
 
+    def is_from(self, descriptor: int, address: str) -> bool:
+        """Whether this is an open connection from the `Peer-Address` of a message."""
+        connection = self._open.get(descriptor)
+        return connection is not None and connection.address == address.partition("%")[0]
+
     @property
     def active(self) -> int:
         """The number of connections on which something has arrived."""
@@ -133,7 +140,7 @@ class Connections:
 
     def opened(self, descriptor: int, now: float) -> None:
         self.closed(descriptor)
-        self._open[descriptor] = _Connection(now)
+        self._open[descriptor] = _Connection(now, remote_address(descriptor))
         origin = source(descriptor)
         self._silent.add(descriptor, origin)
         self._of_strangers.add(descriptor)

@@ -66,6 +66,15 @@ def own_address(descriptor: int) -> str:
         return ""
 
 
+def remote_address(descriptor: int) -> str:
+    """The address of the other end, as in the `Peer-Address` of its messages but without a zone. Empty if the
+    connection is over."""
+    with suppress(OSError), _borrowed(descriptor) as connection:
+        if isinstance(name := connection.getpeername(), tuple):
+            return str(name[0])
+    return ""
+
+
 def source(descriptor: int) -> str:
     """The source of a connection: an IPv4 address, or the first half of an IPv6 address. Empty if the connection is
     over."""

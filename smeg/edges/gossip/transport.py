@@ -288,11 +288,7 @@ class Transport:
             if message is None:
                 break
             head, parts = message
-            descriptor = int(head.get(zmq.SRCFD))
-            if descriptor not in connections:
-                # The connection is newer than the last event that was read from the monitor, or it has already ended.
-                self._read_listener_monitor(now)
-                self._poller.touched(self._listener.monitor)
+            descriptor = self._connection_of(head, now)
             connections.delivered(descriptor, sum(map(len, parts)) + MESSAGE_OVERHEAD)
             try:
                 curve = proved_key(head)
@@ -309,6 +305,16 @@ class Transport:
                 self._sender.answer(head.bytes, hello_answer(peer_address(head)))
             else:
                 self._pass_on(curve, frames, head, messages)
+
+    def _connection_of(self, head: zmq.Frame, now: float) -> int:
+        """The descriptor of the inbound connection on which a message came; -1 if that connection has ended."""
+        connections, descriptor, address = self._listener.connections, int(head.get(zmq.SRCFD)), peer_address(head)
+        if connections.is_from(descriptor, address):
+            return descriptor
+        # The connection may be newer than the last event that was read from the monitor.
+        self._read_listener_monitor(now)
+        self._poller.touched(self._listener.monitor)
+        return descriptor if connections.is_from(descriptor, address) else -1
 
     def _read_dialler(self, now: float, messages: list[Inbound]) -> None:
         socket, dialler = self._dialler.socket, self._dialler
