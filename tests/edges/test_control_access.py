@@ -5,11 +5,13 @@ from __future__ import annotations
 import grp
 import os
 import shutil
+import socket
 import stat
 import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
@@ -18,6 +20,7 @@ from smeg.edges.serving.control import ControlServer, call
 from smeg.errors import LocalError
 from tests.canned_daemon import canned_daemon
 from tests.edges.control_servers import LONG, ROOT, SERVE, daemon
+from tests.nodes import wait_for
 
 NOBODY = 65534
 
@@ -188,3 +191,55 @@ def test_a_control_group_that_is_not_there_or_a_folder_that_is_more_open_is_refu
     with pytest.raises(LocalError) as caught:
         ControlServer(path, grp.getgrgid(os.getegid()).gr_name)
     assert caught.value.problem.code == "folder-exposed"
+
+
+SEND_AND_HANG_UP = """
+import os, sys
+import zmq
+user, primary_group, *other_groups = map(int, sys.argv[2:])
+os.setgroups(other_groups)
+os.setgid(primary_group)
+os.setuid(user)
+with zmq.Context() as context, context.socket(zmq.DEALER) as asking:
+    asking.connect("ipc://" + sys.argv[1])
+    asking.send_multipart([b"", b'{"version": 1, "command": "new-mesh", "arguments": {}}'])
+    sys.stdin.readline()
+"""
+
+
+def descriptors() -> int:
+    return len(os.listdir("/proc/self/fd"))
+
+
+@as_root
+@pytest.mark.parametrize(
+    ("primary_group", "other_group", "is_obeyed"),
+    [("users", "users", False), ("nogroup", "users", False), ("games", "users", True)],
+)
+def test_a_request_is_judged_by_its_sender_when_root_has_got_its_descriptor(
+    open_path: Path, primary_group: str, other_group: str, is_obeyed: bool
+) -> None:
+    groups = [str(grp.getgrnam(name).gr_gid) for name in (primary_group, other_group)]
+    with closing(ControlServer(open_path, "games", "users")) as server, ExitStack() as stack:
+        of_root = [stack.enter_context(socket.socket(socket.AF_UNIX)) for _ in range(8)]
+        before = descriptors()
+        command = [sys.executable, "-c", SEND_AND_HANG_UP, str(open_path), str(NOBODY), *groups]
+        with subprocess.Popen(command, stdin=subprocess.PIPE):
+            assert server.socket.poll(int(LONG * 1000))
+        wait_for("the end of the connection", lambda: descriptors() <= before, 1)
+        # The kernel gives out the lowest free descriptors, so one of these gets that of the request.
+        for connection in of_root:
+            connection.connect(str(open_path))
+            assert connection.recv(1)
+        assert (server.receive() is not None) == is_obeyed
+
+
+@as_root
+def test_a_request_without_a_recorded_sender_is_refused(open_path: Path) -> None:
+    request = b'{"version": 1, "command": "status", "arguments": {}}'
+    with closing(ControlServer(open_path, "games")) as server, socket.socket(socket.AF_UNIX) as client:
+        client.connect(str(open_path))
+        # ZMTP 1: an empty routing id, an empty frame and the request, each after its length and its flags.
+        client.sendall(bytes([1, 0, 1, 1, len(request) + 1, 0]) + request)
+        assert server.socket.poll(int(LONG * 1000))
+        assert server.receive() is None

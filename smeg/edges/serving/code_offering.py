@@ -13,7 +13,7 @@ from typing import Any
 import orjson
 
 from smeg.documents.endpoints import Endpoint, parse_endpoint
-from smeg.edges.serving.control_group import is_in_group
+from smeg.edges.serving.callers import is_in_group
 from smeg.errors import LocalError
 
 _TIMEOUT = 10.0
@@ -30,7 +30,7 @@ def offer_token(token: str, seconds: float, port: int, group: int | None = None)
     """Offer a token for so many seconds on this TCP port of this machine. Returns the number and the words of its new
     code. The processes of a group may share the port. Raises `LocalError`."""
     with _server(port, group) as connection:
-        if not is_in_group(connection.fileno(), group, if_unknown=False):
+        if not is_in_group(connection.fileno(), group):
             raise LocalError(
                 "code-failed",
                 f"another user is already serving a code on port {port}",

@@ -29,7 +29,7 @@ import orjson
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.serving.code_offering import local_address
-from smeg.edges.serving.control_group import is_in_group
+from smeg.edges.serving.callers import is_in_group
 from smeg.edges.system.port_mapping import PortMappings
 from smeg.errors import LocalError, RemoteError
 from smeg.local.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening
@@ -168,7 +168,7 @@ class CodeServer:
         - `{"router": true}` asks the router to forward this port. The answer is `{"opened"}` with the endpoint, or with
           null if the router does not forward it.
         """
-        if is_in_group(writer.get_extra_info("socket").fileno(), self._group, self._owner, if_unknown=False):
+        if is_in_group(writer.get_extra_info("socket").fileno(), self._group, self._owner):
             with suppress(OSError, ValueError, TimeoutError, KeyError, TypeError):
                 async with asyncio.timeout(_EXCHANGE_TIMEOUT):
                     request = orjson.loads(await reader.readline())

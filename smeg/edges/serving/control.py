@@ -3,7 +3,7 @@
 Access is decided before a byte is read. The folder and the socket belong to the daemon's user alone, and libzmq closes
 every connection whose process (`SO_PEERCRED`, see unix(7)) runs as another user, except root. If the configuration
 names a group, its members may pass through the folder and connect, too. Members of the group `VIEWERS` get
-read-only access. If there is such a group, each request is checked instead.
+read-only access. If there is such a group, each request is judged by its sender instead (`callers.py`).
 
 `ControlServer` is the daemon's end, and never waits. `control_client.py` has the other end, whose `call` is
 offered here, too.
@@ -23,6 +23,7 @@ import zmq
 from smeg.commands.catalogue import VIEWING
 from smeg.edges.disk.keyfiles import private_folder
 from smeg.edges.disk.lock import StateLock
+from smeg.edges.serving.callers import caller_of_message
 from smeg.edges.serving.control_client import call as call
 from smeg.edges.serving.control_client import socket_address
 from smeg.edges.serving.control_group import (
@@ -31,7 +32,6 @@ from smeg.edges.serving.control_group import (
     default_group,
     find_group,
     give_to_group,
-    is_in_group,
     let_group_connect,
     let_group_enter,
     open_to_group,
@@ -143,7 +143,7 @@ class ControlServer:
                 return None
             client, frames = head.bytes, [frame.bytes for frame in other_frames]
             try:
-                read_only = self._is_read_only(int(head.get(zmq.SRCFD)))
+                read_only = self._is_read_only(head)
                 match frames:
                     case [b"", data]:
                         command = decode_request(data)
@@ -156,14 +156,17 @@ class ControlServer:
             except RemoteError as error:
                 self.reply(client, error.problem)
 
-    def _is_read_only(self, descriptor: int) -> bool:
-        """Whether the process at the other end of this connection has read-only access. Raises `RemoteError` if it has
-        none."""
+    def _is_read_only(self, head: zmq.Frame) -> bool:
+        """Whether the sender of a message has read-only access. Raises `RemoteError` if it has none."""
         if self._is_private:
             return False
-        if is_in_group(descriptor, self._group, if_unknown=self._viewers is None):
+        caller = caller_of_message(head)
+        if caller is None:
+            raise RemoteError("no-permission", "libzmq does not say which user has sent this request")
+        # Without viewers, the file permissions let in only those that have full access.
+        if caller.is_in(self._group, if_unknown=self._viewers is None):
             return False
-        if self._viewers is None or not is_in_group(descriptor, self._viewers):
+        if not caller.is_in(self._viewers):
             raise RemoteError("no-permission", "this process is not in a group that may use the socket")
         return True
 

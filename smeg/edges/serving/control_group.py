@@ -11,11 +11,9 @@ As with files, a process is a member if it runs in the group. A service manager 
 
 from __future__ import annotations
 
-import errno
 import grp
 import os
 import shlex
-import socket
 import stat
 import struct
 from contextlib import suppress
@@ -40,10 +38,6 @@ _ENTRY = struct.Struct("<HHI")
 _NO_ID = 0xFFFFFFFF
 _EXECUTE = 1
 _WRITE = 2
-_SO_PEERGROUPS = 59
-"""From Linux 4.13, see unix(7). Python has no name for it."""
-_MAX_OPTION_SIZE = 1024
-"""Bytes that Python reads of a socket option. That is enough for 256 groups."""
 
 
 class _Tag(IntEnum):
@@ -148,24 +142,6 @@ def group_of(path: Path) -> int | None:
         return None
     # The socket of another user may be open to a group by an access list. Then this is not its owning group.
     return status.st_gid if status.st_uid == 0 and stat.S_IMODE(status.st_mode) == SOCKET_MODE else None
-
-
-def is_in_group(descriptor: int, group: int | None, user: int | None = None, if_unknown: bool = True) -> bool:
-    """Whether the process at the other end of a connection runs as this user or root, or is in the group. `user` is
-    another user who is let in. The answer is `if_unknown` if the process has too many groups."""
-    try:
-        with socket.socket(fileno=os.dup(descriptor)) as connection:
-            _, uid, gid = struct.unpack("3i", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
-            if uid in (0, os.geteuid() if user is None else user) or gid == group:
-                return True
-            if group is None:
-                return False
-            others = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MAX_OPTION_SIZE)
-    except OSError as error:
-        # The kernel does not list the groups of a process that has too many. The file permissions have already let it
-        # in.
-        return if_unknown and error.errno == errno.ERANGE
-    return group in struct.unpack(f"{len(others) // 4}I", others)
 
 
 def _set_group(path: Path, group: int, mode: int) -> None:
