@@ -9,7 +9,7 @@ from smeg.config.yaml_causes import BREAK
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_prefix
 from smeg.errors import LocalError
-from smeg.rules.entities import Entity, Kind, as_network
+from smeg.rules.entities import Entity, Kind, as_network, naming_of_hosts
 from smeg.rules.reading import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.services import EVERYTHING, listed, read_service
 from smeg.rules.signed_rules import SignedRules
@@ -80,14 +80,15 @@ class Question:
             return found[:1] if found and (found[0].index is None or found[0].address == network) else _whole(found)
         if name == INTERNET:
             return judge.ends(name, is_source)
+        if name == ALL or (self._signed.rules is not None and name in self._signed.rules.groups):
+            return _whole(judge.ends(name, is_source))
         if hosts := hosts_called(self._access.entities, name):
             return [judge.end(self._access.entities.index(each)) for each in hosts]
         meshes = [each for each, its_name in self._other_meshes.items() if name in (f"mesh:{each}", f"mesh:{its_name}")]
         if meshes and is_source:
             return [judge.at(overlay_prefix(each), is_source)[0] for each in meshes]
-        groups = self._signed.rules.groups if self._signed.rules is not None else {}
         # Other names in the rules stand for whoever had them when the rules were signed.
-        return _whole(judge.ends(name, is_source)) if name in (ALL, *groups) or name.startswith(PREFIXES) else []
+        return _whole(judge.ends(name, is_source)) if name.startswith(PREFIXES) else []
 
     def _shown(self, end: End) -> str:
         entity = end.entity
@@ -100,10 +101,8 @@ class Question:
 
 
 def hosts_called(entities: Iterable[Entity], text: str) -> list[Entity]:
-    """The members and phones with this name or alias. If there are none, the members whose ids begin with it."""
-    name = _canonical(text)
-    found = [each for each in entities if each.kind in (Kind.MEMBER, Kind.PHONE) and each.is_called(name)]
-    return [each for each in found if name in (each.name, each.alias)] or found
+    """The members and phones that a text may mean."""
+    return [each for each in naming_of_hosts(entities).meanings(_canonical(text)) if each is not None]
 
 
 def _canonical(text: str) -> str:

@@ -27,7 +27,6 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.documents.removes import AdminDocument
 from smeg.errors import LocalError
-from smeg.local.directory import find_member, members_called
 from smeg.membership.name_conflicts import name_keepers
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import DeviceState, PeerStats, Quality
@@ -35,6 +34,7 @@ from smeg.model.enforced_rules import SETTING as RULES
 from smeg.model.former_members import FormerMembers
 from smeg.model.ipv4 import MeshNetwork, network_of
 from smeg.model.members import Members
+from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, unknown_node
 from smeg.model.rules_value import summary
 from smeg.model.standing import standing_of
 from smeg.model.static_clients import StaticClient, static_clients
@@ -325,7 +325,7 @@ class MeshView(Struct):
 def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
     """Find a mesh by its name, its id or a unique beginning of either. Raises `LocalError`."""
     text = label_or_text(text)
-    exact = [mesh for mesh, name in names.items() if text in (mesh, name)]
+    exact = Naming((Named(mesh, mesh, (name,)) for mesh, name in names.items()), SHORT_ID_LENGTH).meanings(text)
     found = exact or [mesh for mesh, name in names.items() if text and (mesh.startswith(text) or name.startswith(text))]
     if not found:
         known = ", ".join(sorted(names.values()))
@@ -349,11 +349,16 @@ def find_memberships(views: Mapping[str, MeshView], text: str) -> list[tuple[Mes
     of. If several nodes have the name, the living one that had it first counts, as in DNS. Raises `LocalError`."""
     everybody = {key: member for view in views.values() for key, member in view.table.items()}
     dead = {key for view in views.values() for key in view.pruned}
-    try:
-        matches = {member.key: member for member in members_called(everybody, text)}
-    except LocalError as error:
-        raise next(filter(None, (view.gone.explain(text, view.name) for view in views.values())), error) from None
+    gone = {key for view in views.values() for key in view.gone.nodes()} - everybody.keys()
+    former = (Named(key, node_id(key), rank=1) for key in gone)
+    found = Naming((*named_members(everybody), *former)).meanings(text)
+    matches = {key: everybody[key] for key in found if key in everybody}
+    if not matches:
+        no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
+        unknown = unknown_node(text) if everybody else unknown_node(text, no_mesh)
+        raise next(filter(None, (view.gone.explain(text, view.name) for view in views.values())), unknown)
     living = {key: member for key, member in matches.items() if key not in dead}
-    first = name_keepers(everybody, living or matches)
-    key = find_member({key: matches[key] for key in first}, text, dead).key
+    key, *others = first = name_keepers(everybody, living or matches)
+    if others:
+        raise ambiguous(text, [describe_member(matches[each], each in dead) for each in first])
     return [(view, key) for view in views.values() if key in view.table]

@@ -9,6 +9,7 @@ from operator import or_
 from smeg.answers.allowed import Question, hosts_called
 from smeg.answers.mesh_view import MeshView
 from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRules, RulesInForce, RulesMistake
+from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting
 from smeg.gossip_versions import Since
@@ -18,8 +19,9 @@ from smeg.rules.access import Access, indexes
 from smeg.rules.based_on import objection_to_base
 from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind, as_network, in_words, known_entities
+from smeg.rules.name_lookup import Remarks
 from smeg.rules.reading import read
-from smeg.rules.signed_rules import Remarks, SignedRules, check_proposal, rules_of
+from smeg.rules.signed_rules import SignedRules, check_proposal, rules_of
 
 _FORGEABLE = {
     Kind.PHONE: "the member that serves a phone can send in its name",
@@ -127,7 +129,8 @@ class RulesReport:
 
     def check(self, text: str) -> CheckedRules:
         """The mistakes in other rules, and the access that members would gain or lose by them."""
-        checked = check_proposal(text, self._entities(), self._meshes, rules_of(self._current))
+        former = map(node_id, self._view.gone.nodes())
+        checked = check_proposal(text, self._entities(), self._meshes, rules_of(self._current), former)
         signed = checked.signed
         changes = [] if checked.mistakes else differences(rules_of(self._current), signed, self._entities())
         allows = signed.rules is not None and bool(signed.rules.allow)

@@ -7,7 +7,7 @@ import click
 from smeg.cli.parameters import NODE, Duration, mesh_argument
 from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.cli.tables import Cell, local_time, short_id, show_rows
+from smeg.cli.tables import Cell, local_time, name_and_id, short_id, show_rows
 from smeg.commands.admins import ADMIN_ADD, ADMIN_LIST, ADMIN_REMOVE, AdminList, AdminRow
 from smeg.limits import LIFETIME
 
@@ -55,7 +55,7 @@ def add(settings: CliSettings, mesh: str, node: str) -> None:
     This needs the root key, which is on the node that created MESH. Elsewhere, run `smeg-cli root use FILE` first.
     """
     result = settings.ask(ADMIN_ADD({"mesh": mesh, "node": node}))
-    show_done(settings, result, f"{node} is an admin of {mesh}")
+    show_done(settings, result, f"{name_and_id(result.get('admin'), result.get('node'))} is an admin of {mesh}")
 
 
 @admin.command()
@@ -75,4 +75,5 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> Non
     tokens stop working. NODE can also be a key that `admin list` shows.
     """
     result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))
-    show_done(settings, result, f"{node} is no longer an admin of {mesh}")
+    removed = name_and_id(result.get("removed"), result.get("node") or result.get("key"))
+    show_done(settings, result, f"{removed} is no longer an admin of {mesh}")

@@ -15,7 +15,7 @@ from smeg.cli.losses import warn_of_losses, yes_option
 from smeg.cli.parameters import MESH, NODE, Duration, mesh_argument, only_mesh
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.cli.tables import names_of, short_id
+from smeg.cli.tables import name_and_id, names_of, short_id
 from smeg.commands.members import EVICT, EVICTED, FORGET, ChoosingDead, Evicted, EvictionProgress, Forgotten
 from smeg.commands.values import NodeName
 from smeg.limits import LIFETIME
@@ -82,7 +82,8 @@ def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], sta
 
 def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProgress | None, seconds: float) -> None:
     """Report the eviction, the members that have applied it, and the members that the evicted node had admitted."""
-    report("done", f"evicted {node} from {mesh}")
+    found = name_and_id(result.get("evicted") or node, result.get("node") or result.get("peer"), "peer" in result)
+    report("done", f"evicted {found} from {mesh}")
     for token in result.get("ended_tokens", ()):
         report("warning", f"this has ended the token {token}, which still had uses: nobody can join with it any more")
     if result.get("ended_tokens"):
@@ -147,4 +148,5 @@ def _show_forgotten(arguments: ChoosingDead, result: Forgotten) -> None:
 
 def _some_names(rows: list[NodeName]) -> str:
     more = len(rows) - MAX_NAMES_SHOWN
-    return names_of(rows[:MAX_NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
+    shown = ", ".join(name_and_id(row["name"], row["node"]) for row in rows[:MAX_NAMES_SHOWN])
+    return shown + (f" and {more} more" if more > 0 else "")

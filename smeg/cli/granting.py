@@ -8,6 +8,7 @@ from smeg.cli.network_parameters import prefix, tag
 from smeg.cli.parameters import NODE, mesh_argument
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.cli.tables import name_and_id
 from smeg.commands.admins import GRANT, RightsOfNode
 from smeg.commands.members import RoleName
 
@@ -72,8 +73,9 @@ def _show_rights(result: RightsOfNode, with_tags: bool) -> None:
     # `::/0` stands for any prefix. The right to be an exit is separate: `exit`.
     prefixes = "any prefix" if "::/0" in named else ", ".join(named) or "no prefixes"
     can = "can" if result.get("exit") is True else "cannot"
+    found = name_and_id(result.get("name"), result.get("node"), result.get("device") is True)
     if with_tags and "tags" in result:
-        report("done", f"the tags of {result.get('name')}: {', '.join(result['tags']) or 'none'}")
+        report("done", f"the tags of {found}: {', '.join(result['tags']) or 'none'}")
     if result.get("device"):
         return
-    report("done", f"{result.get('name')} is a {result.get('role')}, may advertise {prefixes}, and {can} be an exit")
+    report("done", f"{found} is a {result.get('role')}, may advertise {prefixes}, and {can} be an exit")

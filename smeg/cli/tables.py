@@ -94,6 +94,14 @@ def short_id(row: Row, name: str) -> str:
     return cell_text(row, name)[:ID_SHOWN]
 
 
+def name_and_id(name: object, node: object, is_device: bool = False) -> str:
+    """Says whom a command has found. For a device, `node` is the id of its peer. An older daemon may give no id."""
+    row = {"name": name, "node": node}
+    if not (name and node):
+        return cell_text(row, "name") if name else short_id(row, "node")
+    return f"{cell_text(row, 'name')} ({'device of ' if is_device else ''}{short_id(row, 'node')})"
+
+
 def names_of(rows: Iterable[Row]) -> str:
     return ", ".join(cell_text(row, "name") for row in rows)
 

@@ -62,6 +62,8 @@ class RemovingAdmin(InMesh):
 class RemovedAdmin(Changed):
     removed: str
     """Its name; empty if it is no member."""
+    node: str
+    """Its id; empty if it is no member."""
     key: str
 
 

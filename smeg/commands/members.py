@@ -202,6 +202,8 @@ class Evicted(Changed):
     evicted: str
     node: NotRequired[str]
     """Its id; left out for a device."""
+    peer: NotRequired[str]
+    """For a device, the id of its peer."""
     guests: list[Guest]
     """The members that it had admitted."""
     tunnels: list[str]

@@ -8,6 +8,7 @@ bits come from a hash of the mesh id, and their last 64 bits from a hash of the 
 from __future__ import annotations
 
 import re
+from base64 import b32decode
 from collections.abc import Callable
 from functools import lru_cache
 from hashlib import blake2b
@@ -66,3 +67,11 @@ def ids_beginning(text: str) -> Callable[[NodeKey], bool]:
     """A predicate for the keys whose ids begin with this text. No id begins with the empty text."""
     beginning = text.lower()
     return lambda key: bool(beginning) and node_id(key).startswith(beginning)
+
+
+def lowest_key_with_id(beginning: str) -> bytes | None:
+    """The lowest key whose id begins with a text. None if no id can begin with it."""
+    try:
+        return b32decode(f"{beginning.upper():A<{NODE_ID}}====")
+    except ValueError:
+        return None

@@ -38,6 +38,7 @@ from smeg.local.authority import Authority
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
+from smeg.local.lookup import as_member, find_member, find_node
 from smeg.local.saving import Change
 from smeg.replacing import replace
 
@@ -74,7 +75,7 @@ def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
 @carries_out(ADMIN_ADD)
 def add_admin(context: MeshContext, arguments: OneMember) -> Change[MadeAdmin]:
     context.authority.root()  # Raises if the root key is not here.
-    target = context.directory.find_any(arguments["node"])
+    target = find_member(context.directory, arguments["node"])
     answer: MadeAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
     if target.key in context.directory.admin_nodes():
         return Change(answer={**answer, "already": True, "changed": False})
@@ -118,8 +119,9 @@ def remove_admin(context: MeshContext, arguments: RemovingAdmin) -> Change[Remov
         hint = "make another member an admin first: `smeg-cli admin add`"
         raise LocalError("last-admin", f"{text} is the only admin", hint)
     holder = directory.holder(admin)
-    name, documents = holder.record.name if holder else "", _sign_removal(context, admin, arguments.get("undo") or 0)
-    return Change(documents=documents, answer={"removed": name, "key": node_id(admin.key), "changed": True})
+    name, node = (holder.record.name, node_id(holder.key)) if holder else ("", "")
+    answer: RemovedAdmin = {"removed": name, "node": node, "key": node_id(admin.key), "changed": True}
+    return Change(documents=_sign_removal(context, admin, arguments.get("undo") or 0), answer=answer)
 
 
 def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
@@ -132,10 +134,10 @@ def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
 
 def _find(directory: MemberDirectory, text: str) -> AdminCertificate:
     """The newest certificate of an admin, found by its node or by the beginning of its key's id."""
-    admins = directory.admins[::-1]
-    named = [admin for admin in admins if len(text) >= 4 and node_id(admin.key).startswith(text.lower())]
+    admins, key = directory.admins[::-1], find_node(directory, text)
+    named = [admin for admin in admins if admin.key == key]
     if not named:
-        target = directory.find_any(text)
+        target = as_member(directory, text, key)
         named = [admin for admin in admins if directory.holder(admin) == target]
     if not named:
         raise LocalError("not-an-admin", f"{text} is not an admin", "`smeg-cli admin list` shows who is")

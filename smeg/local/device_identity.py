@@ -10,12 +10,11 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.saving import Change
-from smeg.membership.device_names import find_device
 from smeg.model import tags
 from smeg.model.device_details import DeviceDetails
 from smeg.model.device_numbers import choose_address
 from smeg.model.ipv4 import network_of
-from smeg.model.static_clients import StaticClient, listed_by_anybody, static_clients
+from smeg.model.static_clients import StaticClient, listed_by_anybody
 from smeg.replacing import replace
 
 
@@ -30,15 +29,10 @@ def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
     return replace(details, ipv4=str(address), added=context.settings.time())
 
 
-def grant_to_device(context: MeshContext, arguments: ChangingRights) -> Change[RightsOfNode] | None:
-    """`grant` and `revoke` for a device. None if `node` does not name one. Raises `LocalError`."""
-    directory = context.directory
-    devices = static_clients(context.mesh, directory.members, directory.annexes, context.wall())
-    address = find_device(devices, directory.members, arguments["node"])
-    if address is None:
-        return None
-    serving, client = devices[address]
-    peer = client.first_peer or serving
+def grant_to_device(
+    context: MeshContext, peer: NodeKey, client: StaticClient, arguments: ChangingRights
+) -> Change[RightsOfNode]:
+    """`grant` and `revoke` for a device that `peer` has added. Raises `LocalError`."""
     if arguments.get("prefixes") or arguments.get("exit") or arguments.get("role"):
         raise LocalError("bad-argument", f"{client.name} is a device, so it can only have tags", "give only --tag")
     documents, all_tags = change_tags(context, peer, client, arguments.get("tags", ()), arguments.get("revoke") is True)

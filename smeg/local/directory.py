@@ -7,7 +7,7 @@ only looks things up. It does not decide who is a member, or alive.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from itertools import chain, islice
 from random import Random
 from typing import TypeVar
@@ -16,8 +16,6 @@ from immutables import Map
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.dns_labels import label_or_text
-from smeg.documents.addresses import NODE_ID, ids_beginning, node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, Role
 from smeg.documents.endpoints import Endpoint, is_private
@@ -26,7 +24,6 @@ from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Member
 from smeg.documents.removes import AdminDocument
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
 from smeg.documents.tokens import Contact
-from smeg.errors import LocalError
 from smeg.membership.presence import is_time_limited
 from smeg.model.former_members import FormerMembers
 from smeg.model.members import Members
@@ -41,7 +38,7 @@ class MemberDirectory:
     def __init__(self, own: NodeKey, mesh_name: str = "") -> None:
         self.own = own
         self.mesh_name = mesh_name
-        self._former_members = FormerMembers()
+        self.former_members = FormerMembers()
         self.members = Members()
         """Without the nodes in quarantine, and without the hidden ones."""
         self.with_hidden = self.members
@@ -68,7 +65,7 @@ class MemberDirectory:
     def update(self, message: Message) -> None:
         match message:
             case m.MembersChanged():
-                self._former_members.remember(self.members, message.gone)
+                self.former_members.remember(self.members, message.gone)
                 self.members, self.with_hidden = message.members, message.with_hidden
                 self.quarantined = message.quarantined
                 self.forgotten = message.forgotten
@@ -162,35 +159,9 @@ class MemberDirectory:
         living = [key for key in self.members.rings.peers if key != self.own and key not in self._offline]
         return tuple(random.sample(living, min(limit, len(living))))
 
-    def find_other(self, text: str) -> Member:
-        """The node that a name or the beginning of an id means, in quarantine or not. Raises `LocalError`, also if it
-        is this node."""
-        target = self.find_any(text)
-        if target.key == self.own:
-            raise LocalError("evict-self", "this is the node itself", "use `smeg-cli leave-mesh`")
-        return target
-
-    def find_any(self, text: str) -> Member:
-        """The node that a name or the beginning of an id means. This node is allowed, too. Raises `LocalError`."""
-        try:
-            return find_member({**self.members, **self.quarantined}, text, self._pruned)
-        except LocalError as error:
-            if error.problem.code != "unknown-node":
-                raise
-        try:
-            # A hidden member has no name that could be in the way of another, but an admin can still evict it.
-            return find_member(self.everybody(), text, self._pruned)
-        except LocalError as error:
-            raise self._former_members.explain(text, self.mesh_name) or error from None
-
-    def find_forgotten(self, text: str) -> Member | None:
-        """The forgotten node that a name or the beginning of an id means. Raises `LocalError` (`ambiguous-node`)."""
-        try:
-            return find_member(self.forgotten, text, self.forgotten)
-        except LocalError as error:
-            if error.problem.code == "unknown-node":
-                return None
-            raise
+    def ever_joined(self) -> set[NodeKey]:
+        """All nodes that are known to have been members."""
+        return {certified.node for certified in self._credentials.values()}.union(self.former_members.nodes())
 
     def outdated(self) -> list[str]:
         """The names of members that run releases 1 and 2, which drop a member when its certificate ends."""
@@ -258,35 +229,3 @@ class MemberDirectory:
         """The node that created the mesh, if it is still an admin and a member."""
         holders = ((admin, self.holder(admin)) for admin in self.admins)
         return next((holder.key for admin, holder in holders if holder is not None and holder.key != admin.key), None)
-
-
-def find_member(members: Mapping[NodeKey, Member], text: str, dead: Collection[NodeKey] = ()) -> Member:
-    """The member with this name, alias, id, or unique beginning of its id.
-
-    Raises `LocalError`: `unknown-node`; `ambiguous-node`, whose message says which of the members are `dead`.
-    """
-    found = members_called(members, text)
-    if len(found) == 1:
-        return found[0]
-    ids = ", ".join(
-        f"{member.record.name} {node_id(member.key)[:12]} ({'dead' if member.key in dead else 'alive'})"
-        for member in found[:5]
-    )
-    raise LocalError("ambiguous-node", f"{text!r} could be any of {ids}", "use the id")
-
-
-def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]:
-    """All members that a name, an alias, an id or its beginning could mean. Raises `LocalError` if there are none."""
-    if not text:
-        raise LocalError("bad-argument", "no node was named", "give its name or the start of its id")
-    text = label_or_text(text)
-    id_matches = ids_beginning(text)
-    by_id = [member for key, member in members.items() if id_matches(key)]
-    found = [member for member in members.values() if text in (member.record.name, member.record.profile.alias)]
-    found += [member for member in by_id if len(text) == NODE_ID and member not in found]
-    found = found or by_id
-    if not found:
-        no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
-        hint = "`smeg-cli members MESH` lists them" if members else no_mesh
-        raise LocalError("unknown-node", f"no member is called {text!r}", hint)
-    return found

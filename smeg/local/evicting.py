@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from smeg.commands.members import EVICT, Evicted, Evicting, Guest
-from smeg.documents.addresses import ids_beginning, node_id
+from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_lasting
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import MAX_ADMITTED, CertifiedNode, Member
@@ -28,8 +28,9 @@ from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.invitations import usable_tokens
+from smeg.local.lookup import as_member, check_is_other, find_node_or_device
 from smeg.local.saving import Change
-from smeg.local.static_client_host import evict_static_client, find_static_client
+from smeg.local.static_client_host import evict_static_client
 
 MAX_REASON_BYTES = 200
 
@@ -44,9 +45,10 @@ def evict(context: MeshContext, arguments: Evicting) -> Change[Evicted]:
     name = arguments["node"]
     reason = arguments.get("reason", "")
     with_admitted = arguments.get("with_guests") is True
-    if (client := find_static_client(context, name)) is not None:
-        return evict_static_client(context, client)
-    node, target = _find(directory, name, may_be_gone=with_admitted)
+    node = find_node_or_device(context, name)
+    if isinstance(node, tuple):
+        return evict_static_client(context, *node)
+    target = _target(directory, name, node, may_be_gone=with_admitted)
     named = [target] if target is not None else []
     if with_admitted:
         named += admitted_below(directory.everybody(), node, directory.own)
@@ -91,26 +93,16 @@ def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[Gues
     ]
 
 
-def _find(directory: MemberDirectory, name: str, may_be_gone: bool) -> tuple[NodeKey, Member | None]:
-    """The key of the node to evict, and the node itself if it is still in the mesh, or was only forgotten."""
-    try:
-        target = directory.find_other(name)
-    except LocalError as error:
-        if error.problem.code == "unknown-node" and (forgotten := directory.find_forgotten(name)) is not None:
-            return forgotten.key, forgotten
-        gone = _former_countersigner(directory, name) if may_be_gone and error.problem.code == "unknown-node" else None
-        if gone is None:
-            raise
-        return gone, None
-    return target.key, target
-
-
-def _former_countersigner(directory: MemberDirectory, id_prefix: str) -> NodeKey | None:
-    """The node with this id that is no longer a member, but has admitted some members. None if there is none."""
-    everybody, id_matches = directory.everybody(), ids_beginning(id_prefix)
-    countersigners = {member.certified.countersigner for member in everybody.values()}
-    found = [key for key in countersigners if key is not None and id_matches(key) and key not in everybody]
-    return found[0] if len(found) == 1 else None
+def _target(directory: MemberDirectory, name: str, node: NodeKey, may_be_gone: bool) -> Member | None:
+    """The node to evict, if it is still in the mesh or was only forgotten. None for a node that `may_be_gone`, and has
+    admitted some members. Raises `LocalError`."""
+    check_is_other(directory, node)
+    everybody = directory.everybody()
+    if node in directory.forgotten:
+        return directory.forgotten[node]
+    if may_be_gone and node not in everybody and admitted_by(everybody, node):
+        return None
+    return as_member(directory, name, node)
 
 
 def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[bytes]:

@@ -24,7 +24,8 @@ from smeg.gossip_versions import Since
 from smeg.local.carrying_out import carries_out
 from smeg.local.contacts import introduce
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.directory import MemberDirectory, members_called
+from smeg.local.directory import MemberDirectory
+from smeg.local.lookup import check_is_other, find_member, nodes_called
 from smeg.local.saving import Change
 from smeg.schedule import Schedule
 
@@ -75,16 +76,14 @@ def _dead_called(directory: MemberDirectory, text: str) -> list[Member]:
 
     A replaced machine often has the name of its successor. The name then means the dead one.
     """
-    try:
-        called = members_called(directory.everybody(), text)
-    except LocalError:
-        if directory.find_forgotten(text) is not None:
-            return []
-        called = []
-    dead = [member for member in called if directory.is_pruned(member.key)]
+    called, everybody = nodes_called(directory, text), directory.everybody()
+    if len(called) == 1 and called[0] in directory.forgotten:
+        return []
+    dead = [everybody[key] for key in called if key in everybody and directory.is_pruned(key)]
     if len(dead) == 1 and dead[0].record.name == text:
         return dead
-    member = directory.find_other(text)
+    member = find_member(directory, text)
+    check_is_other(directory, member.key)
     if directory.is_pruned(member.key):
         return [member]
     evict = f"`smeg-cli evict {directory.mesh_name} {text}`"

@@ -18,6 +18,7 @@ from smeg.gossip_versions import Since
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.device_identity import grant_to_device
+from smeg.local.lookup import as_member, find_node_or_device
 from smeg.local.renewing import Renewing
 from smeg.local.saving import Change
 from smeg.model import tags
@@ -34,9 +35,10 @@ class Granting:
     def grant(self, arguments: ChangingRights) -> Change[RightsOfNode]:
         context = self._context
         admin, _ = context.authority.admin()
-        if (of_device := grant_to_device(context, arguments)) is not None:
-            return of_device
-        member = context.directory.find_any(arguments["node"])
+        found = find_node_or_device(context, arguments["node"])
+        if isinstance(found, tuple):
+            return grant_to_device(context, *found, arguments)
+        member = as_member(context.directory, arguments["node"], found)
         if member.record.protocol < Since.RENEWALS:
             hint = "upgrade smeg-node there, or let it join again with a new token"
             raise LocalError("old-version", f"{member.record.name} runs release 1, which cannot change this", hint)

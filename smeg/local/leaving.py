@@ -14,6 +14,7 @@ from smeg.local.authority import Authority
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
+from smeg.local.lookup import find_member
 from smeg.local.progress import State
 from smeg.local.saving import Change
 from smeg.schedule import Schedule
@@ -66,11 +67,13 @@ def _losses(directory: MemberDirectory, authority: Authority, text: str | None) 
     """The warnings for the member that `text` names. Without `text`, for this node."""
     everybody, mesh = directory.everybody(), directory.mesh_name
     try:
-        target = directory.find_other(text) if text is not None else everybody.get(directory.own)
+        target = find_member(directory, text) if text is not None else everybody.get(directory.own)
         if text is not None:
             authority.admin()  # Only an admin can remove another member.
     except LocalError:
         # The command itself will report what is wrong.
+        return []
+    if text is not None and target is not None and target.key == directory.own:
         return []
     if target is None or all(key == target.key for key in everybody):
         return []

@@ -12,6 +12,7 @@ from smeg import messages as m
 from smeg.commands.rules import RULES_APPLY, RULES_CONFIRM, RULES_REMOVE, RULES_UNDO, AppliedRules, ApplyingRules
 from smeg.commands.values import InMesh
 from smeg.core import Message
+from smeg.documents.addresses import node_id
 from smeg.documents.lineage import Original
 from smeg.errors import LocalError
 from smeg.local.carrying_out import carries_out
@@ -82,7 +83,8 @@ class MeshRules(Behaviour):
         directory = self._directory
         documents = directory.admin_documents.values()
         entities = known_entities(self._mesh, directory.members, directory.annexes, documents, self._wall())
-        checked = check_proposal(text, entities, meshes, rules_of(self._standing().setting))
+        former = map(node_id, directory.ever_joined())
+        checked = check_proposal(text, entities, meshes, rules_of(self._standing().setting), former)
         if checked.mistakes:
             lines = [f"line {line}: {message}" for line, message in checked.mistakes[:SHOWN_MISTAKES]]
             raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the present rules stay")

@@ -13,7 +13,7 @@ from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.local.context import MeshContext
-from smeg.local.directory import find_member
+from smeg.local.lookup import find_member
 from smeg.model.device_details import DeviceDetails
 from smeg.model.device_proofs import is_proven
 from smeg.model.members import Members
@@ -41,10 +41,12 @@ def with_spare(context: MeshContext, details: DeviceDetails, name: str | None) -
     if not name:
         return details
     directory = context.directory
-    spare = find_member(directory.members, name)
+    spare = find_member(directory, name)
     devices = static_clients(context.mesh, directory.members, directory.annexes, context.wall()).values()
     if spare.key == directory.own:
         reason = "it is the device's first peer"
+    elif spare.key not in directory.members:
+        reason = "it is hidden or in quarantine"
     elif spare.role is not Role.PEER or not spare.record.wireguard:
         reason = "it is a client, so devices cannot connect to it"
     elif spare.record.protocol < Since.SPARES:

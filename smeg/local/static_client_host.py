@@ -21,9 +21,9 @@ from smeg.commands.devices import (
 from smeg.commands.members import Evicted
 from smeg.core import Message
 from smeg.dns_labels import label_or_text
-from smeg.documents.addresses import overlay_address, overlay_prefix
+from smeg.documents.addresses import node_id, overlay_address, overlay_prefix
 from smeg.documents.certificates import TERM, Role
-from smeg.documents.keys import wireguard_text
+from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
@@ -33,7 +33,6 @@ from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 from smeg.local.served_devices import ServedDevices
 from smeg.local.spares import spare_answer, with_proof, with_spare
-from smeg.membership.device_names import find_device
 from smeg.model.device_details import DeviceDetails
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.device_evictions import MAX_EVICTED, evicted, evictions, read_evictions
@@ -159,18 +158,11 @@ class StaticClientHost(Behaviour):
         return Change(files=files, answer=answer, on_saved=lambda now: self.announce())
 
 
-def find_static_client(context: MeshContext, text: str) -> StaticClient | None:
-    """The static client of any peer with this name or address. Raises `LocalError` if there are several."""
-    directory = context.directory
-    clients = static_clients(context.mesh, directory.members, directory.annexes, context.wall())
-    address = find_device(clients, directory.members, text)
-    return None if address is None else clients[address][1]
-
-
-def evict_static_client(context: MeshContext, client: StaticClient) -> Change[Evicted]:
+def evict_static_client(context: MeshContext, peer: NodeKey, client: StaticClient) -> Change[Evicted]:
     mesh, annexes = context.mesh, context.publishing.annexes
     answer: Evicted = {
         "evicted": client.name,
+        "peer": node_id(peer),
         "tunnels": [wireguard_text(client.wireguard)],
         "guests": [],
         "ended_tokens": [],

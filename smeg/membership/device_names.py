@@ -1,8 +1,8 @@
 """The names of devices without a daemon in one mesh, and the devices that they lead to.
 
-The name that a peer gave a device stands for every device with that name in the mesh. If a member has the name, it
-stands for the member: no peer can take a member's name away by vouching for a device. Followed by the name of its peer,
-it stands for that one device. That is its first peer, also while its spare serves it.
+The name that a peer gave a device leads to every device with that name in the mesh. If a member has the name, it leads
+to the member: no peer can take a member's name away by vouching for a device. Followed by the name of its peer, it
+leads to that one device. That is its first peer, also while its spare serves it.
 """
 
 from __future__ import annotations
@@ -10,41 +10,41 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from ipaddress import IPv6Address
 
-from smeg.dns_labels import label_or_text
+from smeg.commands.values import ID_SHOWN
+from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Member
-from smeg.errors import LocalError
 from smeg.model.members import Members
+from smeg.model.naming import Named, Naming, ambiguous, named_members, names_of
 from smeg.model.static_clients import StaticClient
 
 Devices = Mapping[IPv6Address, tuple[NodeKey, StaticClient]]
 """Devices by address, each with the key of its peer."""
 
 
+def named_devices(devices: Devices, members: Members) -> Iterator[Named[IPv6Address]]:
+    """Each device is called NAME, NAME.PEER, and by its address. `devices` are those that `members` vouch for."""
+    for address, (serving, client) in devices.items():
+        peer = members[client.first_peer or serving]
+        of_peer = *names_of(peer), node_id(peer.key), node_id(peer.key)[:ID_SHOWN]
+        yield Named(address, "", (client.name, str(address), *(f"{client.name}.{name}" for name in of_peer)))
+
+
+def describe_device(devices: Devices, members: Members, address: IPv6Address) -> str:
+    serving, client = devices[address]
+    return f"the device {client.name}.{members[client.first_peer or serving].record.name} {address}"
+
+
 def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | None:
-    """The address of the device with this name or address. The name may have the form NAME.PEER. None if there is no
-    such device, or if a member has this name.
-
-    `devices` are those that `members` vouch for. Raises `LocalError` (`ambiguous-node`).
-    """
-    meant = ".".join(map(label_or_text, text.lower().split(".")))
-    matches: dict[IPv6Address, str] = {}
-    for address, (peer, client) in devices.items():
-        full_names = [f"{client.name}.{name}" for name in _names_of(members[client.first_peer or peer])]
-        if meant in (client.name, str(address), *full_names):
-            matches[address] = full_names[0]
-    if not matches or any(meant in _names_of(member) for member in members.values()):
+    """The address of the device to which a text leads. As in the DNS, it leads to none if it may mean a member. Raises
+    `LocalError` (`ambiguous-node`)."""
+    everything: list[Named[NodeKey | IPv6Address]] = [*named_members(members), *named_devices(devices, members)]
+    meanings = Naming(everything).meanings(text)
+    found = [each for each in meanings if isinstance(each, IPv6Address)]
+    if not found or found != meanings:
         return None
-    if len(matches) > 1:
-        message = f"{text!r} could be any of the devices {', '.join(list(matches.values())[:5])}"
-        raise LocalError("ambiguous-node", message, "give one of these, or an address")
-    return next(iter(matches))
-
-
-def _names_of(member: Member) -> tuple[str, ...]:
-    """The names that a user has given a member. Its id is not among them."""
-    alias = member.record.profile.alias
-    return (member.record.name, alias) if alias else (member.record.name,)
+    if len(found) > 1:
+        raise ambiguous(text, [describe_device(devices, members, each) for each in found])
+    return found[0]
 
 
 class DeviceNames:

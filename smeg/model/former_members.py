@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, KeysView, Mapping
 
-from smeg.dns_labels import label_or_text
-from smeg.documents.addresses import ids_beginning
+from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model.members import Members
+from smeg.model.naming import MIN_BEGINNING, Named, Naming
 
 MAX_REMEMBERED = 256
 """Former members that are remembered."""
-MIN_ID_LENGTH = 4
-"""Letters of an id that are enough to find a former member."""
 _HIDDEN = "is ephemeral and does not answer, so it is hidden in"
 _REASONS: Mapping[str, str] = {
     "leave": "has left",
@@ -41,13 +39,17 @@ class FormerMembers:
         while len(self._former) > MAX_REMEMBERED:
             del self._former[next(iter(self._former))]
 
+    def nodes(self) -> KeysView[NodeKey]:
+        return self._former.keys()
+
     def explain(self, text: str, mesh: str) -> LocalError | None:
         """The error for a command that names a former member; None if there is no such member. `mesh` is the name of
         the mesh."""
-        begins = ids_beginning(text)
-        for node, (name, reason) in reversed(self._former.items()):
-            if name == label_or_text(text) or (len(text) >= MIN_ID_LENGTH and begins(node)):
-                hint = "it can join again with a new token: `smeg-cli invite`"
-                hint = "it is back as soon as it answers" if reason == _HIDDEN else hint
-                return LocalError("unknown-node", f"{name} {reason} {mesh}", hint)
-        return None
+        named = (Named(node, node_id(node), (name,)) for node, (name, _) in self._former.items())
+        found = Naming(named, MIN_BEGINNING).meanings(text)
+        if not found:
+            return None
+        name, reason = self._former[found[-1]]
+        hint = "it can join again with a new token: `smeg-cli invite`"
+        hint = "it is back as soon as it answers" if reason == _HIDDEN else hint
+        return LocalError("unknown-node", f"{name} {reason} {mesh}", hint)

@@ -25,6 +25,7 @@ from smeg.model.annex_table import authors, labelled
 from smeg.model.exit_chains import ExitChain
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
+from smeg.model.naming import owner_of_id
 from smeg.model.route_policy import MeshPolicy, names_exit
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes
@@ -81,6 +82,8 @@ class ReceivedAdvertisements:
         nodes = self._advertising.union(labelled(self.annexes, exit_chains.LABEL)) - {self._own}
         exits = [each for each in map(self.members.get, nodes) if each is not None and each.certified.grant.exit]
         named = [each.key for each in exits if names_exit(policy.exit, node_id(each.key), each.record.name)]
+        if (owner := owner_of_id(self.members.ranks.keys, policy.exit)) is not None:
+            named = [node for node in named if node == owner]
         if named:
             best = min(
                 named, key=lambda node: (node in self.pruned, DEFAULT not in advertised(self.annexes[node]), node)

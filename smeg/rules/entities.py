@@ -18,6 +18,7 @@ from smeg.model.device_numbers import device_addresses
 from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
+from smeg.model.naming import MIN_BEGINNING, Named, Naming
 from smeg.model.shares import Share, first_sites, held_range, holders, shares
 from smeg.model.standing import standings
 from smeg.model.static_clients import spare_of, static_clients
@@ -82,13 +83,19 @@ class Entity(Struct, frozen=True):
         """The addresses by which a member can tell that a packet is from this entity."""
         return self.networks[1:] if self.is_hidden and node not in self.via else self.networks
 
-    def is_called(self, name: str) -> bool:
-        """Whether a person may mean this entity by `name`."""
-        is_start_of_id = len(name) >= 4 and self.kind is Kind.MEMBER and self.id.startswith(name[:ID_LENGTH])
-        return name in (self.name, self.alias or self.name) or is_start_of_id
-
 
 INTERNET_ENTITY = Entity(Kind.INTERNET, "internet", "internet")
+
+
+def naming_of_hosts(entities: Iterable[Entity], absent: Iterable[str] = ()) -> Naming[Entity | None]:
+    """The members and phones by name and id. `absent` are ids of other nodes, for which the meaning is None."""
+    hosts: list[Named[Entity | None]] = [
+        Named(each, each.id if each.kind is Kind.MEMBER else "", (each.name, each.alias))
+        for each in entities
+        if each.kind in (Kind.MEMBER, Kind.PHONE)
+    ]
+    others = {each[:ID_LENGTH] for each in absent} - {host.id for host in hosts}
+    return Naming((*hosts, *(Named(None, each, rank=1) for each in others)), MIN_BEGINNING)
 
 
 def known_entities(

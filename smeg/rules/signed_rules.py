@@ -10,8 +10,7 @@ only allow.
 from __future__ import annotations
 
 import zlib
-from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from functools import cached_property, lru_cache
 
@@ -20,7 +19,6 @@ from msgspec import Struct, field
 
 from smeg.config.yaml_causes import BREAK
 from smeg.dns_labels import label_or_text, readable
-from smeg.documents.addresses import overlay_prefix
 from smeg.documents.signed_settings import LONGEST, Setting
 from smeg.errors import LocalError
 from smeg.model.enforced_rules import SETTING
@@ -30,16 +28,13 @@ from smeg.rules.access import Access, Names, indexes
 from smeg.rules.entities import Entity, Kind, Network, as_network, with_named_networks
 from smeg.rules.expectations import run_tests
 from smeg.rules.hints import foreign_format, misleading_characters
+from smeg.rules.name_lookup import MAX_GUESSES, NameLookup, Remarks
 from smeg.rules.network_index import NetworkIndex
-from smeg.rules.reading import ALL, INTERNET, MAX_TEXT, PREFIXES, VERSION, Rules, read
+from smeg.rules.reading import MAX_TEXT, VERSION, Rules, read
 
 _MAX_UNPACKED_BYTES = 8 * MAX_TEXT
 _RESERVE = 256
 """Characters of a text, and bytes of a value, that stay free for the version and the end of a trial."""
-_MAX_GUESSES = 20
-"""Names for which a similar one is searched. Each search compares a name with those of all members."""
-Remarks = list[tuple[int, str]]
-"""Messages, each with its line."""
 
 
 class SignedRules(Struct, frozen=True, dict=True):
@@ -135,24 +130,33 @@ class Checked(Struct, frozen=True):
     """Names that stand for other nodes than in the present rules."""
 
 
-def check_proposal(text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules) -> Checked:
+def check_proposal(
+    text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules, former: Iterable[str] = ()
+) -> Checked:
     """`check` a text that a user has sent, and whether it can be signed. Raises `LocalError`."""
     if len(text) > (longest := MAX_TEXT - _RESERVE):
         raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {longest} are read")
-    checked = check(text, entities, meshes, present)
+    checked = check(text, entities, meshes, present, former)
     if not checked.mistakes:
         pack(checked.signed, LONGEST - _RESERVE)
     return checked
 
 
-def check(text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules = NO_RULES) -> Checked:
-    """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names."""
+def check(
+    text: str,
+    entities: Sequence[Entity],
+    meshes: Mapping[str, str],
+    present: SignedRules = NO_RULES,
+    former: Iterable[str] = (),
+) -> Checked:
+    """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names. `former` are ids of
+    nodes that may no longer be among the entities."""
     if misleading := list(misleading_characters(text)):
         return Checked(SignedRules(text), misleading)
     reading = read(text)
     if reading.mistakes and (foreign := foreign_format(text)) is not None:
         return Checked(SignedRules(text), [foreign])
-    names = _NameLookup(reading.rules, entities, meshes, present)
+    names = NameLookup(reading.rules, entities, meshes, present.names, former)
     signed = SignedRules(text, names.ids)
     if mistakes := sorted({*reading.mistakes, *reading.objections, *names.mistakes}):
         return Checked(signed, mistakes)
@@ -162,7 +166,7 @@ def check(text: str, entities: Sequence[Entity], meshes: Mapping[str, str], pres
     findings = list(run_tests(access, reading.rules))
     failed = [(each.line, each.message) for each in findings if each.fails]
     failed += _networks_with_members(access, reading.rules)
-    warnings = [*reading.warnings, *_warnings(access, reading.rules)]
+    warnings = [*reading.warnings, *names.warnings, *_warnings(access, reading.rules)]
     warnings += [(each.line, each.message) for each in findings if not each.fails]
     return Checked(signed, sorted(failed), sorted(warnings), tuple(names.moved))
 
@@ -176,67 +180,6 @@ def _with_parts_of_ranges(signed: SignedRules, rules: Rules, entities: Sequence[
     found = {name: tuple(map(str, ranges.inside(network))) for name, network in named.items() if ranges.at(network)}
     wider = {name: parts for name, parts in found.items() if len(parts) > 1}
     return replace(signed, names={**signed.names, **wider}) if wider else signed
-
-
-class _NameLookup:
-    """The ids that belong to the names in rules."""
-
-    def __init__(
-        self, rules: Rules, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules
-    ) -> None:
-        self.ids: dict[str, tuple[str, ...]] = {}
-        self.mistakes: Remarks = []
-        self.moved: list[str] = []
-        self._rules = rules
-        self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.PHONE)]
-        self._by_name: defaultdict[str, list[Entity]] = defaultdict(list)
-        for entity in self._hosts:
-            for name in {entity.name, entity.alias} - {""}:
-                self._by_name[name].append(entity)
-        for group in rules.groups:
-            if group in self._by_name:
-                line = rules.group_lines[group]
-                self.mistakes.append((line, f"groups.{group}: is also the name of a member; expected another name"))
-        for name, line in rules.lines.items():
-            if name in rules.groups or name in (ALL, INTERNET) or as_network(name) is not None:
-                continue
-            if name.startswith("mesh:"):
-                self._look_up_mesh(name, line, meshes, present.names.get(name, ()))
-            elif not name.startswith(PREFIXES):
-                self._look_up_host(name, line, present.names.get(name, ()))
-
-    def _look_up_mesh(self, name: str, line: int, meshes: Mapping[str, str], before: Sequence[str]) -> None:
-        """A mesh to which this node does not belong keeps the prefix that another admin has signed for it."""
-        wanted = name.removeprefix("mesh:")
-        prefixes = [str(overlay_prefix(mesh)) for mesh, its_name in meshes.items() if wanted in (mesh, its_name)]
-        self.ids[name] = tuple(prefixes or before)
-        if not self.ids[name]:
-            message = f"{name}: this node is in no such mesh; expected one that `smeg-cli list-meshes` shows"
-            self.mistakes.append((line, message))
-
-    def _look_up_host(self, name: str, line: int, before: Sequence[str]) -> None:
-        """Find the member or phone with this name or id."""
-        found = self._by_name.get(name) or [entity for entity in self._hosts if entity.is_called(name)]
-        self.ids[name] = tuple(entity.id for entity in found)
-        if not found:
-            self.mistakes.append((line, self._unknown_name(name)))
-        elif len(found) > 1:
-            could = " or ".join(entity.alias if entity.kind is Kind.PHONE else entity.id for entity in found)
-            self.mistakes.append((line, f"{name}: could be {could}; expected one of these"))
-        elif before and found[0].id not in before:
-            self.moved.append(name)
-
-    def _unknown_name(self, name: str) -> str:
-        """`all` and `internet` are no guesses for a name that only looks like them: they would allow much more."""
-        near: list[str] = []
-        if len(self.mistakes) < _MAX_GUESSES:
-            near += [f"tag:{name}" for host in self._hosts if name in host.tags]
-            near += [ALL] if name in ("any", "everyone", "everybody") else []
-            near += get_close_matches(name, self._by_name, 1)
-            near += [f"the group {each}" for each in get_close_matches(name, self._rules.groups, 1)]
-            near += get_close_matches(name, [INTERNET], 1, cutoff=0.9)
-        meant = f"did you mean {near[0]}?" if near else "expected a member that has joined, or a tag for later ones"
-        return f"{name}: is no member, phone or group; {meant}"
 
 
 def _networks_with_members(access: Access, rules: Rules) -> Remarks:
@@ -267,7 +210,7 @@ def _warnings(access: Access, rules: Rules) -> Remarks:
                 found.append((rule.line, message))
     for name, line in rules.lines.items():
         if name.startswith(("tag:", "site:")) and name not in known:
-            near = get_close_matches(name, sorted(known), 1) if len(found) < _MAX_GUESSES else []
+            near = get_close_matches(name, sorted(known), 1) if len(found) < MAX_GUESSES else []
             found.append((line, f"{name}: nobody has it now{f'; did you mean {near[0]}?' if near else ''}"))
         elif (network := as_network(name)) is not None and not access.bitmap(name) & in_mesh:
             if not has_public(network):

@@ -17,8 +17,8 @@ from smeg.commands.exits import (
 )
 from smeg.commands.node import STATUS
 from smeg.commands.values import ID_SHOWN, Changed, ProblemRow, problem_row
-from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError, Problem
+from smeg.model.naming import Named, Naming
 from smeg.steps.exit_loops import refuse_loop
 from smeg.steps.granting import try_grant
 from smeg.steps.polling import poll_for
@@ -47,7 +47,7 @@ def use_exit(
     result of the test. Raises `LocalError`."""
     known = ask(EXITS({}))
     refuse_withheld(known, node)
-    chosen = _matching_exits(known["exits"], node)
+    chosen = _matching_exits(known, node)
     ipv6_only = " and ".join(str(row["name"]) for row in chosen if not row.get("ipv4"))
     if ipv6_only and not or_direct:
         hint = "run `smeg-cli exit offer` there; or use --or-direct, and IPv4 leaves directly"
@@ -96,20 +96,27 @@ def _refuse_older_daemon(known: ExitList, option: str) -> None:
         raise LocalError("daemon-outdated", message, "run `smeg-cli service restart`")
 
 
-def _matching_exits(rows: list[ExitRow], node: str | None) -> list[ExitRow]:
+def _matching_exits(known: ExitList, node: str | None) -> list[ExitRow]:
     """The rows of the exit that `node` names, or all rows if it is None. Raises `LocalError` if there is none."""
+    rows = known["exits"]
     if not rows:
         hint = "run `smeg-cli exit offer` on the machine that is to be the exit"
         raise LocalError("no-exit", "no member offers to be an exit", hint)
     if node is None:
         return rows
-    label = label_or_text(node)
-    found = [row for row in rows if label == row["name"]] or [row for row in rows if row["node"].startswith(label)]
+    meant = _exits_called(known, node)
+    found = [row for row in rows if row["node"] in meant]
     if len({row["node"] for row in found}) == 1:
         return found
     names = ", ".join(sorted({f"{row['name']} ({str(row['node'])[:ID_SHOWN]})" for row in rows}))
     message = f"several exits are called {node}" if found else f"{node} is not an exit"
     raise LocalError("no-exit", message, f"the exits are {names}")
+
+
+def _exits_called(known: ExitList, text: str) -> list[str]:
+    """The ids of the exits that a text may mean, whether they have withdrawn or not."""
+    rows: list[Advertiser] = [*known["exits"], *known.get("withheld", ())]
+    return Naming(Named(row["node"], row["node"], (row["name"],)) for row in rows).meanings(text)
 
 
 def pause_exit(ask: Ask, seconds: int) -> ExitList:
@@ -146,10 +153,10 @@ def offer_exit(ask: Ask) -> bool:
 def refuse_withheld(known: ExitList, node: str | None) -> None:
     """Raises `LocalError` if `node` names only exits that have withdrawn, or if it is None and all have. `known` is the
     daemon's answer to `exits`."""
-    label = label_or_text(node or "")
+    meant = _exits_called(known, node or "")
 
     def is_named(row: Advertiser) -> bool:
-        return label == row["name"] or row["node"].startswith(label)
+        return not node or row["node"] in meant
 
     others = [row for row in known.get("withheld", ()) if is_named(row) and row["state"] != "self"]
     if others and not any(map(is_named, known["exits"])):

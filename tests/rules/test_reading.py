@@ -55,7 +55,6 @@ def mistakes(text: str) -> list[tuple[int, str]]:
             2,
             "more than 16 deep",
         ),
-        ("allow: []\ngroups: {ada: bo}", 2, "also the name of a member"),
         ("allow: []\ngroups:\n  Büro: ada\n  xn--bro-hoa: bo", 4, "set twice; the first is on line 3"),
         ("allow:\n  - from: ada\n    to: mesh:work", 3, "is another mesh"),
         ("allow: []\ntests:\n  - from: ada\n    reach: no\n    to: nobody", 5, "is no member"),

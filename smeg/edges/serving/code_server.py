@@ -28,8 +28,8 @@ from typing import Any
 import orjson
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.serving.code_offering import local_address
 from smeg.edges.serving.callers import is_in_group
+from smeg.edges.serving.code_offering import local_address
 from smeg.edges.system.port_mapping import PortMappings
 from smeg.errors import LocalError, RemoteError
 from smeg.local.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening

@@ -1,0 +1,104 @@
+"""Finds the node or the device that a command names. `smeg/model/naming.py` has the rules."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from enum import IntEnum
+from ipaddress import IPv6Address
+
+from smeg.commands.values import ID_SHOWN
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.errors import LocalError
+from smeg.local.context import MeshContext
+from smeg.local.directory import MemberDirectory
+from smeg.membership.device_names import Devices, describe_device, named_devices
+from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, unknown_node
+from smeg.model.static_clients import Listing, static_clients
+
+
+class _Rank(IntEnum):
+    """The name of a node that people do not see must not be in the way of one that they see."""
+
+    SHOWN = 0
+    HIDDEN = 1
+    FORGOTTEN = 2
+    GONE = 3
+
+
+def nodes_called(directory: MemberDirectory, text: str) -> list[NodeKey]:
+    """All nodes that a text may mean, also forgotten and former ones. The key of an admin counts like a node's."""
+    return Naming(_named_nodes(directory)).meanings(text)
+
+
+def find_node(directory: MemberDirectory, text: str) -> NodeKey:
+    """The only one of `nodes_called`. Raises `LocalError`."""
+    found = nodes_called(directory, text)
+    _check_unique(directory, text, found, {})
+    return found[0]
+
+
+def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
+    """Like `find_node`, or a device with the peer that has added it. Raises `LocalError`."""
+    directory = context.directory
+    devices = static_clients(context.mesh, directory.members, directory.annexes, context.wall())
+    everything: list[Named[NodeKey | IPv6Address]] = [*_named_nodes(directory)]
+    everything += named_devices(devices, directory.members)
+    found = Naming(everything).meanings(text)
+    _check_unique(directory, text, found, devices)
+    if not isinstance(found[0], IPv6Address):
+        return found[0]
+    serving, client = devices[found[0]]
+    return client.first_peer or serving, client
+
+
+def find_member(directory: MemberDirectory, text: str) -> Member:
+    """The member that a text means, also if it is hidden or in quarantine. Raises `LocalError`."""
+    return as_member(directory, text, find_node(directory, text))
+
+
+def as_member(directory: MemberDirectory, text: str, node: NodeKey) -> Member:
+    """The member that was found for a text. Raises `LocalError` if the node is no longer a member."""
+    member = directory.everybody().get(node)
+    if member is None:
+        raise directory.former_members.explain(node_id(node), directory.mesh_name) or unknown_node(text)
+    return member
+
+
+def check_is_other(directory: MemberDirectory, node: NodeKey) -> None:
+    if node == directory.own:
+        raise LocalError("evict-self", "this is the node itself", "use `smeg-cli leave-mesh`")
+
+
+def _named_nodes(directory: MemberDirectory) -> Iterable[Named[NodeKey]]:
+    """Every node is in it once, with its lowest rank."""
+    admin_keys = (Named(admin.key, node_id(admin.key), (), _Rank.FORGOTTEN) for admin in directory.admins)
+    in_order = (
+        *(Named(key, node_id(key), (), _Rank.GONE) for key in directory.ever_joined()),
+        *admin_keys,
+        *named_members(directory.forgotten, _Rank.FORGOTTEN),
+        *named_members(directory.with_hidden, _Rank.HIDDEN),
+        *named_members({**directory.members, **directory.quarantined}, _Rank.SHOWN),
+    )
+    return {each.value: each for each in in_order}.values()
+
+
+def _check_unique(
+    directory: MemberDirectory, text: str, found: Collection[NodeKey | IPv6Address], devices: Devices
+) -> None:
+    if not found:
+        raise directory.former_members.explain(text, directory.mesh_name) or unknown_node(text)
+    if len(found) > 1:
+        nodes = {**directory.forgotten, **directory.everybody()}
+        raise ambiguous(text, [_describe(directory, nodes, devices, each) for each in found])
+
+
+def _describe(
+    directory: MemberDirectory, nodes: Mapping[NodeKey, Member], devices: Devices, found: NodeKey | IPv6Address
+) -> str:
+    if isinstance(found, IPv6Address):
+        return describe_device(devices, directory.members, found)
+    if found not in nodes:
+        return f"{node_id(found)[:ID_SHOWN]} (no member)"
+    return describe_member(nodes[found], directory.is_pruned(found) or found in directory.forgotten)

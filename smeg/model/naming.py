@@ -1,0 +1,113 @@
+"""Decides what a name or an id means, for all commands and files.
+
+Members choose their names, their aliases and the names of their devices, but not their ids. So, in this order:
+
+1. An id, and a beginning of one that is at least as long as `members` shows it, means its owner and nobody else.
+2. A name means all that have it, and all whose ids begin with it if it has `MIN_BEGINNING` characters.
+3. A shorter text that is nobody's name means all whose ids begin with it.
+
+Callers refuse a text that has several meanings, with `ambiguous`.
+"""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Generic, NamedTuple, TypeVar
+
+from smeg.commands.values import ID_SHOWN
+from smeg.dns_labels import label_or_text
+from smeg.documents.addresses import ids_beginning, lowest_key_with_id, node_id
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.errors import LocalError
+
+MIN_BEGINNING = 4
+"""Characters from which the beginning of an id competes with names. Many ids begin like a shorter name by chance."""
+MAX_CANDIDATES = 5
+"""Meanings of an ambiguous text that an error lists."""
+_WHOLE_ID = re.compile(r"[a-z2-7]{52}")
+T_co = TypeVar("T_co", covariant=True)
+
+
+class Named(NamedTuple, Generic[T_co]):
+    value: T_co
+    id: str
+    """Empty if it has none. An id that is kept shortened is compared only in that length."""
+    names: tuple[str, ...] = ()
+    rank: int = 0
+    """Unless a text is an id, it means only those with the lowest rank among all that it fits."""
+
+
+class Naming(Generic[T_co]):
+    """Beginnings of ids with fewer than `shortest` characters mean nothing."""
+
+    def __init__(self, everything: Iterable[Named[T_co]], shortest: int = 1) -> None:
+        self._shortest = shortest
+        self._by_name: defaultdict[str, list[Named[T_co]]] = defaultdict(list)
+        self._by_id: defaultdict[str, list[Named[T_co]]] = defaultdict(list)
+        for each in everything:
+            self._by_id[each.id].append(each)
+            for name in set(each.names) - {""}:
+                self._by_name[name].append(each)
+        self._ids = sorted(self._by_id.keys() - {""})
+        self._id_length = max(map(len, self._ids), default=0)
+
+    def names(self) -> Iterable[str]:
+        return self._by_name.keys()
+
+    def meanings(self, text: str) -> list[T_co]:
+        """All that a text may mean."""
+        text = ".".join(map(label_or_text, text.lower().split(".")))
+        owners, named = list(self._owners(text)), self._by_name.get(text, [])
+        if (owners and len(text) >= ID_SHOWN) or _WHOLE_ID.fullmatch(text):
+            return [each.value for each in owners]
+        if len(text) >= MIN_BEGINNING:
+            named = named + [each for each in owners if text not in each.names]
+        found = named or owners
+        rank = min((each.rank for each in found), default=0)
+        return [each.value for each in found if each.rank == rank]
+
+    def _owners(self, text: str) -> Iterator[Named[T_co]]:
+        if len(text) < self._shortest:
+            return
+        beginning = text[: self._id_length]
+        at = bisect_left(self._ids, beginning)
+        while at < len(self._ids) and self._ids[at].startswith(beginning):
+            yield from self._by_id[self._ids[at]]
+            at += 1
+
+
+def owner_of_id(keys: Sequence[NodeKey], text: str) -> NodeKey | None:
+    """The node that a text means by the first rule. `keys` are sorted, so this is quick in a large mesh, too."""
+    lowest = lowest_key_with_id(text) if len(text) >= ID_SHOWN else None
+    at = len(keys) if lowest is None else bisect_left(keys, lowest)
+    return keys[at] if at < len(keys) and ids_beginning(text)(keys[at]) else None
+
+
+def names_of(member: Member) -> tuple[str, ...]:
+    alias = member.record.profile.alias
+    return (member.record.name, alias) if alias else (member.record.name,)
+
+
+def named_members(members: Mapping[NodeKey, Member], rank: int = 0) -> Iterator[Named[NodeKey]]:
+    return (Named(key, node_id(key), names_of(member), rank) for key, member in members.items())
+
+
+def ambiguous(text: str, candidates: Sequence[str]) -> LocalError:
+    """The error for a text with several meanings. Each candidate has to show an id or an address."""
+    more = len(candidates) - MAX_CANDIDATES
+    listed = ", ".join(sorted(candidates)[:MAX_CANDIDATES]) + (f" and {more} more" if more > 0 else "")
+    return LocalError("ambiguous-node", f"{text!r} could be any of {listed}", "use the id, or the address of a device")
+
+
+def describe_member(member: Member, is_dead: bool) -> str:
+    return f"{member.record.name} {node_id(member.key)[:ID_SHOWN]} ({'dead' if is_dead else 'alive'})"
+
+
+def unknown_node(text: str, hint: str = "`smeg-cli members MESH` lists them") -> LocalError:
+    if not text:
+        return LocalError("bad-argument", "no node was named", "give its name or the start of its id")
+    return LocalError("unknown-node", f"no member is called {label_or_text(text)!r}", hint)
