@@ -3,6 +3,8 @@ empty state folder."""
 
 from __future__ import annotations
 
+import os
+import signal
 import subprocess
 from contextlib import closing
 from ipaddress import IPv4Network
@@ -11,6 +13,7 @@ from random import Random
 
 from smeg.edges.host_setup.keeper import HostKeeper, is_blocked, stop_keeping_in
 from smeg.edges.system.host_watch import HostWatch
+from smeg.edges.system.other_process import OtherProcess
 from smeg.host.outcome import Applied
 from smeg.host.packet_path import KEEPING_IN, TABLE
 from smeg.model.exits import ExitSwitch
@@ -19,6 +22,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 from smeg.replacing import replace
+from tests.edges.crowded import crowded
 from tests.host.hosts import DEVICE, FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WORK, Case, random_case
 
 NETWORKS = """
@@ -128,6 +132,19 @@ def the_held_table_survives_a_flush_and_ends_with_its_owner(folder: Path) -> Non
     assert sh("nft list tables") == f"table inet {TABLE}\n"
 
 
+def tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_was_killed(folder: Path) -> None:
+    sh(NETWORKS)
+    with crowded(), closing(Keeper(folder)) as keeper:
+        assert keeper.set_up(EVERYTHING).holding_error == ""
+        assert f"{TABLE}.held" in sh("nft list tables")
+        holder = OtherProcess.find(int(sh(f"pgrep --parent {os.getpid()} --full 'table_holder[.]py'")))
+        assert holder is not None
+        assert holder.end(signal.SIGKILL, 60.0)
+        assert f"{TABLE}.held" not in sh("nft list tables")
+        assert keeper.set_up(EVERYTHING).holding_error == ""
+        assert f"{TABLE}.held" in sh("nft list tables")
+
+
 def the_next_daemon_knows_which_forwarding_is_the_owners(folder: Path) -> None:
     sh(NETWORKS)
     sharing = Case(shared=SharedHere((Share(LAN, "oslo"),)))
@@ -177,6 +194,7 @@ CHECKS = (
     any_plan_follows_any_other_and_is_applied_only_once,
     whatever_another_program_removes_comes_back,
     the_held_table_survives_a_flush_and_ends_with_its_owner,
+    tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_was_killed,
     the_next_daemon_knows_which_forwarding_is_the_owners,
     without_a_daemon_the_exit_is_left_and_the_share_stays_guarded,
 )

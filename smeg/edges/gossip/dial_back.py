@@ -7,7 +7,6 @@ the member's address in the mesh shows whether its firewall lets in traffic from
 from __future__ import annotations
 
 import os
-import select
 import socket
 import time
 from collections.abc import Callable, Iterable
@@ -21,7 +20,7 @@ from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.proven_endpoints import proven_endpoints, read_local_network
 from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.pings import Echo
-from smeg.edges.system.sockets import family_of, underlay_socket
+from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.tunnels.initiation import ENTROPY, answered, initiation
@@ -39,6 +38,8 @@ MAX_DIAL_BACKS = 8
 """Attempts at the same time. Further requests get no answer."""
 _MAX_ANSWER = 256
 """Bytes of a packet that are read."""
+_MAX_PACKETS = 256
+"""Packets that one check reads from a socket, so that a flood does not hold up the actor."""
 Resolve = Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]]
 """Returns the literal addresses that are known by now for some endpoints."""
 
@@ -124,7 +125,9 @@ class DialBackAttempt:
     def _answered(self, udp: socket.socket) -> bool:
         # Packets that are not answers are read and ignored. If a port is closed at the other end, `recv` raises an
         # error.
-        while select.select((udp,), (), (), 0)[0]:
+        for _ in range(_MAX_PACKETS):
+            if not is_readable(udp, 0):
+                break
             with suppress(OSError):
                 if answered(udp.recv(_MAX_ANSWER), self._entropy):
                     return True

@@ -1,31 +1,34 @@
 """Holds tables of nftables that no other program can change or remove, not even by `flush ruleset`.
 
 A table with `flags owner` belongs to the netlink socket that has made it, and ends with that socket. The program `nft`
-ends after each command, so these tables are loaded by its library, libnftables(3), which keeps one socket open.
+ends after each command, so these tables are loaded by `table_holder.py`, a child process that ends with the daemon.
 """
 
 from __future__ import annotations
 
-import ctypes
+import subprocess
+import sys
+from contextlib import suppress
 
+from smeg.edges.host_setup import table_holder
 from smeg.host.nft_text import changed_elements, contents
 from smeg.model.host_plan import Filter
 
 SUFFIX = ".held"
 """The name of a held table is that of the ordinary one, and this."""
-_LIBRARY = "libnftables.so.1"
 
 
 class HeldTables:
     """For use from one thread. `close` has to be called."""
 
     def __init__(self) -> None:
-        self._session: _Session | None = None
+        self._holder: _Holder | None = None
         self._held: dict[str, Filter] = {}
         self._refused: dict[str, tuple[Filter, str]] = {}
         """The contents that could not be loaded, and why. They are not tried again."""
 
     def __contains__(self, name: str) -> bool:
+        self._forget_lost_tables()
         return name in self._held
 
     @property
@@ -35,6 +38,7 @@ class HeldTables:
 
     def ensure(self, name: str, wanted: Filter | None) -> None:
         """Hold a copy of the table with this name, or none."""
+        self._forget_lost_tables()
         held = self._held.get(name)
         if name in self._refused and self._refused[name][0] == wanted:
             return
@@ -58,36 +62,54 @@ class HeldTables:
 
     def close(self) -> None:
         """The kernel removes the tables."""
-        if self._session is not None:
-            self._session.close()
-        self._session = None
+        if self._holder is not None:
+            self._holder.close()
+        self._holder = None
         self._held.clear()
+
+    def _forget_lost_tables(self) -> None:
+        """If the holder was killed, its tables are gone, and the next `ensure` of each table loads it again."""
+        if self._holder is not None and not self._holder.is_running:
+            self.close()
+            self._refused.clear()
 
     def _run(self, commands: str) -> str:
         """Returns an error message, which is empty on success."""
         try:
-            self._session = self._session or _Session()
+            self._holder = self._holder or _Holder()
         except OSError as error:
-            return str(error)
-        return self._session.run(commands)
+            return f"the process that holds the tables cannot be started: {error}"
+        return self._holder.run(commands)
 
 
-class _Session:
-    """A context of libnftables. Raises `OSError` if the library is not installed."""
+class _Holder:
+    """A process of `table_holder.py`. Raises `OSError` if it cannot be started."""
 
     def __init__(self) -> None:
-        self._library = library = ctypes.CDLL(_LIBRARY)
-        library.nft_ctx_new.restype = ctypes.c_void_p
-        library.nft_ctx_get_error_buffer.restype = ctypes.c_char_p
-        self._context = ctypes.c_void_p(library.nft_ctx_new(0))
-        library.nft_ctx_buffer_output(self._context)
-        library.nft_ctx_buffer_error(self._context)
+        # In a session of its own, the process does not get the Ctrl-C that is meant for the daemon.
+        self._process = subprocess.Popen(
+            [sys.executable, "-I", "-S", "-X", "utf8", table_holder.__file__],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            start_new_session=True,
+        )
+
+    @property
+    def is_running(self) -> bool:
+        return self._process.poll() is None
 
     def run(self, commands: str) -> str:
-        status = self._library.nft_run_cmd_from_buffer(self._context, commands.encode())
-        errors: bytes = self._library.nft_ctx_get_error_buffer(self._context) or b""
-        first_line = errors.decode(errors="replace").strip().partition("\n")[0]
-        return (first_line or "nftables gave no reason") if status else ""
+        """Returns an error message, which is empty on success."""
+        assert self._process.stdin is not None and self._process.stdout is not None, "both are pipes"
+        # If the pipe is broken, the answer is missing, too.
+        with suppress(BrokenPipeError):
+            self._process.stdin.write(commands.encode() + b"\0")
+            self._process.stdin.flush()
+        answer = self._process.stdout.readline()
+        if not answer:
+            return f"the process that holds the tables has ended with status {self._process.wait()}"
+        return answer.decode(errors="replace").strip()
 
     def close(self) -> None:
-        self._library.nft_ctx_free(self._context)
+        self._process.kill()
+        self._process.communicate()

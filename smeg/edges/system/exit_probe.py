@@ -12,7 +12,6 @@ The sockets for the exit are bound to the interface of the mesh, so nothing leav
 
 from __future__ import annotations
 
-import select
 import socket
 import time
 from collections.abc import Collection
@@ -25,7 +24,7 @@ from msgspec import Struct
 
 from smeg.edges.system.nameservers import nameservers
 from smeg.edges.system.route_lookup import way_to
-from smeg.edges.system.sockets import family_of
+from smeg.edges.system.sockets import family_of, is_readable
 from smeg.errors import LocalError, Problem
 from smeg.model.device import EXIT_MARK
 from smeg.model.exits import ANY_DNS_SERVER, NO_ANSWER
@@ -119,7 +118,7 @@ class ExitProbe:
             one.connect((str(target.address), _PORT))
             while (left := ends_at - time.monotonic()) > 0:
                 one.send(query.to_wire())
-                if _is_readable(one, min(left, repeat_every)):
+                if is_readable(one, min(left, repeat_every)):
                     with suppress(dns.exception.DNSException, ValueError):
                         answer = dns.message.from_wire(one.recv(_MAX_ANSWER))
                         return answer if query.is_response(answer) else None
@@ -158,9 +157,3 @@ def _socket(target: _Target, kind: socket.SocketKind) -> socket.socket:
         one.close()
         raise
     return one
-
-
-def _is_readable(one: socket.socket, seconds: float) -> bool:
-    poll = select.poll()
-    poll.register(one, select.POLLIN)
-    return bool(poll.poll(seconds * 1000))

@@ -9,14 +9,13 @@ The rules of a mesh let both kinds pass.
 from __future__ import annotations
 
 import os
-import select
 import socket
 import struct
 import time
 from contextlib import suppress
 from ipaddress import IPv6Address
 
-from smeg.edges.system.sockets import accept_only_icmp6_type
+from smeg.edges.system.sockets import accept_only_icmp6_type, is_readable
 from smeg.model.own_pings import IDENTIFIER, SELF_TEST
 
 _REQUEST = 128
@@ -85,8 +84,7 @@ def echoes(address: str, seconds: float, source: str = "::") -> float | None:
         if not echo.send():
             return None
         while (left := started + seconds - time.monotonic()) > 0 and echo.socket is not None:
-            select.select([echo.socket], [], [], left)
-            if echo.answered():
+            if is_readable(echo.socket, left) and echo.answered():
                 return time.monotonic() - started
     finally:
         echo.close()

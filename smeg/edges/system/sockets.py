@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import select
 import socket
 import struct
 from collections.abc import Sequence
@@ -59,6 +60,13 @@ def accept_only_icmp6_type(receiver: socket.socket, icmp_type: int) -> None:
     blocked = [0xFFFFFFFF] * 8
     blocked[icmp_type // 32] &= ~(1 << icmp_type % 32)
     receiver.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, struct.pack("@8I", *blocked))
+
+
+def is_readable(receiver: socket.socket, seconds: float) -> bool:
+    """Wait up to so many seconds for data or an error. Unlike select(2), poll(2) takes any descriptor."""
+    poll = select.poll()
+    poll.register(receiver, select.POLLIN)
+    return bool(poll.poll(max(0.0, seconds) * 1000))
 
 
 def discard_waiting(receiver: socket.socket) -> bool:

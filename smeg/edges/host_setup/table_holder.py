@@ -1,0 +1,49 @@
+"""A program that gives commands to libnftables(3), and keeps the library's netlink socket open until its input ends.
+
+The library does not run in the daemon itself. It waits with select(2), which aborts the process if the socket has a
+number above 1,023, and a peer with a thousand clients has no lower number left.
+
+Each command on standard input ends with a zero byte. The answer is one line: the error, or nothing. This file imports
+only the standard library, so that the program starts quickly and stays small.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import sys
+from collections.abc import Iterator
+
+_LIBRARY = "libnftables.so.1"
+_READ_BYTES = 65536
+
+
+def main() -> None:
+    try:
+        library = ctypes.CDLL(_LIBRARY)
+    except OSError as error:
+        for _ in _commands():
+            print(error, flush=True)
+        return
+    library.nft_ctx_new.restype = ctypes.c_void_p
+    library.nft_ctx_get_error_buffer.restype = ctypes.c_char_p
+    context = ctypes.c_void_p(library.nft_ctx_new(0))
+    library.nft_ctx_buffer_output(context)
+    library.nft_ctx_buffer_error(context)
+    for command in _commands():
+        status = library.nft_run_cmd_from_buffer(context, command)
+        errors: bytes = library.nft_ctx_get_error_buffer(context) or b""
+        first_line = errors.decode(errors="replace").strip().partition("\n")[0]
+        print((first_line or "nftables gave no reason") if status else "", flush=True)
+
+
+def _commands() -> Iterator[bytes]:
+    """A command whose end is missing is left out, because the daemon was killed while it wrote the command."""
+    unfinished = b""
+    with open(sys.stdin.fileno(), "rb", buffering=0, closefd=False) as source:
+        while data := source.read(_READ_BYTES):
+            *commands, unfinished = (unfinished + data).split(b"\0")
+            yield from commands
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,24 @@
+"""Gives this process as many descriptors as a peer with a thousand clients has."""
+
+from __future__ import annotations
+
+import os
+import resource
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+
+from smeg.edges.system.own_process import raise_open_files
+
+SELECT_LIMIT = 1024
+"""select(2) knows only the descriptors below this number."""
+
+
+@contextmanager
+def crowded() -> Iterator[None]:
+    """Within the block, each new descriptor is too high for select(2)."""
+    with ExitStack() as stack:
+        stack.callback(resource.setrlimit, resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE))
+        raise_open_files()
+        for _ in range(SELECT_LIMIT):
+            stack.callback(os.close, os.open(os.devnull, os.O_RDONLY))
+        yield
