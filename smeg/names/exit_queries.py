@@ -23,6 +23,10 @@ import dns.rcode
 import dns.rrset
 from dns.rdataclass import RdataClass
 from dns.rdatatype import RdataType
+from dns.rdtypes.ANY.CNAME import CNAME
+from dns.rdtypes.ANY.PTR import PTR
+from dns.rdtypes.IN.A import A
+from dns.rdtypes.IN.AAAA import AAAA
 from msgspec import Struct
 
 from smeg.documents.addresses import overlay_prefix
@@ -122,12 +126,14 @@ def _reveals(query: dns.message.Message, answer: bytes, hidden: OtherMeshes) -> 
     if not hidden.networks or not (is_short or question.rdtype == RdataType.PTR):
         return False
     try:
-        records = [record for rrset in dns.message.from_wire(answer).answer for record in rrset]
+        # A truncated answer may end in the middle of a record. The records that can be read still count.
+        sets = dns.message.from_wire(answer, continue_on_error=True).answer
     except (dns.exception.DNSException, ValueError):
-        # A truncated answer may end in the middle of a record. The user asks again by TCP.
         return False
-    targets = [record.target for record in records if record.rdtype in (RdataType.PTR, RdataType.CNAME)]
-    addresses = [ip_address(record.address) for record in records if record.rdtype in (RdataType.A, RdataType.AAAA)]
+    # The type of a record does not say what it contains: in another class than IN, an A record has no IP address.
+    records = [record for rrset in sets for record in rrset]
+    targets = [record.target for record in records if isinstance(record, PTR | CNAME)]
+    addresses = [ip_address(record.address) for record in records if isinstance(record, A | AAAA)]
     return any(map(hidden.has_name, targets)) or any(each in net for each in addresses for net in hidden.networks)
 
 

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import struct
+
 import dns.message
 import dns.rcode
+import dns.rdatatype
 import dns.reversename
 import dns.update
 import pytest
@@ -112,6 +115,23 @@ def test_only_ordinary_queries_reach_the_resolvers(query: dns.message.Message, r
     answer = own_answer(query)
     assert answer is not None
     assert answer.rcode() == rcode
+
+
+@pytest.mark.parametrize("rdclass", [0, 2, 3, 4, 254, 255, 65535])
+@pytest.mark.parametrize("kind", ["A", "AAAA", "PTR", "CNAME"])
+@pytest.mark.parametrize("data", [bytes(4), bytes(16), b"\0", b"\0\0\1", b""])
+def test_a_record_of_another_class_is_passed_on_and_hides_no_address_before_it(
+    rdclass: int, kind: str, data: bytes
+) -> None:
+    query = dns.message.make_query("db", "A")
+    odd = b"\xc0\x0c" + struct.pack(">HHIH", dns.rdatatype.from_text(kind), rdclass, 5, len(data)) + data
+
+    def answer(address: str) -> bytes:
+        plain = giving(address)(query, False)[0].to_wire()
+        return plain[:6] + (2).to_bytes(2) + plain[8:] + odd
+
+    assert final_answer(query, answer("192.0.2.1"), hidden_from_home()) == answer("192.0.2.1")
+    assert dns.message.from_wire(final_answer(query, answer(AT_WORK_4), hidden_from_home())).answer == []
 
 
 def test_a_response_gets_no_answer() -> None:

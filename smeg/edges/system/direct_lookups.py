@@ -12,7 +12,8 @@ from typing import Any
 import dns.exception
 import dns.message
 import dns.query
-from dns.rdatatype import RdataType
+from dns.rdtypes.IN.A import A
+from dns.rdtypes.IN.AAAA import AAAA
 
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.nameservers import PORT, Server, announced_servers, nameservers, program_resolvers
@@ -25,7 +26,6 @@ _TIMEOUT = 2.0
 _MAX_SERVERS = 3
 """Servers that are asked, as in the C library."""
 _MAX_OUTSIDE_SERVERS = 6
-_ADDRESS_TYPES = (RdataType.A, RdataType.AAAA)
 
 
 def resolve_bypassing_exit(name: str) -> tuple[str, ...]:
@@ -84,7 +84,7 @@ def _first_answer(name: str, servers: Iterable[Server]) -> tuple[str, ...]:
             with suppress(dns.exception.DNSException):
                 if (answer := _ask(dns.message.make_query(name, kind), server)) is None:
                     break
-                found += [record.address for record in _records(answer) if record.rdtype in _ADDRESS_TYPES]
+                found += [record.address for record in _records(answer) if isinstance(record, A | AAAA)]
         if found:
             return tuple(found)
     return ()

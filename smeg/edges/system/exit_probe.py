@@ -116,12 +116,10 @@ class ExitProbe:
         ends_at = min(self._ends_at, time.monotonic() + seconds)
         with suppress(OSError), _socket(target, socket.SOCK_DGRAM) as one:
             one.connect((str(target.address), _PORT))
-            while (left := ends_at - time.monotonic()) > 0:
+            while (now := time.monotonic()) < ends_at:
                 one.send(query.to_wire())
-                if is_readable(one, min(left, repeat_every)):
-                    with suppress(dns.exception.DNSException, ValueError):
-                        answer = dns.message.from_wire(one.recv(_MAX_ANSWER))
-                        return answer if query.is_response(answer) else None
+                if (answer := _answer_until(one, query, min(ends_at, now + repeat_every))) is not None:
+                    return answer
         return None
 
     def _connects(self, target: _Target) -> bool:
@@ -157,3 +155,14 @@ def _socket(target: _Target, kind: socket.SocketKind) -> socket.socket:
         one.close()
         raise
     return one
+
+
+def _answer_until(one: socket.socket, query: dns.message.Message, deadline: float) -> dns.message.Message | None:
+    """The answer that arrives before the monotonic time `deadline`. Other packets do not end the wait. Raises
+    `OSError`."""
+    while (left := deadline - time.monotonic()) > 0 and is_readable(one, left):
+        with suppress(dns.exception.DNSException, ValueError):
+            answer = dns.message.from_wire(one.recv(_MAX_ANSWER))
+            if query.is_response(answer):
+                return answer
+    return None
