@@ -44,6 +44,11 @@ def one_line_problem(text: str) -> str:
     return f"holds {character_name(character)}, which is invisible (type the text again)" if character else ""
 
 
+def legible(text: str, max_characters: int) -> str:
+    """Text from another machine as one short line without control characters."""
+    return " ".join("".join(each if each.isprintable() else " " for each in text[:max_characters]).split())
+
+
 def character_name(character: str) -> str:
     """The name and the number of a character."""
     usual = {"\t": "a tab", "\n": "a line break", "\r": "a line break", "\xa0": "a no-break space"}

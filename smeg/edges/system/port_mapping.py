@@ -91,7 +91,7 @@ class PortMappings:
         port = next(iter(wanted))
         before = self._opened[port].endpoint
         try:
-            again = self._openers[0].open(port, before.port, self._lease)
+            again = self._request(self._openers[0], port, before.port)
         except RemoteError:
             return False
         if again is None:
@@ -150,5 +150,10 @@ class PortMappings:
         return mappings
 
     def _request(self, opener: PortOpener, port: OwnPort, external: int) -> Opened | None:
+        """See `PortOpener.open`. Every mapping passes this check, whatever its protocol."""
         known = self._opened.get(port)
-        return opener.open(port, known.endpoint.port if known is not None else external, self._lease)
+        opened = opener.open(port, known.endpoint.port if known is not None else external, self._lease)
+        if opened is not None and opened.endpoint.port == 0:
+            message = f"the router answers that it forwards port 0 to {port[0]} port {port[1]}, but there is no port 0"
+            raise RemoteError("port-refused", message)
+        return opened

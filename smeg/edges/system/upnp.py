@@ -13,12 +13,14 @@ from contextlib import suppress
 from html import escape
 from http.client import HTTPConnection, HTTPException
 from ipaddress import IPv4Address
-from itertools import chain
+from itertools import chain, islice
+from json import detect_encoding
 from urllib.parse import urljoin, urlsplit
 from xml.etree import ElementTree
 
 from msgspec import Struct
 
+from smeg.decoding import legible
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.router import Opened, OwnPort, own_address
 from smeg.errors import RemoteError
@@ -48,6 +50,11 @@ _MAX_BYTES = 256 * 1024
 """The most bytes that are read of an answer."""
 _MAX_ANSWERS = 64
 """The most answers that are read for one search. Other devices may answer, too."""
+_MAX_SERVICES = 8
+"""The most services of a router that are tried."""
+_MAX_LEASE = 2**32 - 1
+"""In seconds. UPnP has four bytes for a lease."""
+_MAX_ERROR_CHARACTERS = 100
 
 
 class Upnp:
@@ -98,7 +105,7 @@ class Upnp:
         """The service of the router that has an external address, and that address. None if there is none."""
         cached = [self._service] if self._service is not None else []
         self._service = None
-        for service in chain(cached, find_services(self._router)):
+        for service in chain(cached, islice(find_services(self._router), _MAX_SERVICES)):
             with suppress(OSError, ServiceError, ValueError):
                 address = IPv4Address(service.call("GetExternalIPAddress").get("NewExternalIPAddress", ""))
                 self._service = service
@@ -136,7 +143,8 @@ class Upnp:
         self._opened.add((port[0], external))
         with suppress(ServiceError, ValueError):
             entry = service.call("GetSpecificPortMappingEntry", **_entry(port[0], external))
-            return int(entry.get("NewLeaseDuration", seconds))
+            if 0 <= (granted := int(entry.get("NewLeaseDuration", seconds))) <= _MAX_LEASE:
+                return granted
         return seconds
 
 
@@ -149,6 +157,7 @@ class ServiceError(Exception):
     """The router refuses a request. `code` is an error code of UPnP, or else the HTTP status."""
 
     def __init__(self, code: str, why: str) -> None:
+        code, why = legible(code, _MAX_ERROR_CHARACTERS), legible(why, _MAX_ERROR_CHARACTERS)
         super().__init__(f"{why or 'no reason given'} (UPnP error {code})")
         self.code = code
 
@@ -216,14 +225,16 @@ def _request(
         try:
             connection.request(method, parts._replace(scheme="", netloc="").geturl() or "/", body, dict(headers or {}))
             answer = connection.getresponse()
-            text = answer.read(_MAX_BYTES)
+            data = answer.read(_MAX_BYTES)
         finally:
             connection.close()
-        if b"<!DOCTYPE" in text:
+        # The encoding that the XML declares is ignored, because routers name encodings that do not exist.
+        text = data.decode(detect_encoding(data), "replace")
+        if "<!DOCTYPE" in text:
             # A document type could define entities that expand until memory is full. No router needs one.
             raise ConnectionError("the router's answer has a document type")
         return answer.status, ElementTree.fromstring(text)
-    except (HTTPException, ElementTree.ParseError, ValueError) as error:
+    except (HTTPException, ElementTree.ParseError, ValueError, OverflowError) as error:
         raise ConnectionError(f"the router's answer is malformed: {error}") from error
 
 
