@@ -30,6 +30,8 @@ PART_SECONDS = 3600
 """Seconds of the host after which a guest is ended."""
 REAL_CLOCK_PATIENCE = 3
 """In User-Mode Linux, system calls and new processes are slow. With the real clock the tests notice that."""
+_PLUGINS = ("--disable-plugin-autoload", "-p", "pytest_timeout", "-p", "no:cacheprovider")
+"""The other installed plugins would take each guest many seconds to load."""
 
 Runner = Callable[[Part, list[str], int], tuple[int, str]]
 """Runs the command of a part on a processor. Returns its exit status and its output."""
@@ -94,7 +96,7 @@ def _run(runner: Runner, processors: SimpleQueue[int], part: Part) -> tuple[Coun
     try:
         with TemporaryDirectory(dir=BUILD) as folder:
             results = Path(folder, "results.xml")
-            options = ["--kernel", "--quiet", "-p", "no:cacheprovider", f"--junit-xml={results}", *part.options]
+            options = ["--kernel", "--quiet", *_PLUGINS, f"--junit-xml={results}", *part.options]
             status, output = runner(part, [sys.executable, "-m", "pytest", *options, part.file], processor)
             outcomes = Counter(map(_outcome, ElementTree.parse(results).iter("testcase") if results.exists() else ()))
     finally:
