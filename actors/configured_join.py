@@ -16,6 +16,7 @@ from smeg.backoff import Backoff
 from smeg.commands.meshes import NOT_JOINED, STAYS_OUT
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.decoding import decode
+from smeg.documents.pasted_tokens import without_comments
 from smeg.documents.tokens import Token, read_token
 from smeg.edges.disk.configured_token import read_token_file
 from smeg.errors import LocalError, Problem
@@ -132,7 +133,9 @@ class ConfiguredJoin:
             text = read_token_file(config.token_file) if config.token is None else decode(config.token.reveal())
             if not text.strip():
                 raise LocalError("token-empty", "it is empty", "put a token from `smeg-cli invite` into it")
-            token = read_token(text)
+            if not without_comments(text).strip():
+                raise LocalError("token-empty", "it has only comments", "put a token on a line without `#`")
+            token = read_token(without_comments(text))
         except LocalError as error:
             self._token, self._failure = None, error.problem
         else:

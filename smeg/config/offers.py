@@ -23,6 +23,8 @@ Options = Mapping[str, str | list[str] | None]
 """A mapping as the user wrote it."""
 ANY_EXIT = "any"
 NO_EXIT = "off"
+_SWITCHES = {"0": NO_EXIT, "1": ANY_EXIT, "disabled": NO_EXIT, "enabled": ANY_EXIT, "null": ""}
+"""Values of `exitUse` that are meant as a switch. As the name of an exit they would block the host's internet."""
 _SERVICE = re.compile(r"(?P<name>[^:/ ]+) ?: ?(?P<port>[^:/ ]+)(/(?P<protocol>[a-z]+))?")
 _T = TypeVar("_T")
 
@@ -117,16 +119,23 @@ def fitting_services(services: list[Service]) -> None:
 
 def optional_label(value: str | None) -> str:
     """Empty means none."""
-    return "" if value in ("", "none") else label(value)
+    return "" if _is_none(value) else label(value)
 
 
 def optional_truth(value: str | None) -> bool | None:
-    return None if value in ("", "none") else truth(value)
+    return None if _is_none(value) else truth(value)
+
+
+def _is_none(value: str | None) -> bool:
+    """Templates in Python write a missing value as `None`."""
+    return value is not None and value.lower() in ("", "none")
 
 
 def exit_choice(value: str | None) -> str:
     """`ANY_EXIT`, `NO_EXIT`, or the name or id of a member. Empty means that the key is not set."""
     text = optional_label(value)
+    if text in _SWITCHES:
+        return _SWITCHES[text]
     try:
         return ANY_EXIT if notation.read_boolean(text) else NO_EXIT
     except ValueError:

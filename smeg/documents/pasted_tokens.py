@@ -13,6 +13,7 @@ from math import ceil
 from smeg.decoding import with_straight_quotes
 
 HEAD = "smeg1."
+SEPARATOR = " "
 OVERHEAD = 8
 """Bytes before the content: its length and its checksum."""
 _INVISIBLE = re.compile("\x1b\\[[0-9;?]*[A-Za-z~]|[\xad\u200b-\u200f\u2060\ufeff]")
@@ -21,6 +22,7 @@ _DASHES = str.maketrans(dict.fromkeys("\u2010\u2011\u2012\u2212", "-") | dict.fr
 """Dashes that word processors write in place of one or two hyphens."""
 _BETWEEN = re.compile(r"(?:\\[nrt]|[\s\"'`<>()\[\]{},;|\\]|=(?=\s|$))+")
 """Whitespace, and characters around a token or its lines: quotes, brackets, a mail's `>`, the `=` of a soft break."""
+_COMMENT = re.compile(r"(?<!\S)#.*")
 _ANY_HEAD = re.compile(r"smeg[0-9]+\.")
 
 
@@ -31,18 +33,38 @@ def normalise_pasted(text: str) -> str:
 
 def bare_token(text: str) -> str:
     """The token in a text, without anything around it. If there is no whole one, the part that looks most like a
-    token."""
-    words = _BETWEEN.split(normalise_pasted(text))
+    token. Different whole tokens are all returned, with `SEPARATOR` between them, because none may be guessed."""
+    text = normalise_pasted(text)
+    # `#` is also the prompt of root's shell, so a comment counts if the rest of the text has no token.
+    if _ANY_HEAD.search(uncommented := without_comments(text)):
+        text = uncommented
+    words = _BETWEEN.split(text)
+    if not _ANY_HEAD.search("".join(words)):
+        words = _BETWEEN.split(_decoded_token("".join(words)) or text)
     joined = "".join(words)
     word_ends = set(accumulate(map(len, words)))
+    whole: dict[str, None] = {}
     for candidate in re.finditer(re.escape(HEAD), joined):
-        token = joined[candidate.start() :]
-        length = token_length(token)
+        start = candidate.start()
+        length = token_length(joined[start : start + len(HEAD) + 4])
         # A token has to end where a word ends. Otherwise the surplus letters may be damage.
-        if length is not None and candidate.start() + length in word_ends:
-            return token[:length]
+        if length is not None and start + length in word_ends:
+            whole[joined[start : start + length]] = None
     head = _ANY_HEAD.search(joined)
-    return joined[head.start() :] if head is not None else joined
+    return SEPARATOR.join(whole) or (joined[head.start() :] if head is not None else joined)
+
+
+def without_comments(text: str) -> str:
+    return _COMMENT.sub("", text)
+
+
+def _decoded_token(coded: str) -> str:
+    """The token that this text is the base64 of, as in a secret of Kubernetes. Empty if it is not."""
+    try:
+        decoded = urlsafe_b64decode(coded + "==").decode()
+    except ValueError:
+        return ""
+    return decoded if _ANY_HEAD.match(decoded) else ""
 
 
 def token_length(token: str) -> int | None:

@@ -20,7 +20,7 @@ from smeg.documents.certificates import AdminCertificate, InviteCertificate, rea
 from smeg.documents.code_endpoints import gossip_endpoints
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, parse_endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key
-from smeg.documents.pasted_tokens import HEAD, OVERHEAD, bare_token, token_length
+from smeg.documents.pasted_tokens import HEAD, OVERHEAD, SEPARATOR, bare_token, token_length
 from smeg.documents.signing import Document, read
 from smeg.errors import LocalError, RemoteError
 from smeg.replacing import replace
@@ -165,6 +165,8 @@ def _content(text: str) -> bytes:
                 "token-newer", "this token is from another version of smegmesh", "upgrade smegmesh, then try again"
             )
         raise LocalError("token-damaged", f"this is not a token: a token begins with {HEAD!r}", "copy the whole line")
+    if SEPARATOR in text:
+        raise LocalError("token-damaged", "this text has two or more different tokens", "keep only the one to use")
     if len(text) > MAX_TOKEN_CHARACTERS:
         raise LocalError(
             "token-damaged", f"this is too long to be a token ({len(text)} characters)", "copy only that one line"

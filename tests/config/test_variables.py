@@ -38,6 +38,15 @@ def test_variables_can_say_all_that_a_file_says() -> None:
         ("SMEG_IMPORT_ROUTES", "!10.0.0.0/8", 'importRoutes: "!10.0.0.0/8"'),
         ("SMEG_SERVICES", "- http:80\n- dns:53/udp\n", "services: [http:80, dns:53/udp]"),
         ("SMEG_POST_UP", "/bin/echo a,b # c: d", 'postUp: "/bin/echo a,b # c: d"'),
+        ("SMEG_SERVICES", "'http:80, ssh:22'", "services: [http:80, ssh:22]"),
+        ("SMEG_SHARE", '"10.1.0.0/24,10.2.0.0/24"', "share: [10.1.0.0/24, 10.2.0.0/24]"),
+        ("SMEG_POST_UP", '"/bin/echo a,b"', "postUp: /bin/echo a,b"),
+        ("SMEG_EXIT_USE", "0", "exitUse: off"),
+        ("SMEG_EXIT_USE", '"1"', "exitUse: any"),
+        ("SMEG_EXIT_USE", "Disabled", "exitUse: off"),
+        ("SMEG_EXIT_USE", "None", ""),
+        ("SMEG_EXIT_USE", "null", ""),
+        ("SMEG_ALIAS", "None", ""),
         ("SMEG_MTU", "", ""),
         ("SMEG_DNS_PORT", "tcp://10.96.0.10:53", ""),
     ],
@@ -72,6 +81,22 @@ def test_the_variables_of_hooks_are_not_read() -> None:
     assert misspelt_variables(dict.fromkeys(of_hooks, "x")) == []
 
 
-def test_a_misspelt_variable_is_pointed_out() -> None:
-    (remark,) = misspelt_variables({"SMEG_TOKENFILE": "/token", "SMEG_SERVICE_HOST": "10.96.0.1"})
-    assert remark.endswith("(did you mean SMEG_TOKEN_FILE?)")
+@pytest.mark.parametrize("value", ["10.1.0.0/24 10.2.0.0/24", "10.1.0.0/24;10.2.0.0/24"])
+def test_a_list_without_commas_is_refused_with_the_remedy(value: str) -> None:
+    with pytest.raises(LocalError, match=r"SMEG_SHARE: .*separate the values by commas"):
+        read(SMEG_SHARE=value)
+
+
+@pytest.mark.parametrize(
+    ("variable", "value", "meant"),
+    [
+        ("SMEG_TOKENFILE", "/token", "SMEG_TOKEN_FILE"),
+        ("SMEG_TOKEN_PATH", "/token", "SMEG_TOKEN_FILE"),
+        ("SMEG_TOKEM", "", "SMEG_TOKEN"),
+        ("SMEG_JOIN", "smeg1.secret", "SMEG_TOKEN"),
+        ("SMEG_NMAE", "web", "SMEG_NAME"),
+    ],
+)
+def test_a_misspelt_variable_is_pointed_out(variable: str, value: str, meant: str) -> None:
+    (remark,) = misspelt_variables({variable: value, "SMEG_SERVICE_HOST": "10.96.0.1"})
+    assert remark == f"{variable} is not a variable of smeg-node (did you mean {meant}?)"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from base64 import encodebytes
 from typing import Any
 
 import orjson
@@ -12,6 +13,7 @@ from hypothesis import strategies as st
 from smeg.documents.certificates import Grant
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, base64, from_base64
+from smeg.documents.pasted_tokens import bare_token
 from smeg.documents.signing import Document
 from smeg.documents.tokens import HEAD, MAX_CONTACTS, Contact, _checksum, read_token, write_token
 from smeg.errors import LocalError
@@ -120,6 +122,11 @@ PASTED = {
     "between words": f"Here is the token: {TEXT} Best regards, Jo",
     "behind the name of its file": f"smeg1.token:\n{TEXT}",
     "with hyphens of a word processor": TEXT.replace("-", "\u2011"),
+    "below an old token in a comment": f"# before: {OWN}\r\n{TEXT}\r\n",
+    "before an old token in a comment": f"{TEXT}  # was {OWN}",
+    "behind the prompt of root": f"# echo {TEXT}",
+    "twice": f"{TEXT}\n> {TEXT}",
+    "in base64": encodebytes(f"{TEXT}\n".encode()).decode(),
     "as a terminal pastes it": f"\x1b[200~{TEXT}\x1b[201~",
 }
 
@@ -127,6 +134,12 @@ PASTED = {
 @pytest.mark.parametrize("how", PASTED)
 def test_a_token_is_found_in_what_was_pasted(how: str) -> None:
     assert read_token(PASTED[how]) == read_token(TEXT)
+
+
+def test_no_token_is_guessed() -> None:
+    with pytest.raises(LocalError, match="two or more different tokens"):
+        read_token(bare_token(f"{OWN}\n{TEXT}\n"))
+    assert code(f"# before: {OWN}\n{TEXT[:-5]}\n") == "token-cut"
 
 
 @pytest.mark.parametrize("how", ["in quotes", "quoted in a mail", "as JSON", "in a shell script"])
