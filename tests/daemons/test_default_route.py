@@ -284,23 +284,3 @@ def test_routes_and_rules_of_a_killed_daemon_are_adopted_and_then_removed(hosts:
     assert "proto 83" not in ip(near, "rule")
     assert "proto 83" not in ip(near, "route", "show", "table", "all")
     assert interface_to(near, WEB) == "eth0"
-
-
-@pytest.mark.kernel
-@pytest.mark.timeout(600)
-def test_all_of_it_on_the_kernel_backend(hosts: Hosts) -> None:
-    if hosts.backend != "kernel":
-        pytest.skip("this kernel has no WireGuard")
-    for holds in (
-        test_a_default_route_leads_through_the_exit_and_what_carries_it_does_not,
-        test_a_route_through_the_mesh_does_not_make_a_member_reachable,
-        test_gossip_goes_beside_the_tunnel_in_both_directions,
-        test_a_prefix_that_holds_the_exit_itself_takes_all_but_what_carries_it,
-        test_the_hosts_own_routes_come_before_the_meshes_except_its_default_route,
-        test_packets_from_an_address_of_the_host_bypass_the_meshes,
-        test_packets_from_an_advertised_address_use_all_mesh_routes_but_the_default,
-        test_a_reverse_path_filter_lets_the_tunnel_live,
-        test_packets_from_the_own_address_go_by_their_own_routes,
-        test_routes_and_rules_of_a_killed_daemon_are_adopted_and_then_removed,
-    ):
-        holds(hosts)
