@@ -54,6 +54,8 @@ class DeviceSettings(Struct, frozen=True):
     """The key that this node had before, and its interface."""
     worked: tuple[Endpoint, ...] = ()
     """The endpoints at which earlier daemons reached others, after other endpoints had failed."""
+    awaits_guard: bool = False
+    """Whether a Host actor sends `InterfaceGuarded`. Until then a new interface gets no tunnels."""
 
 
 class DeviceActor(Actor):
@@ -94,6 +96,7 @@ class DeviceActor(Actor):
             HostForwarding(config),
             LinkWatch(self._interface, self._descriptors.part()),
             FormerInterface(mesh, settings.former, spec, open_backend, runtime.wall),
+            settings.awaits_guard,
         )
         self._released = False
         self._stopping = False

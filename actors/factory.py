@@ -102,7 +102,10 @@ class ActorFactory:
             self._gossip_ports(),
             configured.behind,
         )
-        device = DeviceSettings(ports, configured, environment.handshake_interval, stored.former, stored.worked)
+        has_host_actor = ActorKind.HOST in environment.optional
+        device = DeviceSettings(
+            ports, configured, environment.handshake_interval, stored.former, stored.worked, has_host_actor
+        )
         return environment.device(
             self._runtime, stored.id, self._own, spec, device, environment.open_backend, environment.underlay()
         )

@@ -200,6 +200,7 @@ class HostActor(Actor):
         """Load the tables with the rules of these meshes, where they differ from those in the kernel."""
         for wanted in [self._filters[mesh] for mesh in meshes if mesh in self._filters]:
             error = self._keeper.tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
+            yield m.InterfaceGuarded(wanted.mesh, wanted.interface)
             if wanted.filter is not None:
                 instead = instead_of_rules(wanted.interface) if error else Instead.OPEN
                 yield m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, instead)

@@ -59,6 +59,13 @@ class FilterLoaded(Struct, frozen=True):
     """The way the host filters after the error."""
 
 
+class InterfaceGuarded(Struct, frozen=True):
+    """The Host actor has loaded the first table for this interface, or has tried and failed."""
+
+    mesh: str
+    interface: str
+
+
 class OffersChecked(Struct, frozen=True):
     """The networks that this host was to set up for the members of a mesh, and those for which that has failed. IPv4
     networks are mapped prefixes, and `::/0` stands for the exit."""

@@ -4,6 +4,7 @@
 2. When the inbox is empty, the planner updates the desired state, and `Interface.apply` applies the differences.
 3. The monitor (`monitor.py`) starts handshakes with the new peers, and watches whether they answer.
 
+The first plan waits until the table of the rules is in the kernel (`InterfaceGuarded`).
 A failure is retried after 5 s. Every 30 s the interface is read, in case another program has changed it.
 
 Plans are throttled. A node that joins a mesh learns of thousands of members within a second or two, and where relays
@@ -47,6 +48,7 @@ class InterfaceController:
         host: HostForwarding,
         watch: LinkWatch,
         former: FormerInterface,
+        awaits_guard: bool = False,
     ) -> None:
         self._mesh = planner.view.mesh
         self._interface = interface
@@ -63,6 +65,8 @@ class InterfaceController:
         """None while the interface has the tunnels of an earlier daemon, and the members are not known yet."""
         self._awaited: set[type[Message]] = {m.RoutesChanged, m.StaticClientsServed}
         """The messages that an adopted interface still waits for."""
+        self._awaits_guard = awaits_guard
+        """Whether tunnels would let in what the rules forbid, because the table of the rules may still be missing."""
         self._has_applied = False
         self._failure: Problem | None = None
         """Why the last attempt to open or change the interface has failed."""
@@ -78,6 +82,8 @@ class InterfaceController:
         match message:
             case m.MembersChanged():
                 return [*self._planner.inherited_paths()]
+            case m.InterfaceGuarded() if message.interface == self._interface.name:
+                self._awaits_guard = False
             case m.Resolved():
                 self._planner.choose_endpoints_again(self._interface.planned, now)
             case m.Readable():
@@ -154,7 +160,7 @@ class InterfaceController:
     # Keeping the interface as it should be.
 
     def _is_plan_due(self, schedule: Schedule) -> bool:
-        if not self._planner.is_outdated and not self._interface.needs_plan:
+        if self._awaits_guard or not (self._planner.is_outdated or self._interface.needs_plan):
             return False
         if self._interface.needs_plan:
             self._paused_until = -inf

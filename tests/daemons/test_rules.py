@@ -9,7 +9,8 @@ from functools import partial
 
 import pytest
 
-from scenarios.real.hosts import Process
+from scenarios.real.hosts import HOME, Process
+from scenarios.real.installed import path
 from tests.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
@@ -36,6 +37,14 @@ print("connected", flush=True)
 while connection.recv(1):
     pass
 """
+SLOW_NFT = f"""#!/bin/sh
+PATH=${{PATH#*:}}
+case "$*" in *smeg-{MESH}*)
+  [ -e {HOME}/peers-without-table ] || {{ sleep 1; wg show all peers >{HOME}/peers-without-table; }}
+esac
+exec nft "$@"
+"""
+"""An `nft` that is slow when it is first asked about the table of the rules, and notes the tunnels by then."""
 PYTHON = (sys.executable, "-IS", "-c")
 RULES = """
 groups:
@@ -129,6 +138,21 @@ def test_rules_hold_while_the_daemon_is_restarted(team: Team) -> None:
     team.web.host.run(["nft", "flush", "ruleset"])
     wait_for("they come back by themselves", lambda: outcome(team.cy, team.address, 7000) == "refused", 20)
     assert outcome(team.cy, team.address, 80) == "connected"
+
+
+def test_after_a_boot_the_tunnels_wait_for_the_table_of_the_rules(team: Team) -> None:
+    web = team.web
+    web.stop()
+    web.host.run(["nft", "flush", "ruleset"])
+    assert web.interfaces() == []
+    slow_nft = web.host.folder / "slow/nft"
+    slow_nft.parent.mkdir()
+    slow_nft.write_text(SLOW_NFT)
+    slow_nft.chmod(0o755)
+    web.start("env", f"PATH={HOME}/slow:{path()}")
+    wait_for("allowed connections get in", lambda: outcome(team.cy, team.address, 80) == "connected", 20)
+    assert (web.host.folder / "peers-without-table").read_text() == ""
+    assert outcome(team.cy, team.address, 7000) == "refused"
 
 
 def test_connections_from_a_time_without_tables_are_judged_as_if_their_beginning_had_been_seen(team: Team) -> None:
