@@ -19,10 +19,11 @@ from scenarios.real.hosts import World
 from tests.left_out import need
 from tests.nodes import Node, start_mesh, wait_for, wait_for_value, wait_until_all_alive
 
-pytestmark = [pytest.mark.kernel, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.kernel, pytest.mark.timeout(4000)]
 
 MESH = "home"
 SECONDS = 150
+LOSSY_TURNS = 12
 SLOW, LOSSY, REORDERING = "delay 300ms 100ms", "loss 10%", "delay 20ms reorder 25%"
 NARROW = "rate 256kbit limit 64"
 """A packet waits for 3 s when the queue is full."""
@@ -65,7 +66,7 @@ class Mesh:
         self._world = world
         self._nodes = nodes = [Node(world.host(name), "kernel", role=None, heartBeatInterval=None) for name in "abcd"]
         self._neighbours = list(zip(nodes, [*nodes[1:], nodes[0]], strict=True))
-        self._uses: dict[str, Use] = {}
+        self._uses: dict[tuple[str, int], Use] = {}
         start_mesh(nodes, MESH)
 
     def wait_until_healthy(self) -> None:
@@ -75,13 +76,13 @@ class Mesh:
         for node in self._nodes:
             wait_for_value(f"the problems of {node.name}", node.problems, [], 40)
 
-    def use(self, line: str) -> Use:
-        """Each line is used once. Afterwards it is good again."""
-        if line not in self._uses:
+    def use(self, line: str, turn: int = 0) -> Use:
+        """The result of a turn is kept for other tests. Afterwards the line is good again."""
+        if (line, turn) not in self._uses:
             self.wait_until_healthy()
             with self._bad(*LINES[line]):
-                self._uses[line] = self._send(line)
-        return self._uses[line]
+                self._uses[line, turn] = self._send(f"{line}-{turn}")
+        return self._uses[line, turn]
 
     @contextmanager
     def _bad(self, everybody: str, last_only: str) -> Iterator[None]:
@@ -94,10 +95,10 @@ class Mesh:
                 undoing.callback(place.run, ["tc", "qdisc", "delete", "dev", link, "root"])
             yield
 
-    def _send(self, line: str) -> Use:
+    def _send(self, label: str) -> Use:
         """Each host pings the next, and the last one uploads to the first."""
         first, last = self._nodes[0], self._nodes[-1]
-        sink = first.host.start([sys.executable, "-IS", "-c", _SINK], log=first.host.folder / f"sink-{line}.log")
+        sink = first.host.start([sys.executable, "-IS", "-c", _SINK], log=first.host.folder / f"sink-{label}.log")
         wait_for("the sink listens", lambda: sink.log.read_text() != "", 10)
         before = {node: node.call("events") for node in self._nodes}
         upload = last.host.start(
@@ -105,7 +106,7 @@ class Mesh:
         )
         pings = {
             one.name: one.host.start(
-                ["ping", "-n", "-i2", f"-w{SECONDS}", other.address(MESH)], log=one.host.folder / f"ping-{line}.log"
+                ["ping", "-n", "-i2", f"-w{SECONDS}", other.address(MESH)], log=one.host.folder / f"ping-{label}.log"
             )
             for one, other in self._neighbours
         }
@@ -132,6 +133,21 @@ def mesh(world: World) -> Mesh:
     return Mesh(world)
 
 
+@pytest.mark.xfail(raises=AssertionError, reason="a daemon takes a few lost packets for a path that has failed")
+def test_on_no_line_a_member_is_called_dead_or_a_path_keeps_changing(mesh: Mesh) -> None:
+    """Chance decides whether one use of a line shows the fault, so the lossy line is used several times. It comes
+    first, because a slow line makes the daemons more patient."""
+    for line, turn in (*(("lossy", turn) for turn in range(LOSSY_TURNS)), *((line, 0) for line in LINES)):
+        events = Counter((host, event["kind"], event["name"]) for host, event in mesh.use(line, turn).events)
+        faults = [
+            f"{host} has {count} events `{kind}` about {name}"
+            for (host, kind, name), count in events.items()
+            if kind in ("pruned", "daemon-down") or (kind == "path" and count > 2)
+        ]
+        print(f"{line}, turn {turn}: {faults}")
+        assert faults == []
+
+
 @pytest.mark.parametrize("line", LINES)
 def test_packets_get_through_and_all_is_healthy_when_the_line_is_good_again(mesh: Mesh, line: str) -> None:
     use = mesh.use(line)
@@ -139,18 +155,3 @@ def test_packets_get_through_and_all_is_healthy_when_the_line_is_good_again(mesh
     assert min(use.answered.values()) >= SECONDS / 2 / 4, "a quarter of the pings of each host is answered"
     assert use.uploaded >= LEAST_UPLOADED
     mesh.wait_until_healthy()
-
-
-@pytest.mark.xfail(raises=AssertionError, reason="a daemon takes a few lost packets for a path that has failed")
-def test_on_no_line_a_member_is_called_dead_or_a_path_keeps_changing(mesh: Mesh) -> None:
-    """Chance decides whether one line shows the fault. So all lines are judged together."""
-    faults = []
-    for line in LINES:
-        events = Counter((host, event["kind"], event["name"]) for host, event in mesh.use(line).events)
-        faults += [
-            f"{line}: {host} has {count} events `{kind}` about {name}"
-            for (host, kind, name), count in events.items()
-            if kind in ("pruned", "daemon-down") or (kind == "path" and count > 2)
-        ]
-    print(*faults, sep="\n")
-    assert faults == []

@@ -22,8 +22,8 @@ PARTS = (
     Part("tests/random_hosts/test_random_hosts.py", ("-k", "real_packets")),
     Part("tests/daemons/test_bad_lines.py"),
     # Rules and shares.
-    Part("tests/daemons/test_rules.py", smoke=True),
-    Part("tests/daemons/test_shared_networks.py", smoke=True),
+    Part("tests/daemons/test_rules.py"),
+    Part("tests/daemons/test_shared_networks.py"),
     # Exits.
     Part("tests/daemons/test_exit_closed.py", smoke=True),
     Part("tests/daemons/test_exit_use.py"),
