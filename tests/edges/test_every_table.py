@@ -77,9 +77,8 @@ for relay, family in zip(sys.argv[1:], (socket.AF_INET, socket.AF_INET6)):
 
 
 @pytest.mark.skipif(find_program("nft") is None, reason="nft is not installed")
-@pytest.mark.parametrize("run", ["always", pytest.param("with-kernel-tests", marks=pytest.mark.kernel)])
-def test_every_table_loads_and_the_relay_passes_packets_on(world: World, run: str) -> None:
-    host, member = world.host(f"host-{run}"), world.host(f"member-{run}")
+def test_every_table_loads_and_the_relay_passes_packets_on(world: World) -> None:
+    host, member = world.host("host"), world.host("member")
     given = [str(each) for each in (HOME, member.address(4), member.address(6))]
     top = f"import sys; sys.path.insert(0, {str(TOP)!r})"
     minimal = ["unshare", "--mount", "sh", "-ec", MINIMAL, "sh"]

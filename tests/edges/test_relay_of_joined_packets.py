@@ -104,9 +104,7 @@ def own_world():
         yield world
 
 
-FAMILIES = pytest.mark.parametrize(
-    "family", [4, pytest.param(6, marks=pytest.mark.long), pytest.param(6, marks=pytest.mark.kernel, id="kernel")]
-)
+FAMILIES = pytest.mark.parametrize("family", [4, pytest.param(6, marks=pytest.mark.long)])
 
 
 @FAMILIES

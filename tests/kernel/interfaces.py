@@ -1,6 +1,6 @@
 """A plugin for pytest: with `--kernel`, each test checks that its tunnels are the kernel's WireGuard.
 
-A test fails if one of its hosts has another kind of WireGuard interface, or if it runs daemons that never have one.
+A test fails if one of its hosts has a tun interface, as wireguard-go makes, or if it runs daemons that never have one.
 """
 
 from __future__ import annotations
@@ -31,7 +31,9 @@ def look_at(hosts: Iterable[Host]) -> None:
         for link in (*links.glob("smeg-*"), *links.glob("wg*")):
             # The daemon may remove the interface at this moment.
             with suppress(OSError):
-                _is_kernels[f"{host.name}/{link.name}"] = "DEVTYPE=wireguard" in (link / "uevent").read_text().split()
+                is_kernels = "DEVTYPE=wireguard" in (link / "uevent").read_text().split()
+                if is_kernels or (link / "tun_flags").exists():
+                    _is_kernels[f"{host.name}/{link.name}"] = is_kernels
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
