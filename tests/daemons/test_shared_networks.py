@@ -81,6 +81,15 @@ def test_one_command_makes_a_network_reachable_for_a_client_behind_a_nat(sites: 
     assert sites.answering(sites.away, "10.77.255.1") == ""
 
 
+def test_the_machines_of_a_network_that_is_shared_one_way_are_refused_by_the_mesh(sites: Sites) -> None:
+    member = str(sites.one.members(MESH)[sites.away.name]["ipv4"])
+    printer = sites.world.hosts["printer-office"]
+    printer.run(["ip", "route", "add", member, "via", "192.168.1.1"])
+    answer = printer.run(["ping", "-n", "-c1", "-W20", member], check=False).stdout
+    printer.run(["ip", "route", "delete", member])
+    assert "From 192.168.1.1 icmp_seq=1 Destination Port Unreachable" in answer
+
+
 def test_two_sites_with_the_same_addresses_are_reached_at_once(sites: Sites) -> None:
     refused = sites.flat.cli("share", OFFICE, check=False)
     assert "smeg-cli grant home" in refused.stderr
