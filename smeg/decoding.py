@@ -44,7 +44,7 @@ def one_line_problem(text: str) -> str:
     return f"holds {character_name(character)}, which is invisible (type the text again)" if character else ""
 
 
-def legible(text: str, max_characters: int) -> str:
+def short_line(text: str, max_characters: int) -> str:
     """Text from another machine as one short line without control characters."""
     return " ".join("".join(each if each.isprintable() else " " for each in text[:max_characters]).split())
 

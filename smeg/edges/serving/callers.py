@@ -68,10 +68,10 @@ def caller_of_connection(descriptor: int) -> Caller | None:
     return None
 
 
-def is_in_group(descriptor: int, group: int | None, user: int | None = None) -> bool:
+def is_in_group(descriptor: int, group: int | None, user: int | None = None, if_unknown: bool = True) -> bool:
     """`Caller.is_in` for the process at the other end of a connection that this process holds open."""
     caller = caller_of_connection(descriptor)
-    return caller is not None and caller.is_in(group, user)
+    return caller is not None and caller.is_in(group, user, if_unknown)
 
 
 def _other_groups(connection: socket.socket) -> frozenset[int] | None:

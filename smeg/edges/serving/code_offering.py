@@ -30,7 +30,7 @@ def offer_token(token: str, seconds: float, port: int, group: int | None = None)
     """Offer a token for so many seconds on this TCP port of this machine. Returns the number and the words of its new
     code. The processes of a group may share the port. Raises `LocalError`."""
     with _server(port, group) as connection:
-        if not is_in_group(connection.fileno(), group):
+        if not is_in_group(connection.fileno(), group, if_unknown=False):
             raise LocalError(
                 "code-failed",
                 f"another user is already serving a code on port {port}",

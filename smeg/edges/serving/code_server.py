@@ -168,7 +168,7 @@ class CodeServer:
         - `{"router": true}` asks the router to forward this port. The answer is `{"opened"}` with the endpoint, or with
           null if the router does not forward it.
         """
-        if is_in_group(writer.get_extra_info("socket").fileno(), self._group, self._owner):
+        if is_in_group(writer.get_extra_info("socket").fileno(), self._group, self._owner, if_unknown=False):
             with suppress(OSError, ValueError, TimeoutError, KeyError, TypeError):
                 async with asyncio.timeout(_EXCHANGE_TIMEOUT):
                     request = orjson.loads(await reader.readline())

@@ -20,7 +20,7 @@ from xml.etree import ElementTree
 
 from msgspec import Struct
 
-from smeg.decoding import legible
+from smeg.decoding import short_line
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.router import Opened, OwnPort, own_address
 from smeg.errors import RemoteError
@@ -157,7 +157,7 @@ class ServiceError(Exception):
     """The router refuses a request. `code` is an error code of UPnP, or else the HTTP status."""
 
     def __init__(self, code: str, why: str) -> None:
-        code, why = legible(code, _MAX_ERROR_CHARACTERS), legible(why, _MAX_ERROR_CHARACTERS)
+        code, why = short_line(code, _MAX_ERROR_CHARACTERS), short_line(why, _MAX_ERROR_CHARACTERS)
         super().__init__(f"{why or 'no reason given'} (UPnP error {code})")
         self.code = code
 
