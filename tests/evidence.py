@@ -55,7 +55,7 @@ def pytest_runtest_makereport(item: pytest.Item):
     exhibits = _of_closed_witnesses.copy()
     _of_closed_witnesses.clear()
     if report.failed and (exhibits := exhibits + [exhibit for witness in _witnesses for exhibit in witness()]):
-        report.sections += [*_by_host(exhibits), ("evidence", _keep(item, report.when, exhibits))]
+        report.sections += [*_by_host(exhibits), ("evidence", _keep(item, report, exhibits))]
     return report
 
 
@@ -68,15 +68,16 @@ def _by_host(exhibits: list[Exhibit]) -> list[tuple[str, str]]:
     return [(f"host {host}", text) for host, text in texts.items()]
 
 
-def _keep(item: pytest.Item, phase: str, exhibits: list[Exhibit]) -> str:
-    """Write all exhibits to a folder. Returns the last lines of the report."""
+def _keep(item: pytest.Item, report: pytest.TestReport, exhibits: list[Exhibit]) -> str:
+    """Write the failure and all exhibits to a folder. Returns the last lines of the report."""
     name = re.sub(r"[^\w.]+", "-", item.nodeid.removeprefix("tests/"))[:MAX_FOLDER_NAME].strip("-")
-    folder = item.config.rootpath / FOLDER / (name if phase == "call" else f"{name}-{phase}")
+    folder = item.config.rootpath / FOLDER / (name if report.when == "call" else f"{name}-{report.when}")
     if folder.exists():
         shutil.rmtree(folder)
     for host, title, text, _ in exhibits:
         (folder / host).mkdir(parents=True, exist_ok=True)
         with (folder / host / title.replace(" ", "-")).open("a") as file:
             file.write(text)
+    (folder / "failure").write_text(report.longreprtext)
     command = item.config.stash.get(REPEAT, ".venv/bin/python -m pytest {test}").format(test=shlex.quote(item.nodeid))
     return f"kept in: {folder}\nseed: {SEED}\nrepeat: SMEG_SEED={SEED} {command}"

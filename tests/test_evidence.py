@@ -85,6 +85,7 @@ def test_the_report_shows_each_daemon_and_the_folder_has_all_hosts(folder: Path,
     assert "repeat: SMEG_SEED=7 .venv/bin/python -m pytest test_failing.py::test_in_a_world" in report
     kept = folder / "build/failures/test_failing.py-test_in_a_world"
     assert f"kept in: {kept}" in report
+    assert "Failed: ann is" in (kept / "failure").read_text()
     assert "home" in (kept / "ann/log").read_text()
     assert "dev eth0" in (kept / "router/routes").read_text()
 
