@@ -55,7 +55,7 @@ class DeviceSettings(Struct, frozen=True):
     worked: tuple[Endpoint, ...] = ()
     """The endpoints at which earlier daemons reached others, after other endpoints had failed."""
     awaits_guard: bool = False
-    """Whether a Host actor sends `InterfaceGuarded`. Until then a new interface gets no tunnels."""
+    """Whether a new interface gets no tunnels until the Host actor has sent `InterfaceGuarded`."""
 
 
 class DeviceActor(Actor):

@@ -90,7 +90,7 @@ class ActorFactory:
         yield CoreActor(runtime, mesh, self._heartbeat(stored), ActorKind.HEARTBEAT)
         yield CoreActor(runtime, mesh, self._mesh(stored, origin, token), ActorKind.MESH)
 
-    def make_device(self, stored: StoredMesh, ports: tuple[int, ...]) -> DeviceActor:
+    def make_device(self, stored: StoredMesh, ports: tuple[int, ...], origin: Origin = Origin.RESUMED) -> DeviceActor:
         """`ports`: the UDP ports to try in turn."""
         environment = self.environment
         configured = self.device_configured(stored)
@@ -102,9 +102,10 @@ class ActorFactory:
             self._gossip_ports(),
             configured.behind,
         )
-        has_host_actor = ActorKind.HOST in environment.optional
+        # A new member needs its address when the command returns, and nobody knows its key before the join.
+        awaits_guard = origin is Origin.RESUMED and ActorKind.HOST in environment.optional
         device = DeviceSettings(
-            ports, configured, environment.handshake_interval, stored.former, stored.worked, has_host_actor
+            ports, configured, environment.handshake_interval, stored.former, stored.worked, awaits_guard
         )
         return environment.device(
             self._runtime, stored.id, self._own, spec, device, environment.open_backend, environment.underlay()

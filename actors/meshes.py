@@ -195,7 +195,7 @@ class Meshes(dict[str, MeshEntry]):
         ports = self._ports_to_try(entry.stored)
         # Another mesh may start before this interface has its port. That mesh must try a different one.
         entry.port = ports[0]
-        self._supervisor.start(self._factory.make_device(entry.stored, ports))
+        self._supervisor.start(self._factory.make_device(entry.stored, ports, entry.origin))
 
     def _ports_to_try(self, stored: StoredMesh) -> tuple[int, ...]:
         """A mesh keeps the UDP port that it had first. It takes another only while that one is in use."""

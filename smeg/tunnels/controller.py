@@ -4,7 +4,7 @@
 2. When the inbox is empty, the planner updates the desired state, and `Interface.apply` applies the differences.
 3. The monitor (`monitor.py`) starts handshakes with the new peers, and watches whether they answer.
 
-The first plan waits until the table of the rules is in the kernel (`InterfaceGuarded`).
+After a boot, the first plan waits until the table of the rules is in the kernel (`InterfaceGuarded`).
 A failure is retried after 5 s. Every 30 s the interface is read, in case another program has changed it.
 
 Plans are throttled. A node that joins a mesh learns of thousands of members within a second or two, and where relays
@@ -129,6 +129,7 @@ class InterfaceController:
         self._retry_at = -inf
         self._check_at = now + CHECK_INTERVAL
         self._keep_adopted_until = None if state.peers else -inf
+        self._awaits_guard &= not state.peers
         self._planner.adopt(state, interface.read_stats() if state.peers else {})
         self._watch.listen()
         self._monitor.opened(now)
