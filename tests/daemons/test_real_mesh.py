@@ -35,6 +35,10 @@ def wireguard_key(node: Node) -> str:
     return str(node.members(MESH)[node.name]["wireguard"])
 
 
+def has_only_direct_paths(node: Node) -> bool:
+    return {row["path"] for row in node.members(MESH).values()} == {"self", "direct"}
+
+
 def test_each_member_reaches_every_other_one_by_the_tunnels_of_its_plan(nodes: list[Node]) -> None:
     addresses = {node.name: node.address(MESH) for node in nodes}
     all_at_once(
@@ -46,6 +50,7 @@ def test_each_member_reaches_every_other_one_by_the_tunnels_of_its_plan(nodes: l
     assert [endpoint[:7] for endpoint in members["n2"]["endpoints"]] == ["[fd77::"]
     assert [endpoint[:6] for endpoint in members["n3"]["endpoints"]] == ["10.77."]
     hosts = {str(node.host.address(family)) for node in nodes for family in (4, 6)}
+    wait_for("all tunnels are direct", lambda: all(map(has_only_direct_paths, nodes)), 20)
     for node in nodes:
         plan = node.call("plan", mesh=MESH)
         peers = showconf(node.host.run(["wg", "showconf", plan["interface"]]).stdout)
