@@ -34,15 +34,15 @@ PARTS = (
     Part("tests/daemons/test_spare_peers.py", smoke=True),
     # Path MTU, relays and TCP.
     Part("tests/daemons/test_bad_links.py"),
-    Part("tests/daemons/test_move_to_direct_path.py", smoke=True),
+    Part("tests/daemons/test_move_to_direct_path.py"),
     Part("tests/daemons/test_clients.py", real_clock=True),
-    Part("tests/edges/test_relay_of_joined_packets.py", smoke=True),
+    Part("tests/edges/test_relay_of_joined_packets.py"),
     # Restarts without loss.
     Part("tests/daemons/test_restart.py"),
     # The interface, its routes and the tables.
     Part("tests/daemons/test_kernel_bridges.py"),
     Part("tests/daemons/test_kernel_mesh.py", real_clock=True, smoke=True),
-    Part("tests/edges/test_backends.py", ONLY_KERNEL, smoke=True),
+    Part("tests/edges/test_backends.py", ONLY_KERNEL),
     Part("tests/edges/test_every_table.py", smoke=True),
     Part("tests/scenarios/test_hosts.py", ONLY_KERNEL),
 )
