@@ -30,7 +30,7 @@ def emulated() -> Boot:
     (kernel,) = built.glob("boot/vmlinuz-*")
 
     def boot(exchange: Path, build: Path) -> list[str]:
-        machine = ["-accel", "kvm", "-accel", "tcg", "-cpu", "max", "-m", str(MEMORY_MIB), "-nodefaults", "-no-reboot"]
+        machine = ["-accel", "tcg", "-cpu", "max", "-m", str(MEMORY_MIB), "-nodefaults", "-no-reboot"]
         folders = {"host": "/,readonly=on", "exchange": exchange, "build": build}
         shared = [f"local,mount_tag={tag},security_model=none,multidevs=remap,path={at}" for tag, at in folders.items()]
         variables = f"INIT={INIT} MODULES={built} EXCHANGE={exchange} BUILD={build} SHARE=9p"
