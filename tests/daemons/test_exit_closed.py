@@ -22,7 +22,7 @@ from tests.daemons import busy_user
 from tests.daemons.lans import plug
 from tests.daemons.test_default_route import WEB, ip, pings
 from tests.left_out import need
-from tests.nodes import Node, left_over, start_mesh, wait_for
+from tests.nodes import Node, left_over, start_mesh, wait_for, wait_for_value
 
 MESH = "oslo"
 OWN, GATE = "2001:db8:a::2", "2001:db8:a::1"
@@ -223,4 +223,5 @@ def test_an_exit_can_be_left_without_a_daemon_and_nothing_stays(hosts: Hosts) ->
     assert "exit off" in near.cli("status", check=False).stderr
     near.cli("exit", "off", "--config", "node.yaml")
     assert hosts.is_online()
-    assert left_over(near) == []
+    # After an earlier test's SIGTERM, a process waits for ten seconds before it cleans up.
+    wait_for_value("nothing is left", partial(left_over, near), [], 20)
