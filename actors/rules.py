@@ -9,8 +9,8 @@
    changed nftables, and answers with `FilterLoaded`.
 5. `RulesEnforced` reports the version or the error to the other members, for `smeg-cli rules status`.
 
-A new interface accepts no connection until its rules are in the kernel. A table that an earlier daemon has left stays
-until then.
+A new interface gets a closed table until its rules are known. After a boot its tunnels wait for that table; those of a
+node that joins do not. A table that an earlier daemon has left stays until the rules replace it.
 """
 
 from __future__ import annotations
