@@ -32,7 +32,8 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, node_key, x25519_public
 from smeg.documents.records import OwnRecord, Record, seal_record
-from smeg.documents.removes import AdminDocument, Leave, NodeEviction, Remove, cancellation_key, seal_evict, seal_leave
+from smeg.documents.remove_keys import cancellation_key
+from smeg.documents.removes import AdminDocument, Leave, NodeEviction, Remove, seal_evict, seal_leave
 from smeg.documents.signing import Document
 from smeg.documents.verifier import Verifier
 from smeg.gossip_versions import Since

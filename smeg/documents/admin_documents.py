@@ -18,20 +18,22 @@ from smeg.documents.certificates import (
 )
 from smeg.documents.keys import NodeKey, Secret, node_key
 from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES, Record
+from smeg.documents.remove_keys import (
+    admin_change_key,
+    cancellation_key,
+    confirmation_key,
+    forgetting_key,
+    history_list_key,
+    lasting_key,
+)
 from smeg.documents.removes import (
     AdminChange,
     InviteEnd,
     NodeEviction,
     Revocation,
-    admin_change_key,
     admin_fields,
-    cancellation_key,
-    confirmation_key,
-    forgetting_key,
-    history_list_key,
     invite_fields,
     key_prefixes,
-    lasting_key,
 )
 from smeg.documents.signing import Document, Kind, encode, seal
 

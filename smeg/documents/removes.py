@@ -15,8 +15,8 @@
 They share one format so that release 1, which knows only the first two, stores the others and passes them on. To it,
 they evict nodes that do not exist. `admin_documents.py` signs them.
 
-A new type needs a class and a key function here, a case in `_with_real_type`, and a function that signs it. Replicas
-then store it without further changes, and the other actors find it in `AuthorityChanged.admin_documents`.
+A new type needs a class here, a case in `_with_real_type`, a key in `remove_keys.py`, and a function that signs it.
+Replicas then store it without further changes, and the other actors find it in `AuthorityChanged.admin_documents`.
 """
 
 from __future__ import annotations
@@ -25,14 +25,20 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from dataclasses import fields as dataclass_fields
 from enum import StrEnum
-from functools import lru_cache
-from hashlib import blake2b
 from typing import Any
 
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
-from smeg.documents.keys import NodeKey, Secret, node_key
+from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.lineage import Lineage, read_lineage
 from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_PARTS, PREFIX_BYTES, CertifiedNode
+from smeg.documents.remove_keys import (
+    cancellation_key,
+    confirmation_key,
+    forgetting_key,
+    history_list_keys,
+    lasting_key,
+    setting_key,
+)
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import RemoteError
 
@@ -40,8 +46,6 @@ MAX_SETTING = 120
 """Characters of a setting's name."""
 MAX_EVICTION_REASON = 4096
 """In bytes. A longer reason is not shown, but the eviction still counts."""
-HISTORY_LISTS = 16
-"""Lists of history entries that an admin keeps. Each has at most `MAX_ADMITTED` entries."""
 
 
 class Action(StrEnum):
@@ -296,7 +300,7 @@ def read_as_eviction(document: Document, fields: Fields | None = None) -> NodeEv
 def recognise_history_list(document: AdminDocument, signer: bytes) -> AdminDocument:
     """The document as a `HistoryList`, if it is one. No field says so: only its key does, which depends on the key of
     the admin that signed it."""
-    if type(document) is NodeEviction and not document.invite and document.node in _history_list_keys(signer):
+    if type(document) is NodeEviction and not document.invite and document.node in history_list_keys(signer):
         return HistoryList(**_admin_attributes(document), entries=document.staying)
     return document
 
@@ -348,51 +352,3 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
         return eviction
     lineage = read_lineage(fields.unchecked("lineage"), eviction.serial)
     return SettingPart(**base, setting=setting, value=value, part=part, parts=parts, lineage=lineage)
-
-
-# Keys of nodes that do not exist. Anybody can compute their secret keys, but a node that uses one counts as evicted.
-
-
-def lasting_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
-    """The key under which an admin stores a document that no other admin can replace. `invite` is the hash of the
-    invitation that it ends, or empty."""
-    return _derive_key("smeg-evict", subject + by + invite)
-
-
-def cancellation_key(invite: bytes) -> NodeKey:
-    """The subject of an `InviteEnd`."""
-    return _derive_key("smeg-cancel", invite)
-
-
-def forgetting_key(records: Iterable[bytes]) -> NodeKey:
-    """The subject of a `Forgetting`. It depends on the list, so no other list replaces it."""
-    return _derive_key("smeg-forget", b"".join(sorted(records)))
-
-
-def setting_key(setting: str, version: int, part: int) -> NodeKey:
-    """The subject of a `SettingPart`. Versions alternate between two sets of keys, so the previous one stays whole."""
-    return _derive_key("smeg-setting", bytes([version % 2, part]) + setting.encode())
-
-
-def confirmation_key(by: bytes, part: int) -> NodeKey:
-    """The key of an admin's list of confirmed members."""
-    return _derive_key("smeg-confirm", by + bytes([part]))
-
-
-def history_list_key(by: bytes, part: int) -> NodeKey:
-    """The key of an admin's list of entries of the history."""
-    return _derive_key("smeg-history", by + bytes([part]))
-
-
-@lru_cache(maxsize=64)
-def _history_list_keys(by: bytes) -> frozenset[NodeKey]:
-    return frozenset(history_list_key(by, part) for part in range(1, HISTORY_LISTS + 1))
-
-
-def admin_change_key(admin: bytes, by: bytes, appoints: bool, part: int | None = None) -> NodeKey:
-    """The key of an admin change. There is one for each pair of admins, so none can replace those of another."""
-    return _derive_key("smeg-ruling", admin + by + bytes([appoints] if part is None else [appoints, part]))
-
-
-def _derive_key(purpose: str, about: bytes) -> NodeKey:
-    return node_key(Secret(blake2b(about, digest_size=32, person=purpose.encode()).digest()))

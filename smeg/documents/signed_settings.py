@@ -13,7 +13,8 @@ from dataclasses import dataclass, field
 from smeg.documents.keys import Secret, node_key
 from smeg.documents.lineage import Lineage, lineage_as_json
 from smeg.documents.records import MAX_PARTS
-from smeg.documents.removes import AdminDocument, SettingPart, admin_fields, lasting_key, setting_key
+from smeg.documents.remove_keys import lasting_key, setting_key
+from smeg.documents.removes import AdminDocument, SettingPart, admin_fields
 from smeg.documents.signing import Document, Kind, encode, seal
 
 PART = 5400

@@ -14,7 +14,8 @@ from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import confirmation_part, seal_confirmation
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_ADMITTED, PREFIX_BYTES
-from smeg.documents.removes import Confirmation, confirmation_key
+from smeg.documents.remove_keys import confirmation_key
+from smeg.documents.removes import Confirmation
 from smeg.errors import Problem
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from smeg.documents.keys import node_key
 from smeg.documents.lineage import Lineage, Original
-from smeg.documents.removes import lasting_key, setting_key
+from smeg.documents.remove_keys import lasting_key, setting_key
 from smeg.documents.signed_settings import PART, seal_setting
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory

@@ -19,8 +19,8 @@ from smeg.documents.admin_documents import is_expiry
 from smeg.documents.certificates import AdminCertificate, Countersignature, Grant, InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES
+from smeg.documents.remove_keys import HISTORY_LISTS, history_list_key
 from smeg.documents.removes import (
-    HISTORY_LISTS,
     AdminChange,
     AdminDocument,
     HistoryList,
@@ -28,7 +28,6 @@ from smeg.documents.removes import (
     LastingEviction,
     NodeEviction,
     SettingPart,
-    history_list_key,
 )
 from smeg.documents.signed_settings import versions
 from smeg.documents.signing import document_hash

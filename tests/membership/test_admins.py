@@ -13,7 +13,8 @@ from smeg.documents.admin_documents import root_certificate, seal_admin_change, 
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import node_key
 from smeg.documents.records import MAX_ADMITTED
-from smeg.documents.removes import admin_change_key, admin_fields, invite_fields, seal_evict
+from smeg.documents.remove_keys import admin_change_key
+from smeg.documents.removes import admin_fields, invite_fields, seal_evict
 from smeg.documents.signing import Kind, encode, seal
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster, Verdict

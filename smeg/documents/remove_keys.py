@@ -1,0 +1,61 @@
+"""The keys under which replicas store the documents of admins (`removes.py`).
+
+They are keys of nodes that do not exist. Anybody can compute their secret keys, but a node that uses one counts as
+evicted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import lru_cache
+from hashlib import blake2b
+
+from smeg.documents.keys import NodeKey, Secret, node_key
+
+HISTORY_LISTS = 16
+"""Lists of history entries that an admin keeps. Each has at most `MAX_ADMITTED` entries."""
+
+
+def lasting_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
+    """The key under which an admin stores a document that no other admin can replace. `invite` is the hash of the
+    invitation that it ends, or empty."""
+    return _derive_key("smeg-evict", subject + by + invite)
+
+
+def cancellation_key(invite: bytes) -> NodeKey:
+    """The subject of an `InviteEnd`."""
+    return _derive_key("smeg-cancel", invite)
+
+
+def forgetting_key(records: Iterable[bytes]) -> NodeKey:
+    """The subject of a `Forgetting`. It depends on the list, so no other list replaces it."""
+    return _derive_key("smeg-forget", b"".join(sorted(records)))
+
+
+def setting_key(setting: str, version: int, part: int) -> NodeKey:
+    """The subject of a `SettingPart`. Versions alternate between two sets of keys, so the previous one stays whole."""
+    return _derive_key("smeg-setting", bytes([version % 2, part]) + setting.encode())
+
+
+def confirmation_key(by: bytes, part: int) -> NodeKey:
+    """The key of an admin's list of confirmed members."""
+    return _derive_key("smeg-confirm", by + bytes([part]))
+
+
+def history_list_key(by: bytes, part: int) -> NodeKey:
+    """The key of an admin's list of entries of the history."""
+    return _derive_key("smeg-history", by + bytes([part]))
+
+
+@lru_cache(maxsize=64)
+def history_list_keys(by: bytes) -> frozenset[NodeKey]:
+    return frozenset(history_list_key(by, part) for part in range(1, HISTORY_LISTS + 1))
+
+
+def admin_change_key(admin: bytes, by: bytes, appoints: bool, part: int | None = None) -> NodeKey:
+    """The key of an admin change. There is one for each pair of admins, so none can replace those of another."""
+    return _derive_key("smeg-ruling", admin + by + bytes([appoints] if part is None else [appoints, part]))
+
+
+def _derive_key(purpose: str, about: bytes) -> NodeKey:
+    return node_key(Secret(blake2b(about, digest_size=32, person=purpose.encode()).digest()))
