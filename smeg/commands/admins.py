@@ -65,6 +65,8 @@ class RemovedAdmin(Changed):
     node: str
     """Its id; empty if it is no member."""
     key: str
+    left_out: NotRequired[int]
+    """How many of its documents have become void, because the removal had no room to list them."""
 
 
 ADMIN_REMOVE = Command(

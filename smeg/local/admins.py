@@ -30,8 +30,8 @@ from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_admin_change, seal_admin_removal
 from smeg.documents.certificates import EVERYWHERE, AdminCertificate, Grant, Role, new_admin
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
-from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES, Member
-from smeg.documents.removes import AdminChange, SettingPart
+from smeg.documents.records import PREFIX_BYTES, Member
+from smeg.documents.removes import AdminChange
 from smeg.errors import LocalError
 from smeg.limits import LIFETIME
 from smeg.local.authority import Authority
@@ -40,10 +40,8 @@ from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.lookup import as_member, find_member, find_node
 from smeg.local.saving import Change
+from smeg.local.still_valid import MAX_STILL_VALID, documents_in_use
 from smeg.replacing import replace
-
-MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
-"""The most documents of a removed admin that can stay valid."""
 
 
 @carries_out(ADMIN_LIST)
@@ -121,7 +119,8 @@ def remove_admin(context: MeshContext, arguments: RemovingAdmin) -> Change[Remov
     holder = directory.holder(admin)
     name, node = (holder.record.name, node_id(holder.key)) if holder else ("", "")
     answer: RemovedAdmin = {"removed": name, "node": node, "key": node_id(admin.key), "changed": True}
-    return Change(documents=_sign_removal(context, admin, arguments.get("undo") or 0), answer=answer)
+    documents, left_out = _sign_removal(context, admin, arguments.get("undo") or 0)
+    return Change(documents=documents, answer={**answer, "left_out": left_out} if left_out else answer)
 
 
 def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
@@ -129,7 +128,7 @@ def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
     admin key is the one that signs here."""
     found = [admin for admin in context.directory.admins if context.directory.holder(admin) == member]
     by, _ = _signer(context.authority)
-    return tuple(raw for admin in found if admin.key != by.key for raw in _sign_removal(context, admin, 0))
+    return tuple(raw for admin in found if admin.key != by.key for raw in _sign_removal(context, admin, 0)[0])
 
 
 def _find(directory: MemberDirectory, text: str) -> AdminCertificate:
@@ -150,12 +149,14 @@ def _signer(authority: Authority) -> tuple[AdminCertificate, Secret]:
     return authority.root() if authority.has_root() else authority.admin()
 
 
-def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> tuple[bytes, ...]:
-    """The documents that remove an admin. They list which of the admin's own documents stay valid."""
+def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> tuple[tuple[bytes, ...], int]:
+    """The documents that remove an admin, which list those of the admin's own documents that stay valid. Also returns
+    the number of documents for which they had no room."""
     by, seed = _signer(context.authority)
     directory, wall = context.directory, context.wall()
     certificates = directory.certificates_of(admin)
-    still_valid = _documents_in_use(directory, certificates, wall - undo if undo else inf)
+    in_use = documents_in_use(directory, certificates, wall - undo if undo else inf)
+    still_valid = frozenset(in_use[:MAX_STILL_VALID])
     own = directory.everybody().get(directory.own)
     if own is not None and any(
         certified.admin in certificates and certified.signed_by_admin[:PREFIX_BYTES] not in still_valid
@@ -163,32 +164,8 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
     ):
         hint = "undo less, and evict the other nodes"
         raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
-    if (count := len(still_valid)) > MAX_STILL_VALID:
-        message = f"this admin has signed {count} documents that are in use, and the limit is {MAX_STILL_VALID}"
-        hint = "undo what it did recently (`smeg-cli admin remove --undo`), or make a new mesh"
-        raise LocalError("too-many-admitted", message, hint)
     changes = seal_admin_removal(context.mesh, admin, by.document, seed, wall, still_valid)
-    return by.document.raw, *(change.raw for change in changes)
-
-
-def _documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes], until: float) -> frozenset[bytes]:
-    """The hash prefixes of all documents that are in use, and were signed under these admin certificates no
-    later than `until`."""
-    hashes = [
-        certified.signed_by_admin
-        for member in directory.everybody().values()
-        for certified in member.certified.with_ancestors()
-        if certified.admin in certificates and certified.serial <= until
-    ]
-    for document in directory.admin_documents.values():
-        made_at = document.made_at if isinstance(document, SettingPart) else document.at
-        if document.by in certificates and made_at <= until:
-            hashes.append(document.hash)
-    # Of some changes of settings only copies are left.
-    lineages = (each.lineage for each in directory.documents(SettingPart) if each.lineage is not None)
-    originals = (each.original for each in lineages if each.original is not None)
-    hashes += [each.hash for each in originals if each.by in certificates and each.at <= until]
-    return frozenset(each[:PREFIX_BYTES] for each in hashes)
+    return (by.document.raw, *(change.raw for change in changes)), len(in_use) - len(still_valid)
 
 
 # The root key.

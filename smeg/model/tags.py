@@ -27,6 +27,7 @@ from smeg.model.tag_merging import Merged, merge, read_tags, write_tags
 
 _PREFIX = "tags:"
 _OF_DEVICE = _PREFIX + "device:"
+_OF_INVITATION = _PREFIX + "invitation:"
 MAX_TAGS = 32
 """Tags of one member."""
 NONE: frozenset[str] = frozenset()
@@ -39,7 +40,11 @@ def of_member(node: NodeKey) -> str:
 
 def of_invitation(invite: bytes) -> str:
     """The name of the setting with the tags of the members that join with an invitation. `invite` is its hash."""
-    return _PREFIX + "invitation:" + base32(invite)
+    return _OF_INVITATION + base32(invite)
+
+
+def is_of_invitation(setting: str) -> bool:
+    return setting.startswith(_OF_INVITATION)
 
 
 def of_device(peer: NodeKey, client: StaticClient) -> str:
