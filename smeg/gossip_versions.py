@@ -23,7 +23,7 @@ from __future__ import annotations
 
 from typing import Final
 
-VERSION = 7
+VERSION = 8
 """The version that this program speaks. It grows with every new kind of payload on which others may rely.
 
 Nodes drop kinds that they do not know. So a member is sent no message that its version would have to understand.
@@ -95,3 +95,9 @@ class Since:
     EPHEMERAL: Final = 7
     """Older members are not asked for `LONG_DEAD` (`smeg/liveness/hiding.py`). While a member is older, nobody drops
     the documents of ephemeral members: `smeg/membership/past.py`, `smeg/membership/upkeep.py`."""
+
+    # Version 8 came after release 4.
+
+    RETIRED_TOKENS: Final = 8
+    """While a member is older, admins retire no tokens, and nobody drops the documents of retired ones, because that
+    member would send them back: `smeg/local/retiring_tokens.py`, `smeg/membership/ledger.py`."""

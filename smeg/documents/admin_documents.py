@@ -22,6 +22,7 @@ from smeg.documents.remove_keys import (
     admin_change_key,
     cancellation_key,
     confirmation_key,
+    expired_tokens_key,
     forgetting_key,
     history_list_key,
     lasting_key,
@@ -36,6 +37,7 @@ from smeg.documents.removes import (
     key_prefixes,
 )
 from smeg.documents.signing import Document, Kind, encode, seal
+from smeg.documents.token_facts import PERIOD_SECONDS, TokenFacts, token_fields
 
 
 def root_certificate(root: Secret) -> Document:
@@ -113,13 +115,28 @@ def seal_lasting(
 
 
 def seal_invite_end(
-    mesh: str, invite: bytes, by: Document, seed: Secret, staying: Iterable[NodeKey], at: int
+    mesh: str,
+    invite: bytes,
+    by: Document,
+    seed: Secret,
+    staying: Iterable[NodeKey],
+    at: int,
+    token: TokenFacts | None = None,
 ) -> Document:
     """End the invitation with this hash. Of the nodes that have joined with it, only `staying` stay."""
     subject = cancellation_key(invite)
     fields = admin_fields(lasting_key(subject, invite, node_key(seed)), at, by, key_prefixes(staying))
-    fields |= invite_fields(invite, closed=True)
+    fields |= invite_fields(invite, closed=True) | token_fields(token)
     return seal(Kind.REMOVE, mesh, {"evicted": encode(subject), "at": at, **fields}, seed)
+
+
+def seal_expired_tokens(
+    mesh: str, by: Document, seed: Secret, serial: int, before: int, in_use: Iterable[bytes], at: int
+) -> Document:
+    """Sign an `ExpiredTokens`. `in_use` has at most `MAX_ADMITTED` entries."""
+    subject = expired_tokens_key(by.hash, (before - 1) // PERIOD_SECONDS)
+    fields = admin_fields(lasting_key(subject, b"", node_key(seed)), serial, by, in_use)
+    return seal(Kind.REMOVE, mesh, {"expired": before, "evicted": encode(subject), "at": at, **fields}, seed)
 
 
 def seal_forgetting(mesh: str, by: Document, seed: Secret, records: Iterable[Record], at: int) -> Document:

@@ -32,6 +32,11 @@ def forgetting_key(records: Iterable[bytes]) -> NodeKey:
     return _derive_key("smeg-forget", b"".join(sorted(records)))
 
 
+def expired_tokens_key(by: bytes, period: int) -> NodeKey:
+    """The subject of an `ExpiredTokens`. `by` is the hash of the admin's certificate."""
+    return _derive_key("smeg-expired", by + period.to_bytes(8))
+
+
 def setting_key(setting: str, version: int, part: int) -> NodeKey:
     """The subject of a `SettingPart`. Versions alternate between two sets of keys, so the previous one stays whole."""
     return _derive_key("smeg-setting", bytes([version % 2, part]) + setting.encode())

@@ -6,6 +6,7 @@
 | `NodeEviction` | An admin evicts a node. | that of the node |
 | `LastingEviction` | The same, and no later eviction replaces it. | `lasting_key` |
 | `InviteEnd` | Nobody can join with an invitation any more. | `lasting_key` |
+| `ExpiredTokens` | Of my tokens that expired before this time, only these still have users. | `lasting_key` |
 | `AdminChange` | A node becomes an admin, or is one no longer. | `admin_change_key` |
 | `Confirmation` | These members stay, whatever others do with their invitations. | `confirmation_key` |
 | `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `lasting_key` |
@@ -34,12 +35,14 @@ from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_PARTS, PREFIX_
 from smeg.documents.remove_keys import (
     cancellation_key,
     confirmation_key,
+    expired_tokens_key,
     forgetting_key,
     history_list_keys,
     lasting_key,
     setting_key,
 )
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
+from smeg.documents.token_facts import PERIOD_SECONDS, TokenFacts, read_token_facts
 from smeg.errors import RemoteError
 
 MAX_SETTING = 120
@@ -93,6 +96,8 @@ class AdminDocument(Remove):
     """Hash of the certificate of the admin that signed it."""
     subject: NodeKey
     """The evicted node. In other documents than evictions, a key that no node should have."""
+    token: TokenFacts | None = None
+    """The token with which the document is dropped. Only its tags and its `InviteEnd` have one."""
 
     @property
     def order(self) -> tuple[int, int, bytes]:
@@ -154,6 +159,23 @@ class LastingEviction(NodeEviction):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InviteEnd(Revocation):
     """An admin has cancelled an invitation, or it has expired."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ExpiredTokens(AdminDocument):
+    """It is about the tokens that were made under the certificate `by`, and whose deadlines are in one `period`."""
+
+    before: int
+    """In seconds since 1970."""
+    in_use: frozenset[bytes]
+    """The first 8 bytes of the hashes of the invitations."""
+
+    @property
+    def period(self) -> int:
+        return (self.before - 1) // PERIOD_SECONDS
+
+    def expected_key(self, signer: bytes) -> NodeKey:
+        return lasting_key(self.subject, b"", signer)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -337,6 +359,7 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
         return Confirmation(**base, members=listed, part=confirms)
     if not isinstance(eviction, LastingEviction):
         return eviction
+    base["token"] = read_token_facts(fields.unchecked("token"))
     if eviction.invite:
         is_end = eviction.subject == cancellation_key(eviction.invite)
         return InviteEnd(**base, invite=eviction.invite, staying=listed, closed=eviction.closed) if is_end else eviction
@@ -345,9 +368,12 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     try:
         setting = fields.text("setting", MAX_SETTING, default="")
         value = fields.blob("value", MAX_DOCUMENT)
+        before = fields.integer("expired", 0, MAX_TIME, default=0)
     except RemoteError:
-        # Release 2 does not know these fields and accepts the document. Members must agree.
+        # Older releases do not know these fields and accept the document. Members must agree.
         return eviction
+    if before and eviction.subject == expired_tokens_key(eviction.by, (before - 1) // PERIOD_SECONDS):
+        return ExpiredTokens(**_admin_attributes(eviction), before=before, in_use=listed)
     if not setting or eviction.subject != setting_key(setting, eviction.serial, part):
         return eviction
     lineage = read_lineage(fields.unchecked("lineage"), eviction.serial)

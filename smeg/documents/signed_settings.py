@@ -16,6 +16,7 @@ from smeg.documents.records import MAX_PARTS
 from smeg.documents.remove_keys import lasting_key, setting_key
 from smeg.documents.removes import AdminDocument, SettingPart, admin_fields
 from smeg.documents.signing import Document, Kind, encode, seal
+from smeg.documents.token_facts import TokenFacts, token_fields
 
 PART = 5400
 """Bytes of a value that fit into one document."""
@@ -53,9 +54,10 @@ def seal_setting(
     seed: Secret,
     at: int,
     lineage: Lineage | None = None,
+    token: TokenFacts | None = None,
 ) -> list[Document]:
     """Sign a version of a setting. The value has at most `LONGEST` bytes. Without a `lineage`, the documents are those
-    of release 3."""
+    of release 3. With a `token`, they are dropped when it is retired."""
     chunks = [value[start : start + PART] for start in range(0, max(1, len(value)), PART)]
     documents = []
     for part, chunk in enumerate(chunks):
@@ -63,7 +65,7 @@ def seal_setting(
         fields = {"setting": name, "value": encode(chunk), "part": part, "parts": len(chunks), "at": at}
         fields |= {"evicted": encode(subject), **admin_fields(lasting_key(subject, b"", node_key(seed)), version, by)}
         fields |= {"lineage": lineage_as_json(lineage)} if lineage is not None else {}
-        documents.append(seal(Kind.REMOVE, mesh, fields, seed))
+        documents.append(seal(Kind.REMOVE, mesh, fields | token_fields(token), seed))
     return documents
 
 

@@ -21,6 +21,7 @@ from smeg.local.presence_reports import PresenceReporter
 from smeg.local.profile_commands import OwnProfile
 from smeg.local.rekeying import Rekeying
 from smeg.local.renewing import Renewing
+from smeg.local.retiring_tokens import RetiringTokens
 from smeg.local.served_devices import ServedDevices
 from smeg.local.setting_copies import SettingCopies
 from smeg.local.static_client_host import StaticClientHost
@@ -51,6 +52,7 @@ class Behaviours:
             self.alarms,
             Confirming(context),
             TokenExpiry(context),
+            RetiringTokens(context),
             HistoryLists(context),
             self.rules,
             SettingCopies(context),

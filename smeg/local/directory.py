@@ -25,6 +25,7 @@ from smeg.documents.removes import AdminDocument
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
 from smeg.documents.tokens import Contact
 from smeg.membership.presence import is_time_limited
+from smeg.membership.retired_tokens import RetiredTokens
 from smeg.model.former_members import FormerMembers
 from smeg.model.members import Members
 from smeg.model.standing import NO_CLOCK, Standing, standing_of, standings
@@ -92,6 +93,9 @@ class MemberDirectory:
 
     def setting(self, name: str) -> Standing:
         return standing_of(name, self.admin_documents.values(), self.settings_clock)
+
+    def retired_tokens(self) -> RetiredTokens:
+        return RetiredTokens(self.admin_documents.values())
 
     def users_by_invite(self) -> dict[bytes, set[NodeKey]]:
         """For each invitation, all nodes that have joined with it, unless they were ephemeral and are dropped."""

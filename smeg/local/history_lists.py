@@ -44,11 +44,11 @@ class HistoryLists(Behaviour):
         for entry in entries:
             parts[1 + entry[0] % HISTORY_LISTS].add(entry)
         admin, seed = context.authority.admin()
-        for part, listed in sorted(parts.items()):
+        for part in range(1, HISTORY_LISTS + 1):
             before = context.directory.admin_documents.get(history_list_key(admin.key, part))
             # If there are too many entries, all admins choose the same ones.
-            chosen = frozenset(sorted(listed)[:MAX_ADMITTED])
-            if not isinstance(before, HistoryList) or before.entries != chosen:
+            chosen = frozenset(sorted(parts[part])[:MAX_ADMITTED])
+            if chosen != (before.entries if isinstance(before, HistoryList) else frozenset()):
                 serial = max(context.wall(), before.serial + 1 if before is not None else 0)
                 document = seal_history_list(context.mesh, admin.document, seed, part, serial, chosen)
                 context.saving.commit(Change(documents=(admin.document.raw, document.raw)))

@@ -5,6 +5,7 @@ secret of a token.
 
 When a token expires, the daemon of its admin signs a list of the nodes that have joined with it, as if the token were
 cancelled. So nobody can join with it later, whatever date a peer writes on its countersignature.
+`retiring_tokens.py` replaces that list when the token's last user is gone.
 """
 
 from __future__ import annotations
@@ -33,13 +34,14 @@ from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import MAX_ADMITTED, Member
 from smeg.documents.removes import Revocation
-from smeg.documents.signing import document_hash
+from smeg.documents.token_facts import TokenFacts
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.granting import grant_as_json
+from smeg.local.retiring_tokens import exempt_new_token
 from smeg.local.saving import Change
 from smeg.model import tags
 from smeg.schedule import Schedule
@@ -56,9 +58,12 @@ STARTUP_GRACE = 600.0
 def invite(context: MeshContext, arguments: Inviting) -> Change[NewToken]:
     own = Contact(x25519_public(context.keys.curve), context.publishing.record.gossip)
     token, documents = context.authority.invite(arguments, (own, *context.directory.living_contacts(MAX_CONTACTS - 1)))
+    invitation = context.verifier.read(documents[-1])
+    assert isinstance(invitation, InviteCertificate)
+    facts = TokenFacts.of(invitation)
+    documents += exempt_new_token(context, facts)
     if named := tags.checked(arguments.get("tags") or ()):
-        setting = context.directory.setting(tags.of_invitation(document_hash(documents[-1])))
-        documents += context.settings.change(setting, lambda _: tags.value(named)).documents
+        documents += context.settings.for_token(tags.of_invitation(invitation.document.hash), tags.value(named), facts)
     return Change(documents=documents, answer={"token": token.reveal().decode(), "changed": True})
 
 
@@ -111,7 +116,7 @@ def cancel_token(context: MeshContext, arguments: Cancelling) -> Change[Cancelle
         "used_by": sorted(each.record.name for each in users),
         "changed": True,
     }
-    if key in _cancelled(directory):
+    if key in _cancelled(directory) or TokenFacts.of(_invites(directory)[key]) in directory.retired_tokens():
         context.authority.admin()  # Raises if this node is no admin.
         return Change(answer={**answer, "changed": False})
     return Change(documents=_sign_end(context, key, _needed_users(directory, key)), answer=answer)
@@ -150,20 +155,24 @@ class TokenExpiry(Behaviour):
             return now + STARTUP_GRACE
         admin, _ = context.authority.admin()
         ended = {revocation.invite for revocation in directory.documents(Revocation)}
-        invites = _invites(directory)
+        invites, retired = _invites(directory), directory.retired_tokens()
         end_times = {
             key: self._end_time(invitation, now)
             for key, invitation in invites.items()
-            if invitation.issuer == admin.document.hash and key not in ended
+            if invitation.issuer == admin.document.hash
+            and key not in ended
+            and TokenFacts.of(invitation) not in retired
         }
         expired = [key for key, end_time in end_times.items() if end_time <= now]
         users = directory.users_by_invite() if expired else {}
+        # Dropped users no longer put a further one into quarantine, but such a token is retired soon.
+        uses = directory.uses() if expired and directory.with_hidden.all_support_retiring else {}
         for key in expired:
             used_by = users.get(key, set())
             staying = used_by if len(used_by) <= MAX_ADMITTED else _needed_users(directory, key)
             # A token without uses left does not have to be ended: another node that used it would be quarantined. One
             # with more members than a list can hold only expires.
-            if len(used_by) < invites[key].uses and len(staying) <= MAX_ADMITTED:
+            if uses.get(key, len(used_by)) < invites[key].uses and len(staying) <= MAX_ADMITTED:
                 context.saving.commit(Change(documents=_sign_end(context, key, staying)))
         return min((end_time for end_time in end_times.values() if end_time > now), default=None)
 
@@ -188,7 +197,9 @@ def _sign_end(context: MeshContext, key: bytes, staying: Collection[NodeKey]) ->
     if len(staying) > MAX_ADMITTED:
         message = f"{len(staying)} members have joined by this token; one of more than {MAX_ADMITTED} only expires"
         raise LocalError("too-many-admitted", message, "evict those who should not be in the mesh")
-    return admin.document.raw, seal_invite_end(context.mesh, key, admin.document, seed, staying, context.wall()).raw
+    token = TokenFacts.of(_invites(context.directory)[key])
+    end = seal_invite_end(context.mesh, key, admin.document, seed, staying, context.wall(), token)
+    return admin.document.raw, end.raw
 
 
 def _find(directory: MemberDirectory, text: str) -> bytes:

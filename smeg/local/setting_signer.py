@@ -14,6 +14,7 @@ from smeg.documents.keys import node_key
 from smeg.documents.lineage import Lineage, Original
 from smeg.documents.remove_keys import lasting_key, setting_key
 from smeg.documents.signed_settings import PART, seal_setting
+from smeg.documents.token_facts import TokenFacts
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
 from smeg.model.rules_value import summary
@@ -59,6 +60,12 @@ class SettingSigner:
             seen = highest([*seen_in(standing.versions).items(), *([own] if own[1] else [])])
         lineage = Lineage(seen, disputed=standing.disputed, in_future=standing.in_future)
         return self._sign(standing.name, number, value(number), lineage, trial_begins)
+
+    def for_token(self, name: str, value: bytes, token: TokenFacts) -> tuple[bytes, ...]:
+        """Sign the only version of a setting about a new token."""
+        admin, seed = self._authority.admin()
+        signed = seal_setting(self._mesh, name, 1, value, admin.document, seed, self.time(), Lineage({}), token)
+        return tuple(document.raw for document in signed)
 
     def copy(self, standing: Standing) -> Signed:
         """Sign the winner again. This ends all trials that do not win."""

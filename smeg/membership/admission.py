@@ -25,6 +25,7 @@ from smeg.documents.keys import NodeKey, Secret, possession, verify, x25519_publ
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Remove, SettingPart
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
+from smeg.documents.token_facts import TokenFacts
 from smeg.documents.tokens import token_proof_message
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
@@ -183,7 +184,7 @@ class Admission:
         if wall < invite.serial - MAX_CLOCK_LAG:
             message = "the clock of the node that was asked is behind, so it cannot tell whether this token has expired"
             raise RemoteError("no-authority", message, "ask another member, or set that clock")
-        if invite.deadline < wall:
+        if invite.deadline < wall or TokenFacts.of(invite) in self._roster.removals.retired:
             raise RemoteError("token-expired", "this token has expired", _GET_NEW_TOKEN)
         if certificate.grant.expires <= wall:
             raise RemoteError("grant-expired", "the membership that this token grants has ended", _GET_NEW_TOKEN)

@@ -223,16 +223,21 @@ class CertificateStore:
 
     def drop_expired_invites(self, wall: int, revoked: Collection[bytes]) -> list[bytes]:
         """Drop expired invitations that no node has used, and return their hashes."""
+        return self.drop_unused_invites(
+            lambda invite: invite.deadline + (0 if invite.document.hash in revoked else KEEP_EXPIRED_INVITES) < wall
+        )
+
+    def drop_unused_invites(self, is_over: Callable[[InviteCertificate], bool]) -> list[bytes]:
+        """Drop the invitations that are over and that no credential names, and return their hashes."""
         used = {certified.joined_with for certified in self.credentials.values()}
         dropped = [
             digest
             for digest, issuer in self.issuers.items()
-            if isinstance(issuer, InviteCertificate)
-            and issuer.deadline + (0 if digest in revoked else KEEP_EXPIRED_INVITES) < wall
-            and digest not in used
+            if isinstance(issuer, InviteCertificate) and digest not in used and is_over(issuer)
         ]
         for digest in dropped:
             self.issuers = self.issuers.delete(digest)
+            self._new.pop(digest, None)
         return dropped
 
 

@@ -66,6 +66,12 @@ class Chain(CertificateStore):
         super().copy_from(other)
         self._credentials_per_invite = other._credentials_per_invite
 
+    def drop_unused_invites(self, is_over: Callable[[InviteCertificate], bool]) -> list[bytes]:
+        dropped = super().drop_unused_invites(is_over)
+        for digest in filter(self._credentials_per_invite.__contains__, dropped):
+            self._credentials_per_invite = self._credentials_per_invite.delete(digest)
+        return dropped
+
     def pop_displaced(self) -> list[CertifiedNode]:
         """The credentials that were dropped since the last call because of `USES_SLACK`."""
         displaced, self._displaced = self._displaced, []

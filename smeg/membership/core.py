@@ -13,7 +13,8 @@ they differ (`DigestDiffers`). `repair.py` exchanges the differences. A node tha
 join (`admission.py`) or introduce itself (`introductions.py`). A node that knows nobody yet gets all
 documents at once (`first_state.py`).
 
-The documents of ephemeral members that have ended are dropped: `past.py` says which, and `upkeep.py` when.
+The documents of ephemeral members that have ended are dropped: `past.py` says which, and `upkeep.py` when. The
+documents of expired tokens follow (`retired_tokens.py`).
 
 This core does not decide who is alive, and sends no document that it has not verified.
 """
@@ -151,6 +152,8 @@ class Membership(Scheduled):
         # The timer of the repairs also serves to poll the wall clock.
         is_round_due = schedule.is_due(self._rounds.due_at)
         if (dropped := self._upkeep.follow_horizon(schedule.now, is_round_due)) is not None:
+            out += self._react(dropped, None, schedule.now)
+        if (dropped := self._upkeep.follow_retired_tokens()) is not None:
             out += self._react(dropped, None, schedule.now)
         if is_round_due:
             out += self._poll_wall_clock()

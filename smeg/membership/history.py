@@ -64,7 +64,7 @@ class HistoryEntry(Struct, frozen=True):
     version: int = 0
     """Of a setting. It orders the entries of one second."""
     ephemeral: bool = False
-    """Whether it is dropped together with an ephemeral member."""
+    """Whether it is dropped together with an ephemeral member, or with a retired token."""
 
     @property
     def id(self) -> bytes:
@@ -128,7 +128,8 @@ def _admin_entry(ledger: Ledger, document: AdminDocument) -> HistoryEntry | None
             invite = ledger.chain.issuer(document.invite)
             detail = "it had expired" if isinstance(invite, InviteCertificate) and is_expiry(document, invite) else ""
             token = document.invite[:PREFIX_BYTES]
-            return HistoryEntry(document.at, HistoryEvent.TOKEN_CANCELLED, token, signer, detail)
+            ephemeral = document.token is not None
+            return HistoryEntry(document.at, HistoryEvent.TOKEN_CANCELLED, token, signer, detail, ephemeral=ephemeral)
         case NodeEviction() if not isinstance(document, LastingEviction):
             return HistoryEntry(document.at, HistoryEvent.EVICTED, document.node, signer, document.reason)
     return None
@@ -156,7 +157,7 @@ def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
 
     `CHANGED` is not listed: nobody can hide it, because the record of the node names the new certificate.
     `RULES_CHANGED` and `TAGS_CHANGED` are not listed, because older releases do not know them. Nor are the entries of
-    ephemeral members, which would be missing once they are dropped.
+    ephemeral members and of tokens, which would be missing once they are dropped.
     """
     unlisted = (HistoryEvent.CHANGED, HistoryEvent.RULES_CHANGED, HistoryEvent.TAGS_CHANGED)
     return frozenset(entry.id for entry in history if entry.what not in unlisted and not entry.ephemeral)

@@ -36,6 +36,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, Leave, Remove, recognise_history_list
 from smeg.documents.signing import MAX_DOCUMENT
+from smeg.documents.token_facts import TokenFacts
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import Problem, RemoteError
 from smeg.membership.chain import Chain, InviteFlooded, MissingDocuments
@@ -158,6 +159,20 @@ class Ledger:
         self._drop_unneeded_credentials(changes)
         changes.obsolete += self.replica.pop_obsolete()
         return changes
+
+    def drop_retired_tokens(self, wall: int) -> LedgerChanges:
+        """Drop the invitations, tags and ends of retired tokens (`retired_tokens.py`)."""
+        documents = self.replica.admin_documents.values()
+        changes = LedgerChanges(changed={each.node: [] for each in documents if self._is_dropped(each.token)})
+        for key in changes.changed:
+            self.replica.drop_admin_document(key)
+        self.roster.update(changes.changed, wall)
+        invites = self.chain.drop_unused_invites(lambda invite: self._is_dropped(TokenFacts.of(invite)))
+        changes.obsolete += [*invites, *self.replica.pop_obsolete()]
+        return changes
+
+    def _is_dropped(self, token: TokenFacts | None) -> bool:
+        return token in self.roster.removals.retired and self.roster.members.all_support_retiring
 
     def _drop_unneeded_credentials(self, changes: LedgerChanges) -> None:
         changes.obsolete += self.chain.drop_credentials(self.past.unneeded_credentials())
@@ -358,6 +373,8 @@ class Ledger:
             raise RemoteError("malformed", "the removal is stored under the wrong key")
         elif batch.received_at is not None and not self._is_in_force(remove):
             raise RemoteError("admin-removed", "the document is by a node that is no longer an admin")
+        elif batch.received_at is not None and self._is_dropped(remove.token):
+            raise RemoteError("ended", "the document is about a token that is retired")
         return admin.key
 
     def _is_in_force(self, document: AdminDocument) -> bool:

@@ -1,7 +1,7 @@
 """The effects of evictions, ended invitations and removed admins on other nodes than the evicted ones.
 
 A node is *orphaned* if its admission is void, or if the peer that countersigned its certificate is orphaned.
-`_is_admission_void` has the three reasons. An admin lists in each eviction the nodes that stay
+`_is_admission_void` has the four reasons. An admin lists in each eviction the nodes that stay
 (`smeg/local/evicting.py`), so orphans are mostly nodes that the admin did not know.
 """
 
@@ -15,10 +15,12 @@ from smeg.documents.admin_documents import is_expiry
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Record
-from smeg.documents.removes import AdminDocument, Confirmation, Forgetting, Revocation
+from smeg.documents.removes import AdminDocument, Confirmation, ExpiredTokens, Forgetting, Revocation
+from smeg.documents.token_facts import TokenFacts
 from smeg.membership.admins import Admins
 from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
+from smeg.membership.retired_tokens import RetiredTokens
 
 
 class Removals:
@@ -35,6 +37,7 @@ class Removals:
         """By the first 8 bytes of the hash of a record: a document that lists it."""
         self._closing: Map[bytes, Map[NodeKey, Revocation]] = Map()
         """By invitation and key: the revocations that orphan all users of the invitation that they do not list."""
+        self.retired = RetiredTokens()
         self._orphan_cache: Map[bytes, bool] = Map()
 
     def copy_from(self, other: Removals) -> None:
@@ -44,6 +47,7 @@ class Removals:
         self._confirmed = other._confirmed
         self._forgettings = other._forgettings
         self._closing = other._closing
+        self.retired = other.retired
         self._orphan_cache = other._orphan_cache
 
     def update(self, changed: Iterable[NodeKey]) -> set[NodeKey]:
@@ -64,7 +68,10 @@ class Removals:
             self._applied = self._applied.delete(document.node)
             if isinstance(document, Revocation) and document.closed:
                 invites.add(document.invite)
-                self._closing = self._closing.set(document.invite, self._closing[document.invite].delete(document.node))
+                others = self._closing[document.invite].delete(document.node)
+                self._closing = (
+                    self._closing.set(document.invite, others) if others else self._closing.delete(document.invite)
+                )
         for document in new:
             self._applied = self._applied.set(document.node, document)
             if isinstance(document, Revocation) and document.closed:
@@ -73,14 +80,34 @@ class Removals:
                 self._closing = self._closing.set(document.invite, others.set(document.node, document))
         self._orphan_cache = Map()
         affected = {document.subject for document in (*old, *new)}
-        for invite in invites:
-            affected |= self._chain.users(invite)
+        if invites:
+            affected |= {each.node for each in self._chain.credentials.values() if each.joined_with in invites}
+        if any(isinstance(document, ExpiredTokens) for document in (*old, *new)):
+            affected |= self._update_retired()
         if any(isinstance(document, Confirmation) for document in (*old, *new)):
             affected |= self._update_confirmed()
         if any(isinstance(document, Forgetting) for document in (*old, *new)):
             affected |= self._update_forgotten(old, new)
         # Descendants are found by their certificates, because a node between two of them may have no record.
         return affected | self._chain.descendants(affected)
+
+    def _update_retired(self) -> set[NodeKey]:
+        """Returns the nodes whose tokens are retired now and were not before, or the other way round."""
+        before, self.retired = self.retired, RetiredTokens(self._applied.values())
+        tokens = ((each.node, self._token(each)) for each in self._chain.credentials.values())
+        return {node for node, token in tokens if (token in before) != (token in self.retired)}
+
+    def _token(self, certified: CertifiedNode) -> TokenFacts | None:
+        invite = self._chain.issuer(certified.invite or b"")
+        return TokenFacts.of(invite) if isinstance(invite, InviteCertificate) else None
+
+    def _retirement(self, certified: CertifiedNode) -> ExpiredTokens | None:
+        """The document that has retired the token of a node. A confirmed permanent node stays: see `_excludes`."""
+        token = self._token(certified) if self.retired else None
+        if token is None or token not in self.retired:
+            return None
+        stays = self.is_confirmed(certified.node) and not certified.grant.ephemeral
+        return None if stays else self.retired.list_for(token)
 
     def _update_confirmed(self) -> set[NodeKey]:
         """Returns the nodes that are confirmed now and were not before, or the other way round."""
@@ -129,8 +156,9 @@ class Removals:
         1. The admin that signed the node's invitation or certificate was removed, and that document is void.
         2. The node's invitation has ended, and the node is not listed as staying.
         3. The peer that countersigned was evicted, and the node is not listed as staying.
+        4. The node's token is retired.
         """
-        if not self._is_issuer_valid(certified):
+        if not self._is_issuer_valid(certified) or self._retirement(certified) is not None:
             return True
         if any(self._excludes(revocation, certified) for revocation in self._revocations_of_invite(certified)):
             return True
@@ -175,12 +203,14 @@ class Removals:
         )
 
     def documents_about(self, certified: CertifiedNode) -> list[AdminDocument]:
-        """The revocations and admin changes that concern a node, its countersigner, and so on."""
+        """The documents of admins that concern a node, its countersigner, and so on."""
         revocations: dict[NodeKey, AdminDocument] = {}
         admin_changes: Iterable[AdminDocument] = ()
         for ancestor in certified.with_ancestors():
             for revocation in (*self._replica.evictions(ancestor.node), *self._revocations_of_invite(ancestor)):
                 revocations[revocation.node] = revocation
+            if (retirement := self._retirement(ancestor)) is not None:
+                revocations[retirement.node] = retirement
             if not self._is_issuer_valid(ancestor):
                 admin_changes = self._replica.admin_changes.values()
         return [*(revocations[key] for key in sorted(revocations)), *admin_changes]

@@ -142,6 +142,16 @@ class Replica:
         """The stored remove that this one would replace."""
         return (self.leaves if isinstance(remove, Leave) else self.admin_documents).get(remove.node)
 
+    def drop_admin_document(self, key: NodeKey) -> None:
+        """Drop a document that has a `lasting_key`."""
+        document = self.admin_documents[key]
+        self.admin_documents = self.admin_documents.delete(key)
+        self._obsolete.append(document.hash)
+        if key not in self.fallbacks:
+            others = self._lasting_keys[document.subject] - {key}
+            self._lasting_keys = _set_or_delete(self._lasting_keys, document.subject, others or None)
+        self._stale.add(key)
+
     def add_fallback(self, document: AdminDocument) -> None:
         self._index_lasting(document)
         stored = self.fallbacks.get(document.node)

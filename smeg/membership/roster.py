@@ -42,8 +42,8 @@ class Verdict(Enum):
     REMOVED = "removed"
     """The node has left, or was evicted."""
     ORPHANED = "orphaned"
-    """The node's admission is void: the peer that admitted it was evicted, or its invitation has ended, or the admin
-    that invited it was removed. The nodes that an orphan has admitted are orphans, too."""
+    """The node's admission is void: the peer that admitted it was evicted, or its invitation has ended or is
+    retired, or the admin that invited it was removed. The nodes that an orphan has admitted are orphans, too."""
     USURPING = "usurping"
     """The node claims a WireGuard or CURVE key without proof, and another node has proven that it holds this key."""
     QUARANTINED = "quarantined"
@@ -220,7 +220,8 @@ class Roster:
         if invite is None:
             return set()
         was_overdrawn = self._is_overdrawn(invite)
-        self._invite_uses = self._invite_uses.set(invite, self._invite_uses.get(invite, 0) + step)
+        uses = self._invite_uses.get(invite, 0) + step
+        self._invite_uses = self._invite_uses.set(invite, uses) if uses else self._invite_uses.delete(invite)
         if self._is_overdrawn(invite) == was_overdrawn:
             return set()
         return {node for node, certified in self._indexed.items() if certified.invite == invite}

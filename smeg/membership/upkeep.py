@@ -50,6 +50,8 @@ class Upkeep:
         """The inputs of the last check for a tally."""
         self._followed: object = None
         """The inputs of the last choice of the horizon."""
+        self._retired: object = None
+        """The inputs of the last search for documents of retired tokens."""
         self._has_given_up = False
 
     def _error(self, now: float) -> ClockError:
@@ -77,6 +79,15 @@ class Upkeep:
         if not past.choose_horizon(self._wall() - error.most):
             return None
         return ledger.drop_past(self._own, self._wall())
+
+    def follow_retired_tokens(self) -> LedgerChanges | None:
+        """Drop the documents of retired tokens. None if nothing has changed since the last call."""
+        roster = self._ledger.roster
+        inputs = self._ledger.replica.admin_documents, roster.members.all_support_retiring
+        if not roster.removals.retired or inputs == self._retired:
+            return None
+        self._retired = inputs
+        return self._ledger.drop_retired_tokens(self._wall())
 
     def poll(self, offline: frozenset[NodeKey], now: float) -> list[Message]:
         """Call this at intervals, once this node has all documents."""

@@ -8,6 +8,7 @@ that is the same with the one before. Equal lists of keys, and equal rings, are 
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from hashlib import blake2b
 from ipaddress import IPv6Address
@@ -128,10 +129,8 @@ class Members(Mapping[NodeKey, Member]):
         """The number of members that run release 1."""
         self._without_calm = 0
         """The number of members whose release does not know calm times (`docs/liveness.md`)."""
-        self._without_forgetting = 0
-        """The number of members whose release keeps the members that an admin has forgotten."""
-        self._keeping_the_past = 0
-        """The number of members whose release drops no documents of ephemeral members."""
+        self._protocols: Counter[int] = Counter()
+        """The number of members with each version of gossip."""
         self._declared_clients: frozenset[NodeKey] = frozenset()
         """The members that may be peers, but say in their records that they are clients."""
         self._clients: frozenset[NodeKey] = frozenset()
@@ -159,8 +158,7 @@ class Members(Mapping[NodeKey, Member]):
         result._possible_peers = self._possible_peers + _count_difference(old, new, _may_be_peer)
         result._release_1 = self._release_1 + _count_difference(old, new, _runs_release_1)
         result._without_calm = self._without_calm + _count_difference(old, new, _lacks_calm)
-        result._without_forgetting = self._without_forgetting + _count_difference(old, new, _lacks_forgetting)
-        result._keeping_the_past = self._keeping_the_past + _count_difference(old, new, keeps_the_past)
+        result._protocols = self._protocols + _protocols(new) - _protocols(old)
         result._declared_clients = _subset(self._declared_clients, changed, _declares_client)
         result.decrypting_relays = _subset(self.decrypting_relays, changed, _must_decrypt)
         result.rekeyed = _subset(self.rekeyed, changed, _is_rekeyed)
@@ -256,7 +254,7 @@ class Members(Mapping[NodeKey, Member]):
     @property
     def with_older_release(self) -> bool:
         """Whether any member runs a release that does not know ephemeral members."""
-        return self._keeping_the_past > 0
+        return not self._all_speak(Since.EPHEMERAL)
 
     @property
     def all_support_calm(self) -> bool:
@@ -265,7 +263,14 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def all_support_forgetting(self) -> bool:
-        return self._without_forgetting == 0
+        return self._all_speak(Since.FORGETTING)
+
+    @property
+    def all_support_retiring(self) -> bool:
+        return self._all_speak(Since.RETIRED_TOKENS)
+
+    def _all_speak(self, version: int) -> bool:
+        return min(self._protocols, default=version) >= version
 
     @property
     def curves(self) -> Mapping[bytes, NodeKey]:
@@ -324,8 +329,8 @@ def _runs_release_1(member: Member) -> bool:
     return member.record.protocol < Since.ROLES_AND_OBSERVERS
 
 
-def _lacks_forgetting(member: Member) -> bool:
-    return member.record.protocol < Since.FORGETTING
+def _protocols(members: list[Member]) -> Counter[int]:
+    return Counter(member.record.protocol for member in members)
 
 
 def _lacks_calm(member: Member) -> bool:

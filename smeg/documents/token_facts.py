@@ -1,0 +1,48 @@
+"""The facts about a token that decide when its documents are dropped (`smeg/membership/retired_tokens.py`).
+
+Members do not have the invitation of a token that nobody has used. So the token's tags and its end repeat these facts.
+"""
+
+from __future__ import annotations
+
+import struct
+from typing import NamedTuple
+
+from smeg.documents.certificates import InviteCertificate
+from smeg.documents.keys import from_base64
+from smeg.documents.presence_reports import DAY
+from smeg.documents.records import PREFIX_BYTES
+from smeg.documents.signing import encode
+
+PERIOD_SECONDS = 90 * DAY
+"""An admin signs one `ExpiredTokens` for the deadlines in each such period, so that its lists have enough room."""
+_PACKED = struct.Struct(f">{PREFIX_BYTES}s{PREFIX_BYTES}sQ")
+
+
+class TokenFacts(NamedTuple):
+    invite: bytes
+    """The first 8 bytes of the invitation's hash."""
+    issuer: bytes
+    """The first 8 bytes of the hash of the admin's certificate."""
+    deadline: int
+    """In seconds since 1970."""
+
+    @classmethod
+    def of(cls, invite: InviteCertificate) -> TokenFacts:
+        return cls(invite.document.hash[:PREFIX_BYTES], invite.issuer[:PREFIX_BYTES], invite.deadline)
+
+    @property
+    def period(self) -> int:
+        return self.deadline // PERIOD_SECONDS
+
+
+def token_fields(token: TokenFacts | None) -> dict[str, object]:
+    return {} if token is None else {"token": encode(_PACKED.pack(*token))}
+
+
+def read_token_facts(value: object) -> TokenFacts | None:
+    """None if they are missing or malformed: older releases accept such a document, and members must agree."""
+    try:
+        return TokenFacts(*_PACKED.unpack(from_base64(value))) if isinstance(value, str) else None
+    except (ValueError, struct.error):
+        return None

@@ -1,0 +1,119 @@
+"""An admin's daemon retires its expired tokens when their last user is gone (`smeg/membership/retired_tokens.py`).
+
+That orphans any user that the admin does not know. So the daemon first has to be in touch with the mesh for a while.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.admin_documents import seal_expired_tokens
+from smeg.documents.certificates import InviteCertificate
+from smeg.documents.presence_reports import DAY
+from smeg.documents.records import MAX_ADMITTED, PREFIX_BYTES
+from smeg.documents.removes import ExpiredTokens
+from smeg.documents.token_facts import TokenFacts
+from smeg.errors import LocalError
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.saving import Change
+from smeg.schedule import Schedule
+
+CHECK_INTERVAL = 60.0
+"""Seconds between two checks, while tokens or their users change."""
+CHECKS_IN_TOUCH = 3
+"""Checks in a row at which the daemon has to be in touch with the mesh before it signs."""
+
+
+class RetiringTokens(Behaviour):
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._directory = context.directory
+        self._check_at: float | None = None
+        self._checks_in_touch = 0
+        self._tokens: set[TokenFacts] = set()
+        """This admin's tokens that are not retired yet. The ledger may drop an invitation before that."""
+
+    def update(self, message: Message, now: float) -> None:
+        if self._check_at is None and isinstance(message, m.AuthorityChanged | m.MembersChanged | m.DateChanged):
+            self._check_at = now + CHECK_INTERVAL
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        if not schedule.is_due(self._check_at):
+            return []
+        lists = self._next_lists()
+        self._check_at = schedule.now + CHECK_INTERVAL if lists else None
+        self._checks_in_touch = self._checks_in_touch + 1 if lists and self._is_in_touch() else 0
+        if self._checks_in_touch >= CHECKS_IN_TOUCH:
+            self._checks_in_touch = 0
+            for latest, in_use in lists:
+                self._context.saving.commit(Change(documents=_sign(self._context, latest, in_use)))
+        return []
+
+    def _is_in_touch(self) -> bool:
+        """Whether this node would know the users of its tokens. The smaller side of a partition does not: it drops the
+        ephemeral members of the other side."""
+        directory = self._directory
+        if directory.is_catching_up or self._context.saving.has_unpublished_documents:
+            return False
+        peers = [key for key in directory.members.rings.peers if not directory.members[key].is_ephemeral]
+        return directory.is_any_other_up() and 2 * sum(map(directory.is_up, peers)) >= len(peers)
+
+    def _next_lists(self) -> list[tuple[TokenFacts, set[bytes]]]:
+        """For each period with tokens to retire: the last of these to expire, and the tokens that have to be listed."""
+        directory = self._directory
+        if not directory.with_hidden.all_support_retiring or not self._context.authority.is_admin():
+            return []
+        retired = directory.retired_tokens()
+        self._tokens = {token for token in self._tokens | self._known_tokens() if token not in retired}
+        used = {invite[:PREFIX_BYTES] for invite in directory.users_by_invite()}
+        # A whole day lets late users become known, and `DateChanged` says when it is over.
+        yesterday = (self._context.wall() // DAY - 1) * DAY
+        over: defaultdict[int, set[TokenFacts]] = defaultdict(set)
+        for token in self._tokens:
+            if token.deadline < yesterday and token.invite not in used:
+                over[token.period].add(token)
+        lists = []
+        for period, tokens in sorted(over.items()):
+            latest = max(tokens, key=lambda token: token.deadline)
+            previous = retired.list_for(latest)
+            before = _before(latest, previous)
+            in_use = {each.invite for each in self._tokens - tokens if each.period == period and each.deadline < before}
+            in_use |= previous.in_use & used if previous is not None else set()
+            if len(in_use) <= MAX_ADMITTED:
+                lists.append((latest, in_use))
+        return lists
+
+    def _known_tokens(self) -> set[TokenFacts]:
+        directory = self._directory
+        tokens = {TokenFacts.of(each) for each in directory.issuers.values() if isinstance(each, InviteCertificate)}
+        tokens |= {each.token for each in directory.admin_documents.values() if each.token is not None}
+        own = self._context.authority.admin()[0].document.hash[:PREFIX_BYTES]
+        return {token for token in tokens if token.issuer == own}
+
+
+def exempt_new_token(context: MeshContext, token: TokenFacts) -> tuple[bytes, ...]:
+    """The documents that keep a new token from counting as retired. It needs them only if the clock was set back."""
+    retired = context.directory.retired_tokens()
+    previous = retired.list_for(token)
+    if previous is None or token not in retired:
+        return ()
+    if len(previous.in_use) >= MAX_ADMITTED:
+        message = "by this host's clock, the token would expire earlier than tokens that have expired already"
+        raise LocalError("clock-wrong", message, "set the clock, or give a longer time with `--expires`")
+    return _sign(context, token, {token.invite, *previous.in_use})
+
+
+def _before(latest: TokenFacts, previous: ExpiredTokens | None) -> int:
+    """The time in the next list. It never goes back."""
+    return max(latest.deadline + 1, previous.before if previous is not None else 0)
+
+
+def _sign(context: MeshContext, latest: TokenFacts, in_use: set[bytes]) -> tuple[bytes, ...]:
+    admin, seed = context.authority.admin()
+    previous = context.directory.retired_tokens().list_for(latest)
+    before = _before(latest, previous)
+    serial = max(before, previous.serial + 1 if previous is not None else 0)
+    document = seal_expired_tokens(context.mesh, admin.document, seed, serial, before, in_use, context.wall())
+    return admin.document.raw, document.raw

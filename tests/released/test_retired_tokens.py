@@ -1,0 +1,45 @@
+"""Releases 3 and 4 take the documents with which tokens are retired, and find the same members and tags."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from smeg.documents.removes import ExpiredTokens, InviteEnd
+from tests.local.test_retiring_tokens import days_later, invite, ledger, newcomer, run_job
+from tests.local.worlds import formed_mesh
+from tests.released import programs
+
+pytestmark = pytest.mark.long
+READ = """
+import json, sys
+from smeg.documents.verifier import Verifier
+from smeg.membership.ledger import Ledger
+from smeg.documents.signed_settings import newest
+mesh, wall, documents = json.load(sys.stdin)
+ledger = Ledger(mesh, Verifier())
+ledger.accept_documents(map(bytes.fromhex, documents), wall)
+names = sorted(member.record.name for member in ledger.roster.members.values())
+tags = [json.loads(each.value)["tags"] for each in newest(ledger.replica.admin_documents.values()).values()]
+print(json.dumps([ledger.replica.digest.of().hex(), names, tags, ledger.refused]))
+"""
+
+
+@pytest.mark.parametrize("release", [3, 4])
+def test_an_older_release_has_the_same_replica(release: int, tmp_path: Path) -> None:
+    world = formed_mesh(2, repair_interval=20.0)
+    admin, member = world.hosts
+    run_job(world, invite(admin))
+    newcomer(world).ask("join-mesh", token=invite(admin, ephemeral=False, uses=2, tags=["server"]))
+    days_later(world)
+    today = ledger(member)
+    assert {ExpiredTokens, InviteEnd} <= set(map(type, today.replica.admin_documents.values()))
+    given = json.dumps([today.mesh, member.runtime.wall(), [raw.hex() for raw in today.documents()]])
+    python = programs.python(programs.install(release, tmp_path))
+    done = subprocess.run([python, "-c", READ], input=given, cwd=tmp_path, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    members = ["host1", "host2", "host4"]
+    assert json.loads(done.stdout) == [today.replica.digest.of().hex(), members, [["server"]], {}]
