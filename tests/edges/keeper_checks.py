@@ -3,17 +3,21 @@ empty state folder."""
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import subprocess
 from contextlib import closing
 from ipaddress import IPv4Network
+from itertools import product
 from pathlib import Path
 from random import Random
 
 from smeg.edges.host_setup.keeper import HostKeeper, is_blocked, stop_keeping_in
+from smeg.edges.host_setup.settings import KernelSettings
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.other_process import OtherProcess
+from smeg.host.layout import WHOLE_HOST
 from smeg.host.outcome import Applied
 from smeg.host.packet_path import KEEPING_IN, TABLE
 from smeg.model.exits import ExitSwitch
@@ -158,6 +162,38 @@ def the_next_daemon_knows_which_forwarding_is_the_owners(folder: Path) -> None:
             assert keeper.set_up(NOTHING).sysctls["ipv4/conf/lan/forwarding"] == str(int(owner_turns_it_on))
 
 
+def ipv6_forwarding_for_the_whole_host_becomes_the_owners_when_the_owner_turns_it_on_too(folder: Path) -> None:
+    """Kernels before 6.17 need this switch. The daemon may restart before or after the owner writes it."""
+    sh(NETWORKS)
+    switch, accept_ra = WHOLE_HOST[6], "ipv6/conf/wan/accept_ra"
+    for restarts_before, restarts_after in product((False, True), repeat=2):
+        sh(f"cd /proc/sys/net; echo 0 >{switch}; echo 1 >{accept_ra}")
+        settings = _settings(folder)
+        assert settings.ensure({accept_ra: "2", switch: "1"}, ()) is None
+        settings = _settings(folder) if restarts_before else settings
+        assert (settings.read(())[switch], settings.owners(())[switch]) == ("1", "0")
+        sh(f"echo 1 >/proc/sys/net/{switch}")
+        settings = _settings(folder) if restarts_after else settings
+        assert settings.owners(())[switch] == "1"
+        assert settings.restore(()) is None
+        assert sh(f"cd /proc/sys/net; cat {switch} {accept_ra}").split() == ["1", "2"]
+
+
+def ipv6_forwarding_that_release_4_turned_on_is_not_the_owners(folder: Path) -> None:
+    switch, boot = WHOLE_HOST[6], sh("cat /proc/sys/kernel/random/boot_id").strip()
+    (folder / "sysctls.json").write_text(json.dumps({"boot": boot, "former": {switch: "0"}}))
+    sh(f"echo 1 >/proc/sys/net/{switch}")
+    settings = _settings(folder)
+    assert settings.owners(())[switch] == "0"
+    assert settings.ensure({switch: "1"}, ()) is None
+    assert _settings(folder).restore(()) is None
+    assert sh(f"cat /proc/sys/net/{switch}") == "0\n"
+
+
+def _settings(folder: Path) -> KernelSettings:
+    return KernelSettings(folder, lambda *_: None)
+
+
 def without_a_daemon_the_exit_is_left_and_the_share_stays_guarded(folder: Path) -> None:
     sh(NETWORKS)
     with closing(Keeper(folder)) as keeper:
@@ -196,5 +232,7 @@ CHECKS = (
     the_held_table_survives_a_flush_and_ends_with_its_owner,
     tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_was_killed,
     the_next_daemon_knows_which_forwarding_is_the_owners,
+    ipv6_forwarding_for_the_whole_host_becomes_the_owners_when_the_owner_turns_it_on_too,
+    ipv6_forwarding_that_release_4_turned_on_is_not_the_owners,
     without_a_daemon_the_exit_is_left_and_the_share_stays_guarded,
 )

@@ -2,6 +2,9 @@
 
 The former values are in a file of the state folder, so that the next daemon knows which forwarding is the owner's. The
 file counts only until the next boot.
+
+Before Linux 6.17, IPv6 forwarding has only a switch for the whole host, and any value but 0 turns it on. The daemon
+writes 2 while it borrows this switch. So it can see when the owner, or Docker, writes the usual 1.
 """
 
 from __future__ import annotations
@@ -29,6 +32,8 @@ _OF_EACH_INTERFACE = (
     "ipv6/conf/{}/force_forwarding",
     "ipv6/conf/{}/accept_ra",
 )
+_ON = "1"
+_BORROWED = "2"
 Changed = Callable[[str, str, str, bool], None]
 """Gets the name of a setting, the old and the new value, and whether another program had overridden it."""
 
@@ -39,27 +44,31 @@ class KernelSettings:
     def __init__(self, folder: Path, changed: Changed) -> None:
         self._file = folder / FILE
         self._changed = changed
-        self._former = self._load()
-        """The former values of the settings that were changed, in that order."""
-        self._saved = dict(self._former)
+        self._former, self._has_borrowed = self._load()
+        """The former values of the settings that were changed, in that order, and whether `_BORROWED` was written.
+        Release 4 wrote 1, which is then not the owner's."""
+        self._saved = dict(self._former), self._has_borrowed
         self._wanted: Sysctls = {}
 
     @staticmethod
     def read(interfaces: Iterable[str]) -> dict[str, str]:
         """The present values for the whole host and for these interfaces, as far as the kernel has them."""
         names = (each.format(name) for name in ("all", "default", *interfaces) for each in _OF_EACH_INTERFACE)
-        return {name: value for name in (WHOLE_HOST[6], *names) if (value := read_kernel_file(_NET / name))}
+        found = {name: value for name in (WHOLE_HOST[6], *names) if (value := read_kernel_file(_NET / name))}
+        return found | {WHOLE_HOST[6]: _ON} if found.get(WHOLE_HOST[6]) == _BORROWED else found
 
     def owners(self, interfaces: Iterable[str]) -> Sysctls:
         """The values that these settings would have without smegmesh."""
         present = self.read(interfaces)
-        if present.get(WHOLE_HOST[4]) == "1":
+        if present.get(WHOLE_HOST[4]) == _ON:
             # The owner has turned on IPv4 forwarding for all interfaces since.
             self._forget(name for name in self._former if name.startswith("ipv4/") and name.endswith("/forwarding"))
+        self._leave_switch_to_owner()
         return present | {name: value for name, value in self._former.items() if name in present}
 
     def restore(self, wanted: Container[str]) -> Problem | None:
         """Give all other settings their former values."""
+        self._leave_switch_to_owner()
         try:
             for name in [each for each in reversed(self._former) if each not in wanted]:
                 self._write(name, self._former[name], is_repair=False)
@@ -72,16 +81,28 @@ class KernelSettings:
     def ensure(self, wanted: Sysctls, lasting: Container[str]) -> Problem | None:
         """Set these values. Those in `lasting` will not be restored."""
         problems = []
+        self._leave_switch_to_owner()
         self._forget(name for name in self._former if name in lasting)
+        if WHOLE_HOST[6] in wanted and WHOLE_HOST[6] not in lasting:
+            wanted = {**wanted, WHOLE_HOST[6]: _BORROWED}
         for name, value in wanted.items():
             try:
                 if name not in lasting:
                     self._remember(name, value)
                 self._write(name, value, is_repair=self._wanted.get(name) == value)
+                if (name, value) == (WHOLE_HOST[6], _BORROWED):
+                    self._has_borrowed = True
+                    self._save()
             except LocalError as error:
                 problems.append(error.problem)
         self._wanted = wanted
         return problems[0] if problems else None
+
+    def _leave_switch_to_owner(self) -> None:
+        """Applies if the owner has turned on IPv6 forwarding since the daemon borrowed the switch. `accept_ra` stays,
+        too: with its former value, the host would lose its default route."""
+        if self._has_borrowed and read_kernel_file(_NET / WHOLE_HOST[6]) == _ON:
+            self._forget(name for name in self._former if name == WHOLE_HOST[6] or name.endswith("/accept_ra"))
 
     def _remember(self, name: str, value: str) -> None:
         """The former value is on disk before the setting changes. Raises `LocalError`."""
@@ -112,28 +133,30 @@ class KernelSettings:
     def _forget(self, names: Iterable[str]) -> None:
         for name in list(names):
             del self._former[name]
+        self._has_borrowed &= WHOLE_HOST[6] in self._former
 
     def _save(self) -> None:
         """Raises `LocalError`."""
         lasting = {name: value for name, value in self._former.items() if f"/{MESH_PREFIX}" not in name}
-        if lasting == self._saved:
+        if (lasting, self._has_borrowed) == self._saved:
             return
         if lasting:
-            write_file(self._file, orjson.dumps({"boot": read_kernel_file(_BOOT_ID), "former": lasting}), PRIVATE_FILE)
+            saved = {"boot": read_kernel_file(_BOOT_ID), "former": lasting, "has_borrowed": self._has_borrowed}
+            write_file(self._file, orjson.dumps(saved), PRIVATE_FILE)
         else:
             remove_file(self._file)
-        self._saved = lasting
+        self._saved = lasting, self._has_borrowed
 
-    def _load(self) -> dict[str, str]:
+    def _load(self) -> tuple[dict[str, str], bool]:
         """Nothing if the file is missing, damaged, or from an earlier boot."""
         try:
             found = orjson.loads(self._file.read_bytes())
         except (OSError, ValueError):
-            return {}
+            return {}, False
         match found:
             case {"boot": boot, "former": dict(former)} if boot == read_kernel_file(_BOOT_ID):
-                return {name: str(value) for name, value in former.items()}
-        return {}
+                return {name: str(value) for name, value in former.items()}, found.get("has_borrowed") is True
+        return {}, False
 
 
 def remove_file(file: Path) -> None:

@@ -54,7 +54,7 @@ def facts(config: Config, daemon: DaemonFacts | None, daemon_error: Problem | No
         tun=_tun_error(),
         ipv6=Path("/proc/net/if_inet6").exists(),
         ipv6_disabled=any(read_kernel_file(CONF / name / "disable_ipv6") == "1" for name in ("all", "default")),
-        forwarding=read_kernel_file(CONF / "all" / "forwarding") == "1",
+        forwarding=read_kernel_file(CONF / "all" / "forwarding") not in ("", "0"),
         can_forward_per_interface=(CONF / "default" / "force_forwarding").exists(),
         listening=_bind_errors(config),
         synchronised=_synchronised(),
