@@ -57,8 +57,10 @@ def report_of(folder: Path, seed: int, test: str = "") -> str:
     (folder / "test_failing.py").write_text(TESTS)
     plugins = ["-p", "tests.seeds", "-p", "tests.evidence"]
     variables = os.environ | {"SMEG_SEED": str(seed), "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    variables.pop("PYTEST_ADDOPTS", None)
     argv = [sys.executable, "-m", "pytest", *plugins, f"--basetemp={folder}/{seed}-{len(test)}", "-k", test]
-    return subprocess.run(argv, cwd=folder, env=variables, capture_output=True, text=True, check=False).stdout
+    done = subprocess.run(argv, cwd=folder, env=variables, capture_output=True, text=True, check=False)
+    return done.stdout + done.stderr
 
 
 def identities(report: str) -> dict[str, tuple[str, ...]]:
