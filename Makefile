@@ -1,6 +1,7 @@
 # make demo [KEEP=1]   three nodes on this machine: they form a mesh, and recover from a failure
 # make test            style, types, and the tests that take seconds; its last lines say what this machine has left out
-# make test-long       the slow variations, and tests that take minutes
+# make test-slow       the slower tests of whole programs, which CI runs after `make test`
+# make test-long       the further variations, and tests that take minutes
 # make test-hosts      200 random hosts against a model of who reaches what; SEED=2 draws others, COUNT=20 fewer
 # make test-kernel     tests with WireGuard in the kernel: this machine's, or a guest's. SMOKE=1 runs the quickest
 # make test-machines   whole Debian machines with systemd; needs root. SMOKE=1 runs the quickest
@@ -125,14 +126,17 @@ service_python = $(shell for each in python3 /usr/bin/python3 /usr/bin/python3.1
 kernel_wireguard = unshare $$([ "$$(id -u)" = 0 ] || echo --user --map-root-user) --net \
 	ip link add probe type wireguard 2>/dev/null
 
-.PHONY: demo test test-long test-hosts test-kernel kernel-packages test-machines test-versions soak check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
+.PHONY: demo test test-slow test-long test-hosts test-kernel kernel-packages test-machines test-versions soak check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
 
 demo: .venv/installed | demo-packages
 	@KEEP='$(KEEP)' $(bin)/python -m scenarios.demo
 
 test: .venv/installed-dev | test-packages
 	@$(MAKE) --no-print-directory --jobs=2 lint compiled-tests
-	$(bin)/python -m pytest -m 'not kernel and not long' $(PYTEST_FLAGS) --ignore tests/machines
+	$(bin)/python -m pytest -m 'not slow and not long and not kernel' $(PYTEST_FLAGS) --ignore tests/machines
+
+test-slow: .venv/installed-dev | test-packages
+	$(bin)/python -m pytest -m 'slow and not long and not kernel' $(PYTEST_FLAGS) --ignore tests/machines
 
 test-long: .venv/installed-dev | test-packages
 	$(bin)/python -m pytest -m '(long or hypothesis) and not kernel' --hypothesis-profile=thorough $(PYTEST_FLAGS) --ignore tests/machines

@@ -12,6 +12,8 @@ import pytest
 
 from tests.nodes import make_world
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[1]
 TESTS = """
 import pytest

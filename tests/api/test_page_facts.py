@@ -18,7 +18,7 @@ from tests.nodes import wait_for, wait_for_value
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page
 
-pytestmark = [pytest.mark.slow, pytest.mark.long]
+pytestmark = pytest.mark.long
 
 Home = tuple[Daemon, Daemon, Service]
 PHONE_WIDTH = 360

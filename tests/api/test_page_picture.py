@@ -15,7 +15,7 @@ from tests.canned_daemon import canned_daemon
 if TYPE_CHECKING:
     from playwright.sync_api import Browser
 
-pytestmark = [pytest.mark.slow, pytest.mark.long]
+pytestmark = pytest.mark.long
 
 IS_WHOLE = """(() => {
   const canvas = document.querySelector("#graph");

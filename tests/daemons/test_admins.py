@@ -12,6 +12,8 @@ from scenarios.real.hosts import World
 from smeg.errors import LocalError
 from tests.nodes import Node, start_mesh, wait_for
 
+pytestmark = pytest.mark.slow
+
 PASSPHRASE = ("--passphrase-file", "-")
 TYPED = "correct horse\n"
 

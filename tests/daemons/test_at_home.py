@@ -17,6 +17,8 @@ from tests.daemons.natted import Nat
 from tests.daemons.pings import Pings
 from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 
+pytestmark = pytest.mark.slow
+
 MESH = "home"
 MOVING = 80
 """Pings that may be lost while the hosts become clients, of ten a second. They do not change all at once, so one of

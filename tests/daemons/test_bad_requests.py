@@ -12,6 +12,8 @@ from smeg.documents.tokens import read_token
 from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import all_at_once, wait_for
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def make() -> Iterator[Callable[..., Daemon]]:

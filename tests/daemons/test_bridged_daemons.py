@@ -18,6 +18,8 @@ from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RouteP
 from tests.actors.failing import actor_of, fail
 from tests.daemons.simulated import HB, core
 
+pytestmark = pytest.mark.slow
+
 BRIDGE = RoutePolicy(general=MeshPolicy(bridge=True))
 SETTLES = 8.0
 """Seconds for a start, with the parts of it that wait for other nodes, and until some news has spread."""

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+import pytest
+
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import NodeKey
 from smeg.local.record import LOST_STEP
@@ -11,6 +13,8 @@ from smeg.membership.core import Membership
 from smeg.replacing import replace
 from tests.daemons.simulated import HB, all_see, core, cut, digests, world
 from tests.local.worlds import UntracedWorld
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_lost_database_comes_back_by_the_contacts_and_the_counter_goes_on_above() -> None:

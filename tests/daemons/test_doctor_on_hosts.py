@@ -10,6 +10,8 @@ import pytest
 
 from tests.nodes import Node, make_world, start_mesh, wait_for
 
+pytestmark = pytest.mark.slow
+
 MESH = "home"
 INPUT = "type filter hook input priority 0; policy"
 NEIGHBOURS = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept"
@@ -42,7 +44,7 @@ CLOSED = {
 
 
 def cases(firewalls: dict[str, str], *quick: str) -> list:
-    """The firewalls as parameters. `make test` tries only the `quick` ones."""
+    """The firewalls as parameters. `make test-slow` tries only the `quick` ones."""
     long = [pytest.mark.long]
     return [pytest.param(rules, id=name, marks=[] if name in quick else long) for name, rules in firewalls.items()]
 

@@ -14,6 +14,8 @@ from smeg.edges.wireguard.routes import PROTOCOL
 from tests.daemons.test_default_route import WEB, interface_to, ip, pings
 from tests.nodes import PATIENCE, Node, all_at_once, left_over, wait_for
 
+pytestmark = pytest.mark.slow
+
 MESH = "oslo"
 LINK = 1400
 """The MTU of the link in bytes. With the default MTU of the meshes, the packets of a tunnel have up to 1,500 bytes."""

@@ -18,6 +18,8 @@ from tests.daemons.port_mapping_router import OUTSIDE, OpeningRouter
 from tests.nodes import ask_daemon, make_world, wait_for
 from tests.pasting import recipes, with_code
 
+pytestmark = pytest.mark.slow
+
 PASSED_ON = """
 table ip passed_on {
   chain in {

@@ -12,6 +12,8 @@ from tests.daemons.simulated import world as simulated_world
 from tests.daemons.test_joining import refuse
 from tests.nodes import Node, start_mesh, wait_for
 
+pytestmark = pytest.mark.slow
+
 NEED_THE_HOST = ("rotate-key", "new-mesh")
 WRITING = [
     ("grant", "home", "two", "--exit"),

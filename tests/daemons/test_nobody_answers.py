@@ -26,6 +26,8 @@ from smeg.local.joining import JOIN_GIVE_UP_AFTER as JOIN_PATIENCE
 from tests.loopback import TRACEBACK, Daemon, check_refusal, daemon_factory, form_mesh, fresh_address
 from tests.nodes import PATIENCE, wait_for
 
+pytestmark = pytest.mark.slow
+
 PORT = 51800
 
 

@@ -10,6 +10,8 @@ import pytest
 from tests.daemons.pings import Pings
 from tests.nodes import Node, make_world, start_mesh, wait_for
 
+pytestmark = pytest.mark.slow
+
 MESH = "home"
 SOON = 60.0
 """Seconds to agree on a key: it takes about ten."""

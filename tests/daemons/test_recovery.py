@@ -17,6 +17,8 @@ from tests.daemons.malformed import curve_key, send_malformed
 from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import PATIENCE, all_at_once, wait_for
 
+pytestmark = pytest.mark.slow
+
 ASIDE = re.compile(r"\.left-|\.damaged-")
 """The mark of folders of meshes in which the node no longer is."""
 NOT_RUNNING = ("daemon-not-running", "daemon-stopped")

@@ -11,7 +11,7 @@ from scenarios.real.hosts import World
 from tests.daemons.pings import Pings
 from tests.nodes import PATIENCE, Node, start_mesh, wait_for, wait_until_all_alive
 
-pytestmark = pytest.mark.alone
+pytestmark = [pytest.mark.slow, pytest.mark.alone]
 
 MESH = "paris"
 GRACE = 60.0 * PATIENCE

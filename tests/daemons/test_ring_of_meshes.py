@@ -17,6 +17,8 @@ from tests.daemons.pings import Pings
 from tests.daemons.real_meshes import SETTLES, SOON, Meshes
 from tests.nodes import make_world, wait_for, wait_for_value
 
+pytestmark = pytest.mark.slow
+
 RING = {"east": ("a", "se", "ne"), "north": ("n", "ne", "sw"), "south": ("sw", "se")}
 SHORT = ["ne"]
 LONG = ["se", "sw"]

@@ -13,6 +13,8 @@ from scenarios.real.hosts import Host, World
 from tests.daemons.fresh import fresh
 from tests.nodes import PATIENCE, ask_daemon, make_world, wait_for
 
+pytestmark = pytest.mark.slow
+
 FIREWALL = """table inet f {
  chain c {
   type filter hook input priority 0; policy drop

@@ -15,6 +15,8 @@ from scenarios.real.hosts import World
 from smeg.errors import LocalError
 from tests.nodes import Node, form_mesh, wait_for
 
+pytestmark = pytest.mark.slow
+
 SOURCES = Path(__file__).parents[2]
 HEAVY = {"dns", "fastapi", "http", "jmespath", "pydantic", "pyroute2.ndb", "rich", "segno", "smeg.cli", "xml"}
 """Packages that a daemon with the usual settings does without."""

@@ -18,6 +18,8 @@ from tests.daemons.natted import Nat
 from tests.daemons.port_mapping_router import OUTSIDE, PROTOCOLS, OpeningRouter
 from tests.nodes import make_world, wait_for
 
+pytestmark = pytest.mark.slow
+
 CLIENT = """
 import json, sys
 from smeg.edges.system.port_mapping import PortMappings

@@ -11,6 +11,8 @@ import pytest
 from scenarios.real.hosts import Host, World
 from tests.nodes import wait_for
 
+pytestmark = pytest.mark.slow
+
 FAMILIES = pytest.mark.parametrize("family", [4, pytest.param(6, marks=pytest.mark.long)])
 FAR = {4: "10.78.0.2", 6: "fd78::2"}
 """The addresses of the host `far`, behind the host `router`."""

@@ -10,6 +10,8 @@ from smeg.model.arrival import Arrival
 from tests.local.addressed_mesh import AddressedMesh
 from tests.local.worlds import codes, only_via
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("members", "off", "newcomers"),

@@ -8,6 +8,8 @@ from smeg.errors import LocalError
 from tests.local.admins_world import EVERYTHING, MESH, AdminsWorld, Member, port_in, text_for
 from tests.local.worlds import DAY
 
+pytestmark = pytest.mark.slow
+
 
 def with_rules(seed: int, hosts: int = 4, admins: int = 2) -> AdminsWorld:
     world = AdminsWorld(seed, hosts, admins)

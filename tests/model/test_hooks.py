@@ -23,6 +23,8 @@ from tests.builders import QUICK
 from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
 
+pytestmark = pytest.mark.slow
+
 LONG = 60.0
 """In seconds. Nothing here takes so long."""
 

@@ -21,6 +21,8 @@ from tests.random_hosts.network import build
 from tests.random_hosts.owner import changed_forwarding
 from tests.random_hosts.probes import probes
 
+pytestmark = pytest.mark.slow
+
 SEED = int(os.environ.get("SMEG_HOSTS_SEED") or 1)
 COUNT = int(os.environ.get("SMEG_HOSTS_COUNT") or 30)
 ONLY = [read(text) for text in os.environ.get("SMEG_HOSTS_ONLY", "").split(";") if text.strip()]

@@ -21,6 +21,8 @@ from tests.released.examples import EXAMPLES, NEEDS_DAEMON
 from tests.released.kept import PROTOCOLS, RELEASES, newest_first
 from tests.released.network import PATIENT, Node, side_by_side, until
 
+pytestmark = pytest.mark.slow
+
 OLD = ("one", "four")
 """The hosts that start with the release: the admin, which is relay and exit, and the client that uses the exit."""
 Nodes = Mapping[str, Node]

@@ -15,6 +15,8 @@ from scenarios.script.writing import write
 from tests.released.kept import RELEASES, each
 from tests.scenarios.playing import failed
 
+pytestmark = pytest.mark.slow
+
 NODES = 8
 SEEDS = (1, 4)
 LONG = frozenset({
@@ -23,7 +25,7 @@ LONG = frozenset({
     "rules-in-a-divided-mesh", "bridge-dies-without-a-second", "a-day-of-jobs", "jobs-cut-off",
     "jobs-beside-release-3",
 })  # fmt: skip
-"""Scripts that take longest or vary another one. `make test` plays the others, with the first seed."""
+"""Scripts that take longest or vary another one. `make test-slow` plays the others, with the first seed."""
 MORE = {"return-after-a-week": 10, "slow-bridges": 10}
 """Scripts that need more hosts than `NODES`."""
 

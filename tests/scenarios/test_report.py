@@ -21,6 +21,8 @@ from scenarios.run import play
 from scenarios.script.reading import parse
 from smeg.replacing import replace
 
+pytestmark = pytest.mark.slow
+
 if TYPE_CHECKING:
     from playwright.sync_api import Browser
 
@@ -67,7 +69,6 @@ def moments(row: bytes, begin: float, end: float, span: float) -> set[int]:
     return set(row[int(begin / span * COLUMNS) : int(end / span * COLUMNS)])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["light", pytest.param("dark", marks=pytest.mark.long)])
 def test_a_browser_shows_the_run_from_a_file_and_asks_for_nothing_else(
     browser: Browser, run: RunData, scheme: Any, tmp_path: Path

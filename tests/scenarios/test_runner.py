@@ -19,6 +19,8 @@ from scenarios.real.stage import RealStage
 from scenarios.script.reading import parse
 from tests.scenarios.playing import break_heartbeat_actor, scenario
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 HOLDS = "hosts: {peers: {count: 4}}\ntimeline: [{kill: leader}]\nexpect: {at-end: [one-leader]}\nlasts: 9 s\n"
 FAILS = HOLDS.replace("one-leader", "{bounded: {queue: 0}}")

@@ -22,6 +22,8 @@ from tests.builders import QUICK
 from tests.scenarios.playing import scenario
 from tests.scenarios.scripts import drawn_scripts
 
+pytestmark = pytest.mark.slow
+
 TEXT = """
 hosts: {peers: {count: rest}, clients: {count: 20 %, role: client}, edge: {count: 2}, right: {count: 3}}
 meshes: {a: [peers, clients], b: right}

@@ -22,6 +22,8 @@ from smeg.liveness.local_health import LocalHealth
 from tests.edges.devices import until
 from tests.scenarios.playing import break_heartbeat_actor, scenario
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_soak_counts_its_scripts_and_continues_where_it_ended(tmp_path: Path) -> None:
     # This seed draws a short script with few hosts.

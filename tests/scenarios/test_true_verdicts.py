@@ -13,6 +13,8 @@ from scenarios.simulated.stage import SimulatedStage
 from smeg.replacing import replace
 from tests.scenarios.playing import HOSTS, failed, played, verdict
 
+pytestmark = pytest.mark.slow
+
 # At the end.
 
 

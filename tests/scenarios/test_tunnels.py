@@ -16,6 +16,8 @@ from scenarios.simulated.simulated_host import SimulatedHost
 from smeg import messages as m
 from tests.scenarios.playing import played_on_stage
 
+pytestmark = pytest.mark.slow
+
 HOSTS = "hosts: {peers: {count: rest}, clients: {count: 1, role: client, nat: yes}}\n"
 KEEPALIVE = 25.0
 """Seconds between the keepalives of a daemon, unless it is configured otherwise."""
