@@ -15,7 +15,7 @@ from base64 import b64decode, b64encode, urlsafe_b64encode
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
-from itertools import count
+from itertools import cycle
 from pathlib import Path
 from typing import Any
 
@@ -29,11 +29,11 @@ from tests.nodes import PATIENCE, wait_for
 
 PROGRAMS = Path(sys.executable).parent
 TRACEBACK = "Traceback (most recent call last)"
-_numbers = count(1)
+_numbers = cycle(range(1, 255))
 
 
 def fresh_address() -> str:
-    """A loopback address that no other test uses. All of 127.0.0.0/8 belongs to this machine."""
+    """A loopback address that no other running test uses. All of 127.0.0.0/8 belongs to this machine."""
     return f"127.{os.getpid() >> 8 & 0x7F | 0x80}.{os.getpid() & 0xFF}.{next(_numbers)}"
 
 
