@@ -41,11 +41,11 @@ def opened(witness: Witness) -> None:
     _witnesses.append(witness)
 
 
-def closing(witness: Witness) -> None:
+def closing(witness: Witness, *, is_judged_later: bool = False) -> None:
     """Call this before the daemons of a witness are ended. A second call does nothing."""
     if witness in _witnesses:
         _witnesses.remove(witness)
-        if isinstance(sys.exception(), Exception | pytest.fail.Exception):
+        if is_judged_later or isinstance(sys.exception(), Exception | pytest.fail.Exception):
             _of_closed_witnesses.extend(witness())
 
 

@@ -69,6 +69,8 @@ why_no_world = cache(World.check)
 class _WorldOfTests(World):
     """A world whose hosts are in the report of a failed test."""
 
+    is_judged_later = False
+
     def __init__(self) -> None:
         super().__init__()
         self._witness = partial(exhibits.of_world, self)
@@ -79,7 +81,7 @@ class _WorldOfTests(World):
         try:
             if self in OPEN_WORLDS:
                 OPEN_WORLDS.remove(self)
-                evidence.closing(self._witness)
+                evidence.closing(self._witness, is_judged_later=self.is_judged_later)
                 look_at(self.hosts.values())
         finally:
             super().close()
@@ -91,6 +93,12 @@ class _WorldOfTests(World):
             return super().wireguard()
         except LocalError as error:
             pytest.skip(str(error.problem))
+
+
+class WorldOfScenario(_WorldOfTests):
+    """A scenario closes its world before a test sees the verdicts. So the evidence is always collected."""
+
+    is_judged_later = True
 
 
 def make_world() -> World:

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 from click.testing import CliRunner
@@ -32,7 +33,7 @@ from scenarios.script.files import LIBRARY
 from scenarios.script.model import Script
 from scenarios.script.reading import parse, read
 from smeg.errors import Problem
-from tests.nodes import PATIENCE, make_world, wait_for
+from tests.nodes import PATIENCE, WorldOfScenario, make_world, wait_for
 from tests.scenarios.playing import failed
 from tests.scenarios.scripts import ALL_KINDS_OF_HOSTS, documented_examples
 
@@ -60,7 +61,8 @@ def really_played(script: Script, nodes: int, able: Abilities) -> Play:
     missing = [limit for limit in limits(script, able) if limit.fatal]
     if missing:
         pytest.skip(f"{missing[0].what}: {missing[0].why}")
-    done, _ = play(Run(script, nodes, 1, "real", BUSY * PATIENCE), quiet=True)
+    with patch("scenarios.real.stage.World", WorldOfScenario):
+        done, _ = play(Run(script, nodes, 1, "real", BUSY * PATIENCE), quiet=True)
     return done
 
 
