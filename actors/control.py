@@ -120,29 +120,39 @@ class ControlActor(Actor):
 
     def _request(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
         """Defer a request, answer it, or forward it."""
-        arguments, now = pending.command.arguments, schedule.now
-        query, mesh = Query(self._dashboard, now, self.runtime.wall()), str(arguments.get("mesh") or "")
         try:
-            command = find(pending.command.name, arguments)
-            may_wait = len(self._deferred) < MAX_WAITING and is_early(self._dashboard, command, mesh)
-            if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
-                self._deferred.append(pending)
-            elif lacks_members(self._dashboard, command, mesh):
-                raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
-            elif command is METRICS:
-                self._reply(pending.client, MetricsText(text=self._metrics(now)))
-            elif command in QUERIES:
-                self._reply(pending.client, QUERIES[command](query, checked(command, arguments)))
-            else:
-                if command in OBJECTIONS:
-                    OBJECTIONS[command](query, checked(command, arguments))
-                schedule.wake_at(now + REQUEST_TIMEOUT)
-                request = self._forward(pending, now)
-                if command is not EXIT_CHECK:
-                    return [request]
-                self._exit_checker.check(query.wall, lambda answer: self.address.tell(m.Reply(request.ticket, answer)))
+            return self._carry_out(pending, schedule)
         except LocalError as error:
             self._reply(pending.client, error.problem)
+        except Exception as failure:
+            # This actor only reads its snapshots for a request. If it ended, one request could lock everybody out.
+            self.runtime.failed(self.name, failure)
+            message = f"smeg-node failed to answer {pending.command.name}: {type(failure).__name__}"
+            self._reply(pending.client, Problem("internal", message, "the log of smeg-node has the details"))
+        return []
+
+    def _carry_out(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
+        """Raises `LocalError`. No code sees the arguments before they have the types that the command declares."""
+        command, now = find(pending.command.name, pending.command.arguments), schedule.now
+        arguments = checked(command, pending.command.arguments)
+        query, mesh = Query(self._dashboard, now, self.runtime.wall()), arguments.get("mesh", "")
+        may_wait = len(self._deferred) < MAX_WAITING and is_early(self._dashboard, command, mesh)
+        if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
+            self._deferred.append(pending)
+        elif lacks_members(self._dashboard, command, mesh):
+            raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
+        elif command is METRICS:
+            self._reply(pending.client, MetricsText(text=self._metrics(now)))
+        elif command in QUERIES:
+            self._reply(pending.client, QUERIES[command](query, arguments))
+        else:
+            if command in OBJECTIONS:
+                OBJECTIONS[command](query, arguments)
+            schedule.wake_at(now + REQUEST_TIMEOUT)
+            request = self._forward(replace(pending, command=Command(command.name, arguments)), now)
+            if command is not EXIT_CHECK:
+                return [request]
+            self._exit_checker.check(query.wall, lambda answer: self.address.tell(m.Reply(request.ticket, answer)))
         return []
 
     def _forward(self, pending: _Pending, now: float) -> m.Request:

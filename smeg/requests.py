@@ -15,6 +15,7 @@ from typing import Any
 import orjson
 
 from smeg.errors import LocalError, Problem, RemoteError
+from smeg.foreign_json import parse_json
 
 VERSION = 1
 MAX_REQUEST = 1024 * 1024
@@ -97,7 +98,7 @@ def _dumps(content: dict[str, object], code: str) -> bytes:
 
 def _fields(data: bytes, code: str, what: str) -> dict[str, Any]:
     try:
-        fields = orjson.loads(data)
+        fields = parse_json(data)
     except ValueError:
         # The exception contains all of the bytes.
         raise RemoteError(code, f"the {what} is not JSON") from None

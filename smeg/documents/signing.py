@@ -30,6 +30,7 @@ from smeg.documents.keys import (
     verify,
 )
 from smeg.errors import RemoteError
+from smeg.foreign_json import parse_json
 
 MAX_DOCUMENT = 8192
 """In bytes, signature included."""
@@ -63,7 +64,7 @@ class Document:
 
     def fields(self) -> Fields:
         """Parse the body again. Only the bytes are stored."""
-        return Fields(self.kind, orjson.loads(self.raw[SIGNATURE_BYTES:]))
+        return Fields(self.kind, parse_json(self.raw[SIGNATURE_BYTES:]))
 
     def signed_by(self, key: bytes) -> bool:
         return verify(key, self.raw[:SIGNATURE_BYTES], signed_part(self.kind, self.raw[SIGNATURE_BYTES:]))
@@ -102,14 +103,13 @@ def parse(raw: bytes) -> tuple[Document, Fields]:
     if not SIGNATURE_BYTES < len(raw) <= MAX_REMOVE:
         raise RemoteError("malformed", f"the document has {len(raw)} bytes, not 65 to {MAX_REMOVE}")
     try:
-        body = orjson.loads(raw[SIGNATURE_BYTES:])
-    except orjson.JSONDecodeError as error:
+        body = parse_json(raw[SIGNATURE_BYTES:])
+    except ValueError as error:
         raise RemoteError("malformed", f"the document is not JSON: {error}") from error
     if not isinstance(body, dict):
         raise RemoteError("malformed", "the document is not a JSON object")
     name = body.get("kind")
     if not isinstance(name, str):
-        # The value is not quoted: turning deeply nested JSON into text would exceed the recursion limit.
         raise RemoteError("unknown-kind", "the document names no kind")
     try:
         kind = Kind(name)

@@ -23,6 +23,7 @@ from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key
 from smeg.documents.pasted_tokens import HEAD, OVERHEAD, SEPARATOR, bare_token, token_length
 from smeg.documents.signing import Document, read
 from smeg.errors import LocalError, RemoteError
+from smeg.foreign_json import parse_json
 from smeg.replacing import replace
 
 CHECKSUM_BYTES = 6
@@ -113,7 +114,7 @@ def read_token(text: str, given_at: str = "") -> Token:
     """
     content = _content(bare_token(text))
     try:
-        fields = orjson.loads(content)
+        fields = parse_json(content)
         contacts = tuple(_contact(entry) for entry in fields["dial"][:MAX_CONTACTS])
         via = tuple(map(parse_endpoint, fields.get("via", [])[:MAX_PLACES]))
         admin = read_certificate(read(from_base64(fields["admin"])))

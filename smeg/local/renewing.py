@@ -15,11 +15,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from smeg import messages as m
 from smeg.core import Message
+from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import TERM, AdminCertificate, Grant, NodeCertificate, Renewal, new_node
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.errors import LocalError, RemoteError
+from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.local.admins import renew_admins
 from smeg.local.context import Behaviour, MeshContext
@@ -43,13 +44,14 @@ STARTUP_GRACE = 60.0
 before it learns of that is void."""
 
 
+@reads_bytes(LABEL, otherwise=())
+def _read(body: bytes) -> tuple[bytes, ...]:
+    return tuple(unpack(body)[1])
+
+
 def offered_certificates(body: bytes, containing: bytes = b"") -> Iterator[bytes]:
     """The documents in an annex that contain the bytes `containing`. Empty if the annex is malformed."""
-    try:
-        _, items = unpack(body)
-    except RemoteError:
-        return iter(())
-    return (raw for raw in items if containing in raw)
+    return (raw for raw in _read(body) if containing in raw)
 
 
 def renewed_at(certificate: NodeCertificate) -> int:

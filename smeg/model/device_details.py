@@ -6,12 +6,12 @@ short as release 3 reads it. A device from `export --static` has no details.
 
 from __future__ import annotations
 
-from functools import lru_cache
 from typing import Any
 
 import msgspec
 from msgspec import Struct
 
+from smeg.documents.annex_readers import reads_json
 from smeg.model.device_files import FileFacts
 
 LABEL_PREFIX = "device/"
@@ -42,14 +42,6 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
         return fields
 
 
-def read_details(value: object) -> DeviceDetails:
-    """The inverse of `fields`. Raises `ValueError`."""
-    try:
-        return msgspec.convert(value, DeviceDetails)
-    except msgspec.ValidationError as error:
-        raise ValueError(f"the details of a device are not valid: {error}") from error
-
-
 def label(name: str) -> str:
     return LABEL_PREFIX + name
 
@@ -59,10 +51,9 @@ def body(details: DeviceDetails) -> bytes:
     return msgspec.json.encode(details)
 
 
-@lru_cache(maxsize=4096)
-def read_body(text: bytes) -> DeviceDetails | None:
-    """The inverse of `body`. None if it cannot be read."""
-    try:
-        return msgspec.json.decode(text, type=DeviceDetails)
-    except (msgspec.DecodeError, ValueError, RecursionError):
-        return None
+@reads_json(LABEL_PREFIX, DeviceDetails, otherwise=None, cached=4096)
+def read_body(details: DeviceDetails) -> DeviceDetails | None:
+    """The inverse of `body`. None if a text has control characters, because the texts are shown to people."""
+    file = details.file or FileFacts()
+    texts = (details.ipv4, file.domain, file.endpoint, file.spare_endpoint, file.spare_address, *file.networks)
+    return details if all(text.isprintable() for text in texts) else None

@@ -12,8 +12,10 @@ from collections.abc import Container, Iterable, Mapping
 from functools import lru_cache
 
 import orjson
+from msgspec import Struct
 
 from smeg.documents.addresses import mesh_id
+from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, read_certificate
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, base64, from_base64, sign, verify
@@ -65,22 +67,30 @@ def read_evictions(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
         return NOBODY, 0
 
 
+class _EvictionFields(Struct, frozen=True):
+    admin: str
+    devices: tuple[str, ...]
+    signature: str
+
+
+@reads_json(LABEL, _EvictionFields, otherwise=None)
+def _read_fields(fields: _EvictionFields) -> _EvictionFields | None:
+    return fields if 0 < len(fields.devices) <= MAX_EVICTED else None
+
+
 def _read(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
-    match orjson.loads(body):
-        case {"admin": str(admin), "devices": list(devices), "signature": str(signature)}:
-            if not 0 < len(devices) <= MAX_EVICTED or not all(isinstance(each, str) for each in devices):
-                raise ValueError(f"not 1 to {MAX_EVICTED} keys")
-            keys = [from_base64(each) for each in devices]
-        case _:
-            raise ValueError("no list of devices")
-    certificate = read_certificate(*parse(from_base64(admin)))
+    fields = _read_fields(body)
+    if fields is None:
+        raise ValueError(f"no list of 1 to {MAX_EVICTED} devices")
+    keys = [from_base64(each) for each in fields.devices]
+    certificate = read_certificate(*parse(from_base64(fields.admin)))
     if not isinstance(certificate, AdminCertificate) or certificate.document.mesh != mesh:
         raise ValueError("no admin of this mesh")
     if mesh_id(certificate.root) != mesh or not certificate.document.signed_by(certificate.root):
         raise ValueError("an admin that the root does not know")
     if any(len(key) != KEY_BYTES for key in keys) or keys != sorted(set(keys)):
         raise ValueError("the keys are malformed, repeated or not sorted")
-    if not verify(certificate.key, from_base64(signature), _signed(mesh, keys)):
+    if not verify(certificate.key, from_base64(fields.signature), _signed(mesh, keys)):
         raise ValueError("not signed by the admin")
     return frozenset(keys), certificate.grant.expires
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Mapping
-from functools import lru_cache
 
 from msgspec import Struct
 
+from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.keys import NodeKey
 from smeg.model.annex_table import Annexes
 
@@ -46,8 +46,8 @@ def sighting(annexes: Annexes, peer: NodeKey, wireguard: bytes) -> Sighting:
     return NOT_SEEN if annex is None else _read(annex.body).get(wireguard[:_PREFIX_BYTES], NOT_SEEN)
 
 
-@lru_cache(maxsize=1024)
+@reads_bytes(LABEL, otherwise={}, cached=1024)
 def _read(text: bytes) -> Mapping[bytes, Sighting]:
     if len(text) % _ENTRY.size:
-        return {}
+        raise ValueError("the last sighting is cut short")
     return {prefix: Sighting(*fields) for prefix, *fields in _ENTRY.iter_unpack(text)}

@@ -6,7 +6,10 @@ from collections.abc import Mapping
 from enum import Enum, auto
 
 import orjson
+from msgspec import Struct
 
+from smeg.decoding import short_line
+from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
@@ -58,18 +61,19 @@ def body(version: int, problem: str) -> bytes:
     return orjson.dumps({"version": version}) if version else b""
 
 
+class _Report(Struct, frozen=True):
+    version: int = 0
+    problem: str = ""
+
+
+@reads_json(LABEL, _Report, otherwise=(0, ""))
+def _read(report: _Report) -> tuple[int, str]:
+    return (report.version, "") if report.version else (0, short_line(report.problem, MAX_PROBLEM_CHARACTERS))
+
+
 def read_body(annexes: Mapping[str, Annex]) -> tuple[int, str]:
     """The version that a member enforces, and its problem. 0 and empty if it says neither."""
-    annex = annexes.get(LABEL)
-    try:
-        match orjson.loads(annex.body) if annex is not None and annex.body else None:
-            case {"version": int(version)}:
-                return version, ""
-            case {"problem": str(problem)}:
-                return 0, problem
-    except ValueError:
-        pass
-    return 0, ""
+    return _read(annexes[LABEL].body if LABEL in annexes else b"")
 
 
 def equal_but_for_reports(before: Annexes, after: Annexes) -> bool:

@@ -12,11 +12,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from contextlib import suppress
 
 import orjson
 from msgspec import Struct
 
+from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 
 LABEL = "exit-chain"
@@ -53,11 +53,16 @@ def body(chain: ExitChain) -> bytes:
     return orjson.dumps({"named": chain.named, "open": chain.is_open}) if chain != ExitChain() else b""
 
 
+class _ChainFields(Struct):
+    named: list[str]
+    open: bool
+
+
+@reads_json(LABEL, _ChainFields, otherwise=ExitChain())
+def _read(fields: _ChainFields) -> ExitChain:
+    return ExitChain(tuple(filter(_NODE_ID.fullmatch, fields.named[:MAX_CHAIN])), fields.open)
+
+
 def chain_of(annexes: Mapping[str, Annex]) -> ExitChain:
     """The chain in the annexes of a member. It is empty if it cannot be read."""
-    with suppress(ValueError):
-        match orjson.loads(annexes[LABEL].body) if LABEL in annexes else None:
-            case {"named": list(named), "open": bool(is_open)}:
-                ids = (each for each in named[:MAX_CHAIN] if isinstance(each, str) and _NODE_ID.fullmatch(each))
-                return ExitChain(tuple(ids), is_open)
-    return ExitChain()
+    return _read(annexes[LABEL].body if LABEL in annexes else b"")

@@ -13,13 +13,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
-from functools import lru_cache
 from hashlib import blake2b
 from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network
 from itertools import chain
 
 from msgspec import Struct
 
+from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminDocument
@@ -185,7 +185,7 @@ def plain(network: IPv6Network) -> IPv4Network | IPv6Network:
     return IPv4Network((packed[12:], network.prefixlen - 96))
 
 
-@lru_cache(maxsize=_NUMBERS)
+@reads_bytes(LABEL, otherwise=0, cached=_NUMBERS)
 def _read(text: bytes) -> int:
     """The number in the body of an annex; 0 if there is none."""
     number = int(text) if text.isdigit() and len(text) <= 5 else 0

@@ -6,11 +6,10 @@ renewed certificate.
 
 from __future__ import annotations
 
-from functools import lru_cache
-
 import orjson
 from msgspec import Struct
 
+from smeg.documents.annex_readers import reads_json
 from smeg.documents.certificates import FormerKey
 from smeg.documents.exchange_proofs import PROOF_BYTES, proves_keys
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, x25519_public
@@ -76,17 +75,17 @@ class KeyRequest(Struct, frozen=True):
         return FormerKey(certified.wireguard, self.port, wall + self.overlap) if self.overlap else None
 
 
-@lru_cache(maxsize=64)
-def read_request(body: bytes) -> KeyRequest | None:
-    """Read the body of an annex; None if it is not a valid request."""
-    try:
-        match orjson.loads(body):
-            case {"wireguard": str(wireguard), "proof": str(proof), "port": int(port), "overlap": int(overlap)}:
-                found = KeyRequest(from_base64(wireguard), from_base64(proof), port, overlap)
-            case _:
-                return None
-    except ValueError:
-        return None
+class _RequestFields(Struct):
+    wireguard: str
+    proof: str
+    port: int
+    overlap: int
+
+
+@reads_json(LABEL, _RequestFields, otherwise=None)
+def read_request(fields: _RequestFields) -> KeyRequest | None:
+    """The inverse of `KeyRequest.body`; None if it is not a valid request."""
+    found = KeyRequest(from_base64(fields.wireguard), from_base64(fields.proof), fields.port, fields.overlap)
     lengths = len(found.wireguard), len(found.proof)
     fits = 0 <= found.port <= 65535 and 0 <= found.overlap <= MAX_OVERLAP
     return found if fits and lengths == (KEY_BYTES, PROOF_BYTES) and any(found.wireguard) else None

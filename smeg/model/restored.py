@@ -6,6 +6,8 @@ membership.
 
 from __future__ import annotations
 
+from smeg.documents.annex_readers import reads_bytes
+
 LABEL = "restored"
 REPLACED = "replaced"
 """The code of the problem that ends the membership of the other machine."""
@@ -16,6 +18,7 @@ def body(at: int) -> bytes:
     return str(at).encode() if at else b""
 
 
+@reads_bytes(LABEL, otherwise=0)
 def restored_at(raw: bytes) -> int:
     """The inverse of `body`. 0 if it cannot be read."""
     return int(raw) if raw.isdigit() and len(raw) < 16 else 0

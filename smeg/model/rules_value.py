@@ -12,10 +12,13 @@ import orjson
 from msgspec import Struct
 
 from smeg.documents.signed_settings import Setting
+from smeg.foreign_json import parse_json
 from smeg.model.enforced_rules import SETTING
 
 MAX_UNPACKED = 2 * 1024 * 1024
 """In bytes: eight times the longest text."""
+_LATEST_END = 253_370_764_800
+"""The latest end of a trial: the year 9999, which can still be shown as a date."""
 _LAST_LINE = re.compile(r"\n# version: [0-9]+\n\Z")
 
 
@@ -26,6 +29,12 @@ class Summary(Struct, frozen=True):
     """The end of the trial, in seconds since 1970; 0 if it is no trial."""
 
 
+def end_of_trial(signed: int) -> int:
+    """The signed end of a trial as a time that can be shown; 0 for no trial. An impossible end does not make the rules
+    invalid, because earlier releases accept it, and all members have to enforce the same rules."""
+    return min(max(signed, 1), _LATEST_END) if signed else 0
+
+
 def summary(setting: Setting) -> Summary:
     """Settings other than the rules have no trials."""
     return _summary_of_rules(setting.value) if setting.name == SETTING else Summary(setting.value)
@@ -34,11 +43,11 @@ def summary(setting: Setting) -> Summary:
 @lru_cache(maxsize=256)
 def _summary_of_rules(value: bytes) -> Summary:
     try:
-        content = orjson.loads(zlib.decompressobj().decompress(value, MAX_UNPACKED))
+        content = parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED))
         match content:
             case {"text": str(text), "names": dict(names), "until": int(until)}:
                 rules = orjson.dumps([_LAST_LINE.sub("", text), names], option=orjson.OPT_SORT_KEYS)
-                return Summary(blake2b(rules).digest(), until)
+                return Summary(blake2b(rules).digest(), end_of_trial(until))
     except (zlib.error, ValueError, TypeError):
         # These are no rules, or damaged ones, which allow nothing.
         return Summary(value)

@@ -9,11 +9,11 @@ runs it, all members follow that rule, and the durations only tell the two which
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import lru_cache
 from ipaddress import IPv4Network
 
 import orjson
 
+from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
@@ -42,14 +42,9 @@ def held_for(own: Mapping[str, Annex], claim: str) -> int:
     return _read(own[LABEL].body).get(claim, 0) if LABEL in own else 0
 
 
-@lru_cache(maxsize=256)
-def _read(text: bytes) -> Mapping[str, int]:
-    try:
-        value = orjson.loads(text)
-    except ValueError:
-        return {}
-    entries = value.items() if isinstance(value, dict) else ()
-    return {claim: seconds for claim, seconds in entries if isinstance(seconds, int) and 0 < seconds <= MAX_SECONDS}
+@reads_json(LABEL, dict[str, int], otherwise={})
+def _read(claims: dict[str, int]) -> Mapping[str, int]:
+    return {claim: seconds for claim, seconds in claims.items() if 0 < seconds <= MAX_SECONDS}
 
 
 def knows_only_keys(member: Member) -> bool:

@@ -13,13 +13,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from dataclasses import dataclass, field
-from functools import lru_cache
 from hashlib import blake2b
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
+import msgspec
 import orjson
+from msgspec import Struct
 
 from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label
+from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
@@ -87,36 +89,37 @@ def body(shares: Iterable[Share]) -> bytes:
     return orjson.dumps([share.fields() for share in shares])
 
 
-@lru_cache(maxsize=256)
-def read_body(text: bytes) -> tuple[Share, ...]:
-    """The inverse of `body`. No networks if it cannot be read."""
-    try:
-        return read_shares(orjson.loads(text))
-    except ValueError:
-        return ()
+class _ShareFields(Struct):
+    network: str
+    site: str
+    range: int | str
+    translated: bool
+    both_ways: bool = False
+
+
+@reads_json(LABEL, list[_ShareFields], otherwise=())
+def read_body(listed: list[_ShareFields]) -> tuple[Share, ...]:
+    """The inverse of `body`."""
+    return _shares(listed)
 
 
 def read_shares(value: object) -> tuple[Share, ...]:
     """Read a list of `Share.fields`. Raises `ValueError`."""
-    if not isinstance(value, list) or len(value) > MAX_SHARES:
+    return _shares(msgspec.convert(value, list[_ShareFields]))
+
+
+def _shares(listed: list[_ShareFields]) -> tuple[Share, ...]:
+    if len(listed) > MAX_SHARES:
         raise ValueError(f"shared networks are a list of at most {MAX_SHARES}")
-    return tuple(map(_read_share, value))
+    return tuple(map(_share, listed))
 
 
-def _read_share(value: object) -> Share:
-    match value:
-        case {
-            "network": str(network),
-            "site": str(site),
-            "range": int() | str() as part,
-            "translated": bool(translated),
-            **optional,
-        }:
-            chosen = IPv4Network(part) if isinstance(part, str) else part
-            share = Share(IPv4Network(network), site, chosen, translated, optional.get("both_ways") is True)
-            if share.network.prefixlen >= WIDEST and is_label(site) and _has_valid_range(share):
-                return share
-    raise ValueError("this is no shared network")
+def _share(fields: _ShareFields) -> Share:
+    part = IPv4Network(fields.range) if isinstance(fields.range, str) else fields.range
+    share = Share(IPv4Network(fields.network), fields.site, part, fields.translated, fields.both_ways)
+    if share.network.prefixlen < WIDEST or not is_label(share.site) or not _has_valid_range(share):
+        raise ValueError("this is no shared network")
+    return share
 
 
 def _has_valid_range(share: Share) -> bool:

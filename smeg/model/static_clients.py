@@ -15,23 +15,24 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from functools import lru_cache
 from ipaddress import IPv6Address
 from typing import Any
 
+import msgspec
 import orjson
 from msgspec import Struct
 
 from smeg.clock import check_clock
 from smeg.dns_labels import LABEL_RULE, did_you_mean
 from smeg.documents.addresses import node_id, overlay_address
+from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import MAX_TIME, Role
 from smeg.documents.keys import KEY_BYTES, NodeKey, from_wireguard_text, wireguard_text
 from smeg.errors import LocalError
 from smeg.model import device_details
 from smeg.model.annex_table import labelled
-from smeg.model.device_details import DeviceDetails, read_details
+from smeg.model.device_details import DeviceDetails
 from smeg.model.device_evictions import evicted
 from smeg.model.device_proofs import is_proven
 from smeg.model.device_sightings import sighting
@@ -80,20 +81,24 @@ Listing = tuple[NodeKey, StaticClient]
 """A static client with a peer."""
 
 
-def read_client(value: object) -> StaticClient:
-    """Inverse of `fields`. Raises `ValueError`."""
-    match value:
-        case {"name": str(name), "wireguard": str(key), "expires": int(expires), **rest}:
-            details = None if rest.get("details") is None else read_details(rest["details"])
-            return StaticClient(name, from_wireguard_text(key), expires, details)
-    raise ValueError("a static client lacks a field")
+class _ClientFields(Struct):
+    name: str
+    wireguard: str
+    expires: int
+    details: DeviceDetails | None = None
 
 
 def read_clients(value: object) -> tuple[StaticClient, ...]:
-    """Read a list of static clients. No two may have the same name or key. Raises `ValueError`."""
-    if not isinstance(value, list) or len(value) > MAX_STATIC:
+    """Read a list of `StaticClient.fields`. No two may have the same name or key. Raises `ValueError`."""
+    return _clients(msgspec.convert(value, list[_ClientFields]))
+
+
+def _clients(listed: list[_ClientFields]) -> tuple[StaticClient, ...]:
+    if len(listed) > MAX_STATIC:
         raise ValueError(f"static clients are a list of at most {MAX_STATIC}")
-    clients = tuple(map(read_client, value))
+    clients = tuple(
+        StaticClient(each.name, from_wireguard_text(each.wireguard), each.expires, each.details) for each in listed
+    )
     if len({each.name for each in clients}) < len(clients) or len({each.wireguard for each in clients}) < len(clients):
         raise ValueError("two static clients have one name or one key")
     return clients
@@ -110,13 +115,10 @@ def bodies(clients: Collection[StaticClient]) -> dict[str, bytes]:
     return {**details, LABEL: body(clients)} if clients else {}
 
 
-@lru_cache(maxsize=1024)
-def read_body(text: bytes) -> tuple[StaticClient, ...]:
-    """The inverse of `body`. No static clients if it cannot be read."""
-    try:
-        return read_clients(orjson.loads(text))
-    except ValueError:
-        return ()
+@reads_json(LABEL, list[_ClientFields], otherwise=(), cached=1024)
+def read_body(listed: list[_ClientFields]) -> tuple[StaticClient, ...]:
+    """The inverse of `body`."""
+    return _clients(listed)
 
 
 def static_clients(

@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from smeg.documents.keys import base32
 from smeg.documents.lineage import ChangeId, Original, has_seen
+from smeg.foreign_json import parse_json
 from smeg.model.standing import Rival
 
 MAX_TAKEN = 64
@@ -63,7 +64,7 @@ def read_tags(value: bytes, entrance: bytes | None) -> frozenset[str] | None:
 def signed_tags(value: bytes) -> frozenset[str]:
     """The tags in a setting, whichever membership they are for."""
     try:
-        match orjson.loads(value):
+        match parse_json(value):
             case {"tags": list(tags)}:
                 return _texts(tags)
     except ValueError:
@@ -103,7 +104,7 @@ def _standing_decisions(versions: Sequence[tuple[Original, Decisions]]) -> Decis
 
 def _content(value: bytes, entrance: bytes | None) -> dict[str, Any] | None:
     try:
-        content = orjson.loads(value)
+        content = parse_json(value)
     except ValueError:
         return None
     match content:
@@ -123,7 +124,9 @@ def _read(change: Original, content: Mapping[str, Any]) -> Merged:
 
 
 def _texts(items: object) -> frozenset[str]:
-    return frozenset(each for each in items if isinstance(each, str)) if isinstance(items, list) else frozenset()
+    """Texts with control characters are left out, because tags are shown to people."""
+    listed = items if isinstance(items, list) else ()
+    return frozenset(each for each in listed if isinstance(each, str) and each.isprintable())
 
 
 def _ids(items: Any) -> frozenset[ChangeId]:

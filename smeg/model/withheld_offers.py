@@ -6,13 +6,15 @@ annex. IPv4 networks are mapped prefixes, and `::/0` stands for the exit.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Mapping
 from ipaddress import IPv6Network
 from itertools import islice
 
 import orjson
+from msgspec import Struct
 
+from smeg.decoding import short_line
+from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
@@ -37,25 +39,20 @@ def body(withheld: Withheld) -> bytes:
     return orjson.dumps([{"reason": why, "networks": each} for why, each in networks.items()]) if networks else b""
 
 
-def read_body(text: bytes) -> Withheld:
-    """The inverse of `body`. No offers if it cannot be read."""
-    with suppress(ValueError):
-        return dict(islice(_entries(orjson.loads(text)), MAX_OFFERS))
-    return {}
+class _Group(Struct):
+    reason: str
+    networks: list[str]
 
 
-def _entries(value: object) -> Iterator[tuple[IPv6Network, str]]:
-    """Raises `ValueError`."""
-    for group in value if isinstance(value, list) else ():
-        match group:
-            case {"reason": str(reason), "networks": list(networks)}:
-                yield from ((ipv4.read(str(each).partition("%")[0]), _legible(reason)) for each in networks)
+@reads_json(LABEL, list[_Group], otherwise={})
+def read_body(groups: list[_Group]) -> Withheld:
+    """The inverse of `body`."""
+    entries = ((network, group.reason) for group in groups for network in group.networks)
+    return {ipv4.read(network.partition("%")[0]): _legible(why) for network, why in islice(entries, MAX_OFFERS)}
 
 
 def _legible(reason: str) -> str:
-    """A reason as one short line without control characters."""
-    line = " ".join("".join(each if each.isprintable() else " " for each in reason[:MAX_REASON_CHARACTERS]).split())
-    return line or "it has given no reason"
+    return short_line(reason, MAX_REASON_CHARACTERS) or "it has given no reason"
 
 
 def withheld_offers(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, Withheld]:

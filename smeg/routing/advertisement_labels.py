@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import IPv6Network
 
+from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, Secret, base32
 from smeg.documents.signing import document_hash
@@ -24,8 +25,8 @@ from smeg.model.advertised_routes import (
 )
 from smeg.prefixes import read_prefix
 
-_ADVERTISEMENT = "offer:"
-_CERTIFICATE = "paper:"
+_ADVERTISEMENT_LABEL_PREFIX = "offer:"
+_CERTIFICATE_LABEL_PREFIX = "paper:"
 _HASH = 16
 """Bytes of a certificate's hash in its label. The label only has to differ from the other labels of the same node."""
 
@@ -39,7 +40,7 @@ def bodies(
     """The bodies of a bridge's annexes in a mesh, by label: its signed advertisements, and the certificates that prove
     their hops."""
     proofs = {
-        _CERTIFICATE + base32(document_hash(raw)[:_HASH]): raw
+        _CERTIFICATE_LABEL_PREFIX + base32(document_hash(raw)[:_HASH]): raw
         for certificates in foreign_proofs.values()
         for raw in certificates
     }
@@ -47,7 +48,7 @@ def bodies(
     # certificates does not count.
     found = dict(sorted(proofs.items()))
     for prefix, advertisement in sorted(advertisements.items()):
-        found[f"{_ADVERTISEMENT}{prefix}"] = _packed(
+        found[f"{_ADVERTISEMENT_LABEL_PREFIX}{prefix}"] = _packed(
             [sign_route(route, prefix, mesh, seed) for route in advertisement.routes]
         )
     return found
@@ -64,12 +65,12 @@ def _packed(routes: list[AdvertisedRoute]) -> bytes:
 
 def is_certificate(label: str) -> bool:
     """Whether this is the label of a certificate."""
-    return label.startswith(_CERTIFICATE)
+    return label.startswith(_CERTIFICATE_LABEL_PREFIX)
 
 
 def is_for_routes(label: str) -> bool:
     """Whether an annex with this label advertises a prefix, or proves who does."""
-    return label.startswith((_ADVERTISEMENT, _CERTIFICATE))
+    return label.startswith((_ADVERTISEMENT_LABEL_PREFIX, _CERTIFICATE_LABEL_PREFIX))
 
 
 def certificates(annexes: Mapping[str, Annex]) -> list[bytes]:
@@ -90,13 +91,21 @@ def advertised(annexes: Mapping[str, Annex]) -> dict[IPv6Network, Annex]:
 
 def advertised_prefix(label: str) -> IPv6Network | None:
     """The prefix that an annex with this label advertises; None if the label is not for an advertisement."""
-    return read_prefix(label.removeprefix(_ADVERTISEMENT)) if label.startswith(_ADVERTISEMENT) else None
+    text = label.removeprefix(_ADVERTISEMENT_LABEL_PREFIX)
+    return read_prefix(text) if text != label else None
+
+
+@reads_bytes(_ADVERTISEMENT_LABEL_PREFIX, otherwise=(), cached=0)
+def _read_routes(body: bytes) -> tuple[AdvertisedRoute, ...]:
+    return unpack_routes(body)
 
 
 def read_advertisement(prefix: IPv6Network, annex: Annex) -> Advertisement:
     """Read the advertisement in an annex. Raises `RemoteError`."""
-    routes = unpack_routes(annex.body)
-    if str(prefix) != annex.label.removeprefix(_ADVERTISEMENT):
+    routes = _read_routes(annex.body)
+    if not routes:
+        raise RemoteError("malformed", "the routes cannot be read")
+    if str(prefix) != annex.label.removeprefix(_ADVERTISEMENT_LABEL_PREFIX):
         raise RemoteError("malformed", f"the offer {annex.label[:60]} is not a prefix")
     return Advertisement(prefix, routes)
 

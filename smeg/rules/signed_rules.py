@@ -21,7 +21,9 @@ from smeg.config.yaml_causes import BREAK
 from smeg.dns_labels import label_or_text, readable
 from smeg.documents.signed_settings import LONGEST, Setting
 from smeg.errors import LocalError
+from smeg.foreign_json import parse_json
 from smeg.model.enforced_rules import SETTING
+from smeg.model.rules_value import end_of_trial
 from smeg.public_addresses import has_public
 from smeg.replacing import replace
 from smeg.rules.access import Access, Names, indexes
@@ -99,9 +101,10 @@ def unpack(value: bytes) -> SignedRules:
     if not value:
         return NO_RULES
     try:
-        match orjson.loads(zlib.decompressobj().decompress(value, _MAX_UNPACKED_BYTES)):
+        match parse_json(zlib.decompressobj().decompress(value, _MAX_UNPACKED_BYTES)):
             case {"text": str(text), "names": dict(names), "until": int(until)}:
-                return SignedRules(text, {name: tuple(map(str, ids)) for name, ids in names.items()}, until)
+                ids = {name: tuple(map(str, its)) for name, its in names.items()}
+                return SignedRules(text, ids, end_of_trial(until))
     except (zlib.error, TypeError) as error:
         raise ValueError(str(error)) from error
     raise ValueError("these are no rules")

@@ -15,13 +15,14 @@ import pytest
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.serving.code_client import fetch_token
-from smeg.edges.serving.code_offering import offer_token
+from smeg.edges.serving.code_offering import local_address, offer_token
 from smeg.edges.serving.code_server import MAX_SILENT
 from smeg.errors import LocalError
 from smeg.local.code_words import FIRST
 from smeg.local.codes import ATTEMPTS, Code
 from tests.edges.transports import free_port
 from tests.nodes import wait_for
+from tests.odd_values import DEEP, OTHERS, TEXTS, variants
 
 SECONDS = 60.0
 # The process outlives the command that starts it, and ends with the code.
@@ -115,3 +116,15 @@ def test_a_stranger_who_connects_before_the_first_token_does_not_end_the_process
         code = Code(*offer_token("the token", SECONDS, endpoint.port), endpoint)
         assert server.poll() is None
         assert fetch_token(code) == ("the token", endpoint)
+
+
+def test_odd_requests_do_not_end_the_process() -> None:
+    port = free_port()
+    code = Code(*offer_token("the token", SECONDS, port), Endpoint("127.0.0.1", port))
+    # Valid numbers are left out, because their codes would keep the process running.
+    for request in variants({"token": "", "seconds": 0}, [*DEEP, *TEXTS, *OTHERS]):
+        with socket.socket(socket.AF_UNIX) as line, line.makefile("rb") as answer:
+            line.connect(local_address(port))
+            line.sendall(request + b"\n")
+            answer.read()
+    assert fetch_token(code) == ("the token", code.endpoint)

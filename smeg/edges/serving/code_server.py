@@ -25,6 +25,7 @@ from contextlib import suppress
 from ipaddress import IPv6Address
 from typing import Any
 
+import msgspec
 import orjson
 
 from smeg.documents.endpoints import Endpoint
@@ -32,6 +33,7 @@ from smeg.edges.serving.callers import is_in_group
 from smeg.edges.serving.code_offering import local_address
 from smeg.edges.system.port_mapping import PortMappings
 from smeg.errors import LocalError, RemoteError
+from smeg.foreign_json import parse_json
 from smeg.local.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening
 from smeg.local.codes import ActiveCodes
 from smeg.schedule import Schedule
@@ -50,6 +52,13 @@ MAX_SILENT = 256
 _LEASE = 600
 """Seconds after which a router closes the port that it has opened, in case this process is killed."""
 _NOBODY = 65534
+
+
+class _Offer(msgspec.Struct):
+    """The request to give out a token for so many seconds."""
+
+    token: str
+    seconds: float
 
 
 class SilentConnections:
@@ -169,19 +178,21 @@ class CodeServer:
           null if the router does not forward it.
         """
         if is_in_group(writer.get_extra_info("socket").fileno(), self._group, self._owner, if_unknown=False):
-            with suppress(OSError, ValueError, TimeoutError, KeyError, TypeError):
+            with suppress(OSError, ValueError, TimeoutError):
                 async with asyncio.timeout(_EXCHANGE_TIMEOUT):
-                    request = orjson.loads(await reader.readline())
-                answer = await self._open_at_router(port) if "router" in request else self._add_code(request)
+                    request = parse_json(await reader.readline())
+                if request == {"router": True}:
+                    answer = await self._open_at_router(port)
+                else:
+                    answer = self._add_code(msgspec.convert(request, _Offer))
                 writer.write(orjson.dumps(answer) + b"\n")
                 self._changed.set()
         await _close(writer)
 
-    def _add_code(self, request: dict[str, Any]) -> dict[str, Any]:
+    def _add_code(self, offer: _Offer) -> dict[str, Any]:
         self._first_offer_by = None
         try:
-            deadline = time.monotonic() + float(request["seconds"])
-            number, words = self._codes.add(str(request["token"]).encode(), deadline)
+            number, words = self._codes.add(offer.token.encode(), time.monotonic() + offer.seconds)
         except LocalError as error:
             return {"error": [error.problem.code, error.problem.message, error.problem.hint]}
         return {"number": number, "words": words}

@@ -1,0 +1,38 @@
+"""Parses JSON that somebody else has written. No other module of the cores parses JSON.
+
+A value that is nested a thousand levels deep fits into two kilobytes, and Python fails when it prints, compares or
+copies such a value. So lists and objects below `MAX_DEPTH` levels become null. The JSON is not refused for them,
+because unknown fields are ignored, and members of all releases have to accept the same documents.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import orjson
+
+MAX_DEPTH = 32
+"""Levels of lists and objects. No known field comes near this."""
+
+
+def parse_json(data: bytes) -> Any:
+    """Raises `ValueError`."""
+    value = orjson.loads(data)
+    if data.count(b"[") + data.count(b"{") > MAX_DEPTH:
+        _cut_deep_parts(value)
+    return value
+
+
+def _cut_deep_parts(value: object) -> None:
+    level: list[Any] = [value] if isinstance(value, list | dict) else []
+    for _ in range(MAX_DEPTH - 1):
+        level = [container[key] for container in level for key in _keys_of_containers(container)]
+    for container in level:
+        for key in _keys_of_containers(container):
+            container[key] = None
+
+
+def _keys_of_containers(container: list[Any] | dict[str, Any]) -> list[Any]:
+    """The indexes or names under which a list or an object contains lists and objects."""
+    items = container.items() if isinstance(container, dict) else enumerate(container)
+    return [key for key, item in items if isinstance(item, (list, dict))]

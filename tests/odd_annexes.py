@@ -1,0 +1,201 @@
+"""A simulated mesh in which one member signs whatever a test wants, and an example of each annex."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from ipaddress import IPv4Network, IPv6Network
+from itertools import count
+from typing import Any
+
+import orjson
+
+from actors.address import ActorKind
+from actors.environment import ActorEnvironment, OptionalActor
+from actors.rules import RulesActor
+from actors.virtual import WALL_START
+from scenarios.simulated.gossip import SimulatedGossip
+from scenarios.simulated.population import populate
+from scenarios.simulated.simulation import Host, World
+from smeg import messages as m
+from smeg.answers.metrics import Process
+from smeg.answers.queries import QUERIES, Query
+from smeg.commands.checking import checked
+from smeg.core import Message
+from smeg.documents.addresses import node_id
+from smeg.documents.annexes import seal_annex
+from smeg.documents.certificates import read_certificate
+from smeg.documents.exchange_proofs import prove_keys
+from smeg.documents.keys import x25519_public
+from smeg.documents.signed_settings import seal_setting
+from smeg.documents.signing import parse
+from smeg.errors import LocalError
+from smeg.host.dry_run import DryRunRulesTable
+from smeg.local import renewing
+from smeg.model import (
+    device_details,
+    device_evictions,
+    device_sightings,
+    enforced_rules,
+    exit_chains,
+    ipv4,
+    new_keys,
+    restored,
+    seniority,
+    shares,
+    static_clients,
+    withheld_offers,
+)
+from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
+from smeg.model.device_files import FileFacts
+from smeg.names.zone import Zone
+from smeg.replacing import replace
+from smeg.requests import encode_reply
+from smeg.routing import advertisement_labels
+from smeg.wire import PayloadKind, pack
+from tests.builders import secret
+from tests.odd_values import ODD_VALUES, variants
+
+MESH = "demo"
+RULES = "allow: [{from: all, ports: 22}]"
+_ARGUMENTS = {"mesh": MESH, "text": RULES, "destination": "phone", "source": "host1", "port": "22"}
+"""Enough for every command that shows something."""
+
+
+def odd_bodies(example: bytes) -> Iterator[bytes]:
+    """Variants of the valid body of an annex or the value of a setting."""
+    yield from (example[:-1], example + b"\0", example * 2, b"\xff" * len(example), b"\xff\xfe" + example)
+    if example.startswith((b"[", b"{")):
+        yield from (body for body in variants(orjson.loads(example)) if len(body) < 5600)
+    else:
+        yield from (value for value in ODD_VALUES if len(value) < 5600)
+        for at in range(min(len(example), 80)):
+            yield example[:at] + b"\xff" + example[at + 1 :]
+
+
+class _DeafGossip(SimulatedGossip):
+    """Its node learns of no documents. Otherwise the node would withdraw what a test has signed in its name."""
+
+    def arrive(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> None:
+        if channel is not m.Channel.MEMBERSHIP:
+            super().arrive(curve, mesh, channel, payload)
+
+
+class _Host(Host):
+    """A host that also enforces rules and knows the members' names."""
+
+    def __init__(self, world: World, number: int) -> None:
+        super().__init__(world, number)
+        self.zone = Zone((), self.runtime.wall)
+
+    def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
+        rules = OptionalActor(lambda keys: RulesActor(self.runtime, self.key, DryRunRulesTable))
+        return replace(super()._environment(settings), optional={ActorKind.RULES: rules})
+
+    def _gossip(self, keys: Any) -> SimulatedGossip:
+        kind = _DeafGossip if self.number == 1 else SimulatedGossip
+        self.gossip = kind(self.runtime, self.world.network, self.station, self.address)
+        return self.gossip
+
+    def on_message(self, message: Message) -> None:
+        super().on_message(message)
+        self.zone.update(message)
+
+
+class MeshWithLiar(World):
+    """The `liar` is the admin, and may advertise anything. The `victim` is an honest peer. The mesh has IPv4 addresses
+    and rules. The failure of an actor raises an exception."""
+
+    def __init__(self) -> None:
+        super().__init__(1, 2)
+        self.runtime.tracing = False
+        self.liar, self.victim = self.hosts
+        self.mesh = populate(self, self.hosts, name=MESH, trusted=True)
+        self.start()
+        self.run(12.0)
+        (stored,) = self.liar.disk.load().meshes
+        self._admin, self._admin_seed = parse(stored.admission[0])[0], stored.admin_seed
+        self._counters = count(1000)
+        self.examples = self._examples()
+        """A valid body for each kind of annex, by label."""
+        self.sign_setting(ipv4.SETTING, b"10.20.0.0/16")
+        self.sign_rules(orjson.dumps({"text": RULES, "names": {}, "until": 0}))
+        for label, body in self.examples.items():
+            self.publish(label, b"" if label == device_evictions.LABEL else body)
+
+    def make_host(self, number: int) -> Host:
+        return _Host(self, number)
+
+    def send(self, channel: m.Channel, payload: bytes, seconds: float = 0.3) -> None:
+        """The victim gets a message from the liar, and has so much time for it."""
+        self.victim.gossip.arrive(self.liar.station.curve, self.mesh, channel, payload)
+        self.run(seconds)
+
+    def send_documents(self, *documents: bytes) -> None:
+        self.send(m.Channel.MEMBERSHIP, pack(PayloadKind.DOCUMENTS, documents))
+
+    def publish(self, label: str, body: bytes) -> None:
+        annex = seal_annex(self.mesh, self.liar.key, label, next(self._counters), body, self.liar.identity)
+        self.send_documents(annex.raw)
+        assert self.victim.dashboard.find(MESH).member_annexes[self.liar.key][label].body == body
+
+    def sign_setting(self, name: str, value: bytes) -> None:
+        version, wall = next(self._counters), self.victim.runtime.wall()
+        parts = seal_setting(self.mesh, name, version, value, self._admin, self._admin_seed, wall)
+        self.send_documents(*(part.raw for part in parts))
+
+    def sign_rules(self, content: bytes) -> None:
+        self.sign_setting(enforced_rules.SETTING, zlib.compress(content))
+
+    def ask_everything(self) -> None:
+        """The victim answers each command that shows something, and each name. Only its own errors are tolerated."""
+        board, runtime = self.victim.dashboard, self.victim.runtime
+        query = Query(board, runtime.now(), runtime.wall())
+        for command, answer in QUERIES.items():
+            arguments = checked(command, _ARGUMENTS)
+            with suppress(LocalError):
+                result = answer(query, arguments)
+                # The text of the rules is the file of an admin, and is given out unchanged.
+                result = {**result, "text": ""} if command.name == "rules" else result
+                assert b"\\u001b" not in _encoded(result), f"{command.name} shows a control character"
+        board.metrics(runtime.now(), {}, Process(0, 0.0))
+        for name in self.victim.zone.names():
+            self.victim.zone.find(name)
+
+    def _examples(self) -> dict[str, bytes]:
+        liar, phone, new_key = self.liar, x25519_public(secret("phone")), secret("new key")
+        file = FileFacts("demo.smeg", ("192.168.1.0/24",), "192.0.2.1:51820", "192.0.2.2:51820", "fd00::1")
+        details = device_details.DeviceDetails(
+            phone, "10.20.192.5", WALL_START, True, self.victim.key, bytes(range(32)), bytes(96), file
+        )
+        share = shares.Share(IPv4Network("192.168.1.0/24"), "oslo", shares.FIRST_RANGE, both_ways=True)
+        proof = prove_keys(self.mesh, liar.key, new_key, liar.curve)
+        offers = {
+            prefix: Advertisement(prefix, (AdvertisedRoute((Hop("", liar.key, 0, 0, name="host1"),)),))
+            for prefix in (IPv6Network("::/0"),)
+        }
+        proofs = {(self.mesh, liar.key): (self._admin.raw,)}
+        admin = read_certificate(self._admin)
+        return {
+            **static_clients.bodies([static_clients.StaticClient("phone", phone, static_clients.NEVER, details)]),
+            **advertisement_labels.bodies(self.mesh, offers, proofs, liar.identity),
+            device_sightings.LABEL: device_sightings.body({phone: device_sightings.Sighting(1, WALL_START, True)}),
+            device_evictions.LABEL: device_evictions.evictions(self.mesh, admin, self._admin_seed, [bytes(range(32))]),
+            enforced_rules.LABEL: orjson.dumps({"version": 0, "problem": "nft is not installed"}),
+            exit_chains.LABEL: exit_chains.body(exit_chains.ExitChain((node_id(self.victim.key),), True)),
+            ipv4.LABEL: ipv4.body(7),
+            new_keys.LABEL: new_keys.KeyRequest(x25519_public(new_key), proof, 51820, 60).body(),
+            renewing.LABEL: pack(PayloadKind.DOCUMENTS, [self._admin.raw]),
+            restored.LABEL: restored.body(WALL_START),
+            seniority.LABEL: seniority.body({seniority.number_claim(7): 60}),
+            shares.LABEL: shares.body([share]),
+            withheld_offers.LABEL: withheld_offers.body({IPv6Network("2001:db8::/48"): "it has no route"}),
+        }
+
+
+def _encoded(result: Mapping[str, Any]) -> bytes:
+    try:
+        return encode_reply(result)
+    except LocalError as error:
+        raise AssertionError(f"the answer cannot be sent: {error}") from error
