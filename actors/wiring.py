@@ -42,9 +42,10 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.ROUTING,
         ActorKind.DEVICE,
         ActorKind.PATHS,
+        # Control comes before Mesh, whose answer to `new-mesh` or `join-mesh` must not overtake the members.
+        ActorKind.CONTROL,
         ActorKind.MESH,
         ActorKind.GOSSIP,
-        ActorKind.CONTROL,
         ActorKind.HOST,
         ActorKind.RULES,
         *_ZONE_KEEPERS,

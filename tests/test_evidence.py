@@ -19,12 +19,11 @@ TESTS = """
 import pytest
 
 from tests.loopback import daemon_factory
-from tests.nodes import Node, make_world, wait_for
+from tests.nodes import Node, make_world
 
 
 def describe(name, ask):
     mesh = ask("new-mesh", name="home")["mesh"]["id"]
-    wait_for("it lists itself", lambda: bool(ask("members", mesh=mesh)["members"]), 10)
     (own,) = ask("members", mesh=mesh)["members"]
     return f"{name} is {own['node']} in {mesh} at {own['address']}"
 

@@ -37,7 +37,8 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule, Scheduled
 
 MEMBERS_TIMEOUT = 3.0
-"""Seconds after which a joiner becomes active even if no records of other members have arrived."""
+"""Seconds after which a joiner becomes active even if no records of other members have arrived, and a founder even if
+it is not among the members."""
 
 
 class Mesh(Scheduled):
@@ -135,9 +136,14 @@ class Mesh(Scheduled):
                 self._introduction.interrupted(self._context.directory.contacts(MAX_CONTACTS), now)
             else:
                 self._introduction.members_changed(message.members, self._saving.stored.contacts)
-            if self._progress.state is State.SETTLING:
-                self._activate_at = now
+        if self._progress.state is State.SETTLING and self._has_first_members():
+            self._activate_at = now
         return []
+
+    def _has_first_members(self) -> bool:
+        """Whether the members show that this node has made or joined the mesh. The user may ask for them next."""
+        directory = self._context.directory
+        return directory.own in directory.members if self._origin is Origin.FOUNDED else not directory.is_alone()
 
     def act(self, schedule: Schedule) -> list[Message]:
         progress = self._progress
@@ -237,7 +243,6 @@ class Mesh(Scheduled):
             writer.raise_counter(result.earlier_counter)
             writer.raise_floor(result.earlier_counter + 1)
         self._publishing.begin(writer, (), now)
-        self._activate_at = now + MEMBERS_TIMEOUT
         return self._save_first_record(now, result.rules)
 
     def _new_writer(self, certified: CertifiedNode) -> OwnRecordWriter:
@@ -271,6 +276,8 @@ class Mesh(Scheduled):
 
     def _first_record_saved(self, now: float) -> list[Message]:
         self._progress.enter(State.SETTLING)
+        if self._origin is not Origin.RESUMED:
+            self._activate_at = now + MEMBERS_TIMEOUT
         self._publishing.first_record_saved(now)
         # If there are members on disk, they know this node, and a repair brings what it has missed. If thousands of
         # nodes started at once and each asked for everything, that would move gigabytes.
