@@ -41,9 +41,11 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
         _await_end(settings, mesh, ended, deadline)
         show_done(settings, ended, f"{ended.get('former')} has ended in {ended.get('mesh')}")
         return 0
+    # With the new key the mesh starts again, and has to find out anew which members are offline.
+    members = dict(list(_members_not_offline(settings, mesh).items())[:MAX_PINGED])
     answer = settings.ask(ROTATE_KEY({"mesh": mesh, "overlap": overlap}))
     _await_new_address(settings, answer, deadline)
-    reached, silent = _ping_members(settings, mesh, str(answer.get("address")), deadline)
+    reached, silent = _ping_members(settings, mesh, members, str(answer.get("address")), deadline)
     # Ask again, because the first row may still have had the old port.
     row = _await_new_address(settings, answer, deadline)
     details = {name: row.get(name) for name in ("interface", "port", "role")}
@@ -73,16 +75,23 @@ def _await_end(settings: CliSettings, mesh: str, answer: Rotated, deadline: floa
     raise LocalError("not-signed", message, "it ends as soon as it has; run this again to wait for it")
 
 
-def _ping_members(settings: CliSettings, mesh: str, source: str, deadline: float) -> tuple[list[str], list[str]]:
-    """Ping some members that may be alive until they answer. Returns the names that answered, and the others."""
+def _members_not_offline(settings: CliSettings, mesh: str) -> dict[str, str]:
+    """The addresses of the other members that may be alive, by name."""
     rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
     others = [row for row in rows if row.get("self") is not True and row.get("state") in ("alive", "unknown")]
-    silent = {str(row.get("name")): str(row.get("address")) for row in others[:MAX_PINGED]}
+    return {str(row.get("name")): str(row.get("address")) for row in others}
+
+
+def _ping_members(
+    settings: CliSettings, mesh: str, members: dict[str, str], source: str, deadline: float
+) -> tuple[list[str], list[str]]:
+    """Ping these members until each has answered or is offline. Returns the names that answered, and the others."""
+    silent = members
     reached: list[str] = []
     for _ in poll_until(deadline):
         reached += ping_all(silent, _PING_TIMEOUT_SECONDS, source)
         silent = {name: address for name, address in silent.items() if name not in reached}
-        if not silent:
+        if not silent or silent.keys().isdisjoint(_members_not_offline(settings, mesh)):
             break
     return reached, list(silent)
 

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
+from smeg.cli import rekeying
 from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import run
 
@@ -15,9 +18,29 @@ def test_only_a_peer_has_to_open_the_port_of_another_key(daemon: CannedDaemon, r
     daemon.answers["list-meshes"] = {"meshes": [{**mesh, "role": role}]}
     daemon.answers["members"] = {"members": []}
     notes = run(daemon, "rotate-key", "paris", "--overlap", "0s").stderr
-    assert daemon.asked[0].arguments["overlap"] == 0
+    assert [each.arguments["overlap"] for each in daemon.asked if each.name == "rotate-key"] == [0]
     assert "the new interface is smeg-paris-ppp" in notes
     assert ("51821" in notes) is opens
+
+
+@pytest.mark.parametrize(("before", "silent"), [("pruned", []), ("daemon-down", []), ("alive", ["lyon"])])
+def test_a_member_that_is_offline_is_not_waited_for(
+    daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch, before: str, silent: list[str]
+) -> None:
+    """The restarted mesh shows the member as `unknown` at first."""
+    monkeypatch.setattr(rekeying, "ping_all", lambda *_: [])
+    afterwards = iter(["unknown"])
+
+    def members(_: object) -> dict[str, object]:
+        is_rotated = any(each.name == "rotate-key" for each in daemon.asked)
+        return {"members": [{"name": "lyon", "state": next(afterwards, "pruned") if is_rotated else before}]}
+
+    daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2"}
+    daemon.answers["list-meshes"] = {"meshes": [{"id": "p" * 32, "name": "paris", "address": "fd00::3"}]}
+    daemon.answers["members"] = members
+    done = run(daemon, "--json", "rotate-key", "paris", "--timeout", "2s")
+    assert json.loads(done.stdout)["silent"] == silent
+    assert [each.name for each in daemon.asked].count("members") == (3 if silent else 1)
 
 
 def test_an_old_key_has_ended_once_an_admin_has_signed_that(daemon: CannedDaemon) -> None:
