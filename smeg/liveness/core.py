@@ -44,6 +44,8 @@ __all__ = ["EMPTY_ROOT", "Heartbeat"]
 
 UPDATE_EVERY = 0.05
 """Seconds between two updates of the recipients. When many members die at once, their deaths arrive one by one."""
+UPDATE_PAUSE_PER_MEMBER = 0.0003
+"""Further seconds between two such updates, for each watched member: see `Probes.pause`."""
 STALL = 1.4
 """Seconds that a timer may be late. If it is later, this node has stalled: it was stopped, suspended or overloaded."""
 
@@ -195,7 +197,8 @@ class Heartbeat(Scheduled):
         if inputs == self._inputs:
             return self._report_liveness(silent_peers, now) if self._hiding.is_update_due(schedule) else []
         only_states_changed = inputs[:-1] == self._inputs[:-1]
-        if not schedule.is_due(self._updated_at + UPDATE_EVERY if only_states_changed else now):
+        pause = self._probes.pause(UPDATE_PAUSE_PER_MEMBER) + (UPDATE_EVERY if only_states_changed else 0.0)
+        if not schedule.is_due(self._updated_at + pause):
             return []
         self._inputs = inputs
         self._updated_at = now

@@ -39,6 +39,8 @@ RESEND_EVERY = 1.0
 """Seconds after which this node sends its suspicion again, because it may have been lost."""
 SUSPICION_LIFETIME = 2.5
 """Seconds for which the suspicion of another observer counts."""
+CHECK_PAUSE_PER_MEMBER = 0.00005
+"""Seconds between two checks of all timers, for each watched member: see `Probes.pause`."""
 
 
 class Suspicion(Struct, frozen=True):
@@ -69,6 +71,11 @@ class Suspicions:
         """The other observers that have this suspicion."""
         return {key for key, at in self._received.get(suspicion, {}).items() if at > now - SUSPICION_LIFETIME}
 
+    def drop(self, member: NodeKey) -> None:
+        for state in MemberState:
+            self.own.pop(Suspicion(member, state), None)
+            self._received.pop(Suspicion(member, state), None)
+
     def keep_only(self, counts: Callable[[Suspicion], bool]) -> None:
         self.own = {suspicion: at for suspicion, at in self.own.items() if counts(suspicion)}
         self._received = {suspicion: times for suspicion, times in self._received.items() if counts(suspicion)}
@@ -86,6 +93,7 @@ class FailureDetector:
         self._suspicions = Suspicions()
         self._watched_hosts: set[NodeKey] = set()
         """Members whose daemons went down while this node watched them. It goes on watching their hosts."""
+        self._paused_until = -inf
 
     def update(self, now: float) -> None:
         """The members or their states have changed."""
@@ -119,7 +127,7 @@ class FailureDetector:
 
     def _drop_suspicions(self, key: NodeKey) -> None:
         if self._probes.watched[key].timed_out:
-            self._suspicions.keep_only(lambda each: each.member != key)
+            self._suspicions.drop(key)
 
     def stalled(self, now: float) -> None:
         """This node has stalled, so all silences count from now on."""
@@ -131,6 +139,10 @@ class FailureDetector:
 
     def act(self, schedule: Schedule, is_cut_off: bool) -> list[Message]:
         now = schedule.now
+        if now < self._paused_until:
+            schedule.wake_at(self._paused_until)
+            return []
+        self._paused_until = now + self._probes.pause(CHECK_PAUSE_PER_MEMBER)
         out = self._ping(schedule)
         for key in self._probes.time_out(schedule, is_cut_off):
             is_host_up = self._probes.watched[key].host_last_seen > now - HOST_UP_FOR

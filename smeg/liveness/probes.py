@@ -28,6 +28,8 @@ holds for all members after this node's own start, and for its clients when it g
 PING_INTERVAL = 0.35
 """In seconds. Four pings fit into the second half of the usual timeout, because a ping or its answer may be lost."""
 TIMED_OUT_PING_INTERVAL = 1.0
+FEW_WATCHED = 50
+"""So many watched members can be looked at after every message."""
 
 
 class Probes:
@@ -78,6 +80,11 @@ class Probes:
                 if self.is_metered(key) != (member.timeout == METERED_TIMEOUT):
                     member.set_timeout(self._timeout(key))
             self.watched[key] = member
+
+    def pause(self, per_member: float) -> float:
+        """Seconds between two runs of work that looks at all watched members. A peer with thousands of clients gets
+        thousands of heartbeats a second, so without a pause its work would grow with the square of their number."""
+        return per_member * max(0, len(self.watched) - FEW_WATCHED)
 
     def _is_primary_for(self, key: NodeKey, members: Members) -> bool:
         if members.with_release_1 or not members.rings.is_peer(self._own):
@@ -151,7 +158,8 @@ class Probes:
         if not any(self.watched[key].is_missed(now) for key in pinged):
             return []
         last_seen = {key: member.last_seen for key, member in self.watched.items() if member.last_seen <= now}
-        others = [key for key in last_seen if key not in pinged and not self.is_metered(key)]
+        silent = set(pinged)
+        others = [key for key in last_seen if key not in silent and not self.is_metered(key)]
         return sorted(others, key=lambda key: last_seen[key])[-WITNESSES:]
 
     def time_out(self, schedule: Schedule, is_cut_off: bool) -> list[NodeKey]:
