@@ -6,15 +6,20 @@ from contextlib import suppress
 from functools import partial
 
 from smeg import messages as m
+from smeg.allowance import TokenBucket
 from smeg.edges.gossip.beat_datagrams import BeatDatagrams
 from smeg.edges.gossip.dial_back import Resolve
 from smeg.edges.gossip.sealed_beats import name_of
 from smeg.edges.gossip.transport import Transport
 from smeg.errors import RemoteError
 from smeg.membership.switchboard import ConnectionTarget, Switchboard
+from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, unpack
 
 HEARTBEAT = m.Channel.HEARTBEAT
+READS_A_SECOND = 20
+"""If datagrams come more often, they are left waiting for a moment and read together. To wake the threads for each
+datagram costs several times as much as the heartbeat in it."""
 
 
 class Beats:
@@ -25,6 +30,9 @@ class Beats:
         self._datagrams = BeatDatagrams()
         self.descriptor = self._datagrams.descriptor
         self.counts = self._datagrams.counts
+        self._reads = TokenBucket(READS_A_SECOND, READS_A_SECOND)
+        self.paused_until: float | None = None
+        """None unless datagrams are left waiting. The owner has to call `act` at this time."""
 
     def close(self) -> None:
         self._datagrams.close()
@@ -45,7 +53,9 @@ class Beats:
         return False
 
     def read(self, transport: Transport, now: float) -> list[m.Received]:
-        """The heartbeats in all datagrams that have arrived."""
+        """The heartbeats in all datagrams that have arrived. Empty during a pause."""
+        if self.paused_until is not None:
+            return []
         found = []
         for curve, beats, answer in self._datagrams.receive():
             transport.mark_used(curve, now)
@@ -54,7 +64,15 @@ class Beats:
             found += [self._switchboard.receive(curve, mesh, HEARTBEAT.value, beat) for mesh, beat in in_meshes]
             if answer is not None and in_meshes:
                 transport.send(curve, in_meshes[0][0], HEARTBEAT.value, answer)
+        if found and not self._reads.take(now):
+            self.paused_until = now + 1 / READS_A_SECOND
+            self._datagrams.set_reported(False)
         return found
+
+    def act(self, schedule: Schedule) -> None:
+        if schedule.is_due(self.paused_until):
+            self.paused_until = None
+            self._datagrams.set_reported(True)
 
     def send(
         self, target: ConnectionTarget, message: m.Spread, transport: Transport, resolve: Resolve, now: float

@@ -142,6 +142,7 @@ class GossipActor(Actor):
         match message:
             case m.Readable(descriptors) if descriptors == {self._beats.descriptor}:
                 out = self._beats.read(self.transport, now)
+                self._only_datagrams &= self._beats.paused_until is None
             case m.Spread():
                 self._only_datagrams &= self.outbox.spread(message, now)
             case _:
@@ -157,7 +158,7 @@ class GossipActor(Actor):
                 self._count_at = min(self._count_at, self._counted_at + COUNT_EVERY)
                 self._addresses.check_kernel(now)
                 self._tunnels.forward_packets(now)
-                return [*self._read(now), *self._beats.read(self.transport, now)]
+                return self._read(now)
             case m.SendMember() | m.SendStranger():
                 self.outbox.send(message, now)
             case m.Watched():
@@ -268,7 +269,7 @@ class GossipActor(Actor):
             out += self._handle_events(batch.events, now)
             if not batch.more:
                 break
-        return out
+        return [*out, *self._beats.read(self.transport, now)]
 
     def _route(self, inbound: Inbound, now: float) -> list[m.Received]:
         """The message for the actors of its mesh, unless this actor handles it itself. Raises `RemoteError`."""
@@ -289,6 +290,7 @@ class GossipActor(Actor):
         now = schedule.now
         # Read first, so that an attempt whose answer has arrived does not time out.
         out = self._read(now)
+        self._beats.act(schedule)
         out += self._handle_events(self.transport.act(schedule), now)
         out += self._dial_backs.poll(schedule)
         out += self._key_queries.poll(self.outbox.resolve, schedule)

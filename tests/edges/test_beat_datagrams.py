@@ -182,6 +182,15 @@ def test_a_sender_that_has_started_anew_is_soon_heard_by_datagram_again(pair: Pa
     assert pair.beat()
 
 
+def test_the_datagrams_of_many_clients_wait_until_they_are_read_in_one_go(pair: Pair) -> None:
+    """A socket has room for only 256 datagrams by default. Even without the right to enlarge it freely, it gets twice
+    as many."""
+    pair.agree()
+    for _ in range(400):
+        assert pair.sender.send(RECEIVER, "home", BEAT, list, pair.now)
+    assert len(pair.receiver.receive()) == 400
+
+
 def test_one_datagram_serves_all_meshes(pair: Pair) -> None:
     pair.agree()
     assert pair.beat("home")

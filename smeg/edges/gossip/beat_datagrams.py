@@ -28,7 +28,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.frames import count_traffic
 from smeg.edges.gossip.listener import ANY
 from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, MAX_DATAGRAM_BYTES, NUMBER, name_of, number_of, seal, unseal
-from smeg.edges.system.sockets import underlay_socket
+from smeg.edges.system.sockets import set_receive_buffer, underlay_socket
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_EVERY
 from smeg.messages import Channel
@@ -54,8 +54,12 @@ FULL_REPEATS = 3
 this node may have got none of them, so the count starts again."""
 PIGGYBACK_TIME = 0.6 * BEAT_EVERY
 """Seconds for which a heartbeat is not sent again if it has already gone along with one of another mesh."""
-BATCH = 64
-"""Datagrams that are read before others get their turn."""
+BATCH = MAX_SENDERS
+"""Datagrams that are read before others get their turn. The next turn may come only after a heartbeat was sent to each
+of the senders."""
+RECEIVE_BUFFER = MAX_SENDERS * 1024
+"""In bytes. The kernel counts nearly a kilobyte for each datagram and doubles this number, so the heartbeats of two
+seconds fit."""
 
 
 class _Inbound(Struct):
@@ -114,6 +118,11 @@ class BeatDatagrams:
     def descriptor(self) -> int:
         """Readable when datagrams have come."""
         return self._epoll.fileno()
+
+    def set_reported(self, is_reported: bool) -> None:
+        """Set whether `descriptor` reports the datagrams that wait."""
+        if self._socket is not None:
+            self._epoll.modify(self._socket, select.EPOLLIN if is_reported else 0)
 
     def close(self) -> None:
         self._close_socket()
@@ -283,6 +292,7 @@ def _bound(address: str, port: int) -> socket.socket | None:
     """None if another program has the port. Then heartbeats go over connections."""
     made = _any_family() if not address or ":" in address else underlay_socket(socket.AF_INET, socket.SOCK_DGRAM)
     made.setblocking(False)
+    set_receive_buffer(made, RECEIVE_BUFFER)
     try:
         made.bind((address, port))
     except OSError:

@@ -21,6 +21,7 @@ RETURN_LENGTH = 0x06
 Instruction = tuple[int, int, int, int]
 """The operation, the instructions to skip if a comparison is true and if it is false, and the operand."""
 _SO_ATTACH_FILTER = 26
+_SO_RCVBUFFORCE = 33
 _ICMP6_FILTER = 1
 _MAX_DRAINED = 64
 
@@ -47,6 +48,14 @@ def underlay_socket(family: socket.AddressFamily, kind: int) -> socket.socket:
     with suppress(PermissionError):
         made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
     return made
+
+
+def set_receive_buffer(receiver: socket.socket, size: int) -> None:
+    """Let so many bytes wait at a socket. Without the capability NET_ADMIN, `net.core.rmem_max` is the limit."""
+    try:
+        receiver.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, size)
+    except PermissionError:
+        receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, size)
 
 
 def attach_filter(receiver: socket.socket, program: Sequence[Instruction]) -> None:
