@@ -148,6 +148,22 @@ def test_silent_connections_of_one_address_keep_neither_strangers_nor_members_ou
     assert server.transport.problems() == []
 
 
+def test_a_node_without_room_blames_its_limit_of_open_files_and_no_member(outside: Outside) -> None:
+    server = outside.node(Limits().within(192 + 64))
+    for _ in range(32):
+        outside.member(server).send_multipart([MESH.encode(), b"M", b"x"])
+    assert until(lambda: len(server.messages) == 32, server)
+    assert server.transport.problems() == []
+
+    outside.tcp(server)
+    assert until(server.transport.problems, server)
+    (full,) = server.transport.problems()
+    assert (full.code, "only 32 connections" in full.message) == ("connections-full", True)
+    assert "hard limit of open files" in full.hint
+    server.step(time.monotonic() + SILENT_FLOOD_SHOWN_FOR)
+    assert server.transport.problems() == []
+
+
 @pytest.mark.parametrize("files", [64, 1024, 4096, 65536])
 def test_the_files_that_a_process_may_open_suffice_for_all_connections(files: int) -> None:
     limits = Limits().within(files)

@@ -30,6 +30,8 @@ SWEEP_ALL_EVERY = 2.0
 """Seconds between two checks of all connections."""
 SLACK_SECONDS = 0.6
 """Regular work, like that check, may wait this long for a heartbeat, which wakes the Gossip actor anyway."""
+FEW_SILENT = 8
+"""Silent connections of one address that are no flood. Several hosts behind a NAT may connect at the same moment."""
 _PING_BYTES_RATE = 64.0
 """Bytes a second that may arrive without being delivered: the ZeroMQ pings and pongs of older versions never are."""
 
@@ -75,6 +77,9 @@ class SilentConnections:
             if not self._by_source[source]:
                 del self._by_source[source]
 
+    def count(self, source: str) -> int:
+        return len(self._by_source.get(source, ()))
+
     def surplus(self, source: str) -> int | None:
         """The connection to end if this address holds too many."""
         connections = self._by_source.get(source, {})
@@ -115,6 +120,8 @@ class Connections:
         """The address whose silent connection was last cut because there were too many."""
         self.flooded_at = -math.inf
         """The time at which that happened."""
+        self.full_at = -math.inf
+        """When a connection was last cut for lack of room, although no address held many silent ones."""
         self.ended: list[Ended] = []
         """The connections that have ended since the owner last emptied this list."""
 
@@ -145,12 +152,17 @@ class Connections:
         self._silent.add(descriptor, origin)
         self._of_strangers.add(descriptor)
         surplus = self._silent.surplus(origin)
+        is_flood = surplus is not None
         if surplus is None and len(self._open) > self._max_open:
             surplus, origin = self._silent.oldest_of_busiest()
-        if surplus is not None:
-            self.flooded_by = origin
-            self.flooded_at = now
-            self.cut(surplus)
+            is_flood = self._silent.count(origin) > FEW_SILENT
+        if surplus is None:
+            return
+        if is_flood:
+            self.flooded_by, self.flooded_at = origin, now
+        else:
+            self.full_at = now
+        self.cut(surplus)
 
     def lines(self) -> Iterator[tuple[bytes, RoundTrip]]:
         """The current round-trip time of each connection that has proved a key, with that key."""

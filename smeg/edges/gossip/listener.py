@@ -19,6 +19,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 from smeg.edges.gossip.connections import Connections
 from smeg.edges.gossip.routers import Limits, make_server, monitor_events, open_monitor
+from smeg.edges.system.own_process import OPEN_FILES
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
 
@@ -30,7 +31,9 @@ dead."""
 SILENT_FLOOD = "silent-connections"
 """The code of the problem that one address holds too many silent connections."""
 SILENT_FLOOD_SHOWN_FOR = 60.0
-"""Seconds for which the problem lasts after the last such connection was cut."""
+"""Seconds for which this problem and the next one last after the last such connection was cut."""
+CONNECTIONS_FULL = "connections-full"
+"""The code of the problem that there is no room for another connection."""
 _MONITORED_EVENTS = (
     zmq.EVENT_LISTENING
     | zmq.EVENT_ACCEPTED
@@ -60,6 +63,7 @@ class Listener:
         self._pause_problems: dict[str, Problem] = {}
         """The problems that keep connections from being accepted, by code."""
         self._flood: Problem | None = None
+        self._full: Problem | None = None
         self._limits = limits
         self.connections = Connections(limits)
         self.counts: Counter[str] = Counter()
@@ -124,12 +128,13 @@ class Listener:
         self._pause_problems.clear()
 
     def problems(self) -> list[Problem]:
-        return [*self._pause_problems.values(), *([self._flood] if self._flood is not None else [])]
+        return [*self._pause_problems.values(), *filter(None, (self._flood, self._full))]
 
     def act(self, schedule: Schedule) -> None:
         """Cut the connections that misuse this node, and accept connections again when a pause is over."""
         self.connections.sweep(schedule)
         self._check_flood(schedule)
+        self._check_room(schedule)
         if schedule.is_due(self._paused_until):
             try:
                 self.socket.bind(self._bound)
@@ -147,6 +152,17 @@ class Listener:
             self._flood = Problem(SILENT_FLOOD, message, hint)
         if self._flood is not None and schedule.is_due(ends_at):
             self._flood = None
+
+    def _check_room(self, schedule: Schedule) -> None:
+        ends_at, room = self.connections.full_at + SILENT_FLOOD_SHOWN_FOR, self._limits.max_inbound
+        if self._full is None and schedule.now < ends_at:
+            message = f"nodes are turned away at port {self.port}, because there is room for only {room} connections"
+            hint = "add peers to the mesh, so that each has fewer clients"
+            if room < Limits().max_inbound:
+                hint = f"raise the hard limit of open files for smeg-node to {OPEN_FILES}, and restart it"
+            self._full = Problem(CONNECTIONS_FULL, message, hint)
+        if self._full is not None and schedule.is_due(ends_at):
+            self._full = None
 
 
 def _keep_packets_small(descriptor: int) -> None:
