@@ -111,19 +111,28 @@ def x25519_public(secret: Secret) -> bytes:
     return crypto_scalarmult_base(_key_bytes(secret))
 
 
+def shared_secret(secret: Secret, other: bytes) -> bytes:
+    """The Diffie-Hellman value of a secret and the X25519 key `other`. Raises `RemoteError`.
+
+    A valid certificate may have a key of small order. Earlier releases accept it, so all members have to."""
+    if len(other) != KEY_BYTES:
+        raise RemoteError("bad-key", f"an X25519 key has {KEY_BYTES} bytes, not {len(other)}")
+    try:
+        return crypto_scalarmult(_key_bytes(secret), other)
+    except CryptoError as error:
+        raise RemoteError("bad-key", "the X25519 key has a small order, so it proves nothing") from error
+
+
 def possession(secret: Secret, other: bytes, message: bytes) -> bytes:
     """Make a proof that this node holds `secret`, bound to `message`. Only the holder of the X25519 key `other` can
     check it.
 
     It is a keyed BLAKE2b hash of 32 bytes. The key is the Diffie-Hellman value, so only the two sides can compute it.
+    Raises `RemoteError`.
     """
-    if len(other) != KEY_BYTES:
-        raise RemoteError("bad-key", f"an X25519 key has {KEY_BYTES} bytes, not {len(other)}")
-    try:
-        shared = crypto_scalarmult(_key_bytes(secret), other)
-    except CryptoError as error:
-        raise RemoteError("bad-key", "the X25519 key has a small order, so it proves nothing") from error
-    return hashlib.blake2b(message, key=shared, digest_size=32, person=b"smeg-possession").digest()
+    return hashlib.blake2b(
+        message, key=shared_secret(secret, other), digest_size=32, person=b"smeg-possession"
+    ).digest()
 
 
 def _key_bytes(secret: Secret) -> bytes:

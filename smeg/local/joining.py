@@ -36,7 +36,7 @@ from smeg.documents.removes import AdminDocument, Leave, Remove, SettingPart
 from smeg.documents.signing import Document
 from smeg.documents.tokens import MAX_CONTACTS, Contact, Token, read_token
 from smeg.documents.verifier import Verifier
-from smeg.errors import LocalError, Problem
+from smeg.errors import LocalError, Problem, RemoteError
 from smeg.local.contacts import StoredContacts, introduce
 from smeg.local.context import MeshContext
 from smeg.local.membership_alarms import MembershipAlarms
@@ -230,7 +230,7 @@ class Joining:
     def poll(self, schedule: Schedule) -> list[Message]:
         if self.result is not None or self.problem is not None:
             return []
-        out = self._ask(self._attempts.contact) if self._attempts.should_ask(schedule) else []
+        out = self._ask(self._attempts.contact, schedule.now) if self._attempts.should_ask(schedule) else []
         if self._attempts.exhausted:
             self.problem = self._attempts.why_exhausted(self._search.failures)
             return []
@@ -240,9 +240,13 @@ class Joining:
         if (found := self._search.key_queried(message)) is not None:
             self._attempts.add_found(found, now)
 
-    def _ask(self, contact: Contact) -> list[Message]:
+    def _ask(self, contact: Contact, now: float) -> list[Message]:
         token, certificate = self._token, self.certificate.raw
-        proof = possession(self._keys.wireguard, contact.curve, certificate)
+        try:
+            proof = possession(self._keys.wireguard, contact.curve, certificate)
+        except RemoteError:
+            self._attempts.skip_contact("its key is not valid", now)
+            return []
         items = [token.admin.document.raw, token.invite.document.raw, certificate, proof]
         return [
             m.Dial(token.mesh, contact.curve, contact.dial_endpoints),

@@ -12,9 +12,8 @@ import struct
 from hashlib import blake2s
 
 from nacl.bindings import crypto_aead_chacha20poly1305_ietf_encrypt as encrypt
-from nacl.bindings import crypto_scalarmult
 
-from smeg.documents.keys import Secret, x25519_public
+from smeg.documents.keys import Secret, shared_secret, x25519_public
 from smeg.tunnels.relaying import COOKIE, COOKIE_BYTES, INITIATION, RESPONSE, RESPONSE_BYTES, checksum, mac_key
 
 ENTROPY = 36
@@ -32,17 +31,17 @@ _NONCE = bytes(12)
 def initiation(own: Secret, peer: bytes, wall: float, entropy: bytes) -> bytes:
     """The 148 bytes that start a handshake between the holder of the private key `own` and that of the public key
     `peer`. `wall`: seconds since 1970. The other side accepts each time only once, and none that is older than the
-    last."""
+    last. Raises `RemoteError` if no handshake is possible with the key `peer`."""
     ephemeral, index = Secret(entropy[:32]), entropy[32:ENTROPY]
     public = x25519_public(ephemeral)
     chain = _hash(_CONSTRUCTION)
     digest = _hash(_hash(chain + _IDENTIFIER) + peer)
     digest = _hash(digest + public)
     (chain,) = _derive(chain, public, 1)
-    chain, key = _derive(chain, crypto_scalarmult(ephemeral.reveal(), peer), 2)
+    chain, key = _derive(chain, shared_secret(ephemeral, peer), 2)
     static = encrypt(x25519_public(own), digest, _NONCE, key)
     digest = _hash(digest + static)
-    chain, key = _derive(chain, crypto_scalarmult(own.reveal(), peer), 2)
+    chain, key = _derive(chain, shared_secret(own, peer), 2)
     timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + int(wall), int(wall % 1 * 1e9)), digest, _NONCE, key)
     message = INITIATION + index + public + static + timestamp
     return message + checksum(message, mac_key(peer)) + bytes(16)

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from collections.abc import Set as AbstractSet
+from contextlib import suppress
 from math import inf
 
 from msgspec import Struct, field
@@ -23,6 +24,7 @@ from smeg.backoff import Backoff
 from smeg.device.desired_state import View
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, NodeKey, Secret
+from smeg.errors import RemoteError
 from smeg.model.device import PeerStats, WgPeer
 from smeg.model.slack import Slack
 from smeg.tunnels.initiation import ENTROPY, answered, initiation
@@ -155,7 +157,12 @@ class UdpTests:
         self._nonces = {key: nonce for key, nonce in self._nonces.items() if key in view.members}
         self._nonces |= {key: self._entropy(ENTROPY) for key in members}
         self._follow_ups |= {key: [now + delay for delay in FOLLOW_UPS] for key in members}
-        return {key: initiation(self._own, to, self._wall(), self._nonces[key]) for key, to in members.items()}
+        packets = {}
+        for key, wireguard in members.items():
+            # A member with a key of small order gets no packet, and so does not answer.
+            with suppress(RemoteError):
+                packets[key] = initiation(self._own, wireguard, self._wall(), self._nonces[key])
+        return packets
 
     def _update_silent(self, silent: AbstractSet[bytes]) -> bool:
         """Returns whether another tunnel has fallen silent, and no test is under way."""

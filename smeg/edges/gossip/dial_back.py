@@ -21,6 +21,7 @@ from smeg.edges.gossip.proven_endpoints import proven_endpoints, read_local_netw
 from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.pings import Echo
 from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
+from smeg.errors import RemoteError
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.tunnels.initiation import ENTROPY, answered, initiation
@@ -113,13 +114,13 @@ class DialBackAttempt:
         self._context.destroy(linger=0)
 
     def _send_handshakes(self) -> None:
+        key = self._request.member.certified.wireguard
         for endpoint in self._tunnels:
-            key = self._request.member.certified.wireguard
             # Each packet has an ephemeral key of its own, but the same index.
-            packet = initiation(
-                self._request.secret, key, time.time(), os.urandom(KEY_BYTES) + self._entropy[KEY_BYTES:]
-            )
-            with suppress(OSError):
+            entropy = os.urandom(KEY_BYTES) + self._entropy[KEY_BYTES:]
+            # If the packet cannot be sent, or the member's key has a small order, the result is that UDP does not work.
+            with suppress(OSError, RemoteError):
+                packet = initiation(self._request.secret, key, time.time(), entropy)
                 self._sockets[family_of(endpoint.host)].sendto(packet, (endpoint.host, endpoint.port))
 
     def _answered(self, udp: socket.socket) -> bool:
