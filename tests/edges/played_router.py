@@ -74,7 +74,7 @@ class PlayedRouter:
         patch.setattr(port_mapping, "own_address", lambda router: OWN)
         patch.setattr(upnp, "own_address", lambda router: OWN)
         patch.setattr(upnp, "_locations", lambda router: [self.location])
-        patch.setattr(upnp, "HTTPConnection", self._connect)
+        patch.setattr(upnp, "ConnectionWithDeadline", self._connect)
         patch.setattr(port_control, "exchange", lambda router, packet: self.pcp)
         patch.setattr(nat_pmp, "exchange", lambda router, packet: self.nat_pmp[packet(b"")[1] != 0])
 
@@ -87,8 +87,8 @@ class PlayedRouter:
         mappings.close()
         return opened
 
-    def _connect(self, host: str, port: int, timeout: float) -> HTTPConnection:
-        connection = HTTPConnection(host, port, timeout)
+    def _connect(self, host: str, port: int, deadline: float) -> HTTPConnection:
+        connection = HTTPConnection(host, port)
         connection.auto_open = 0
         connection.sock = _Socket(self._answer)
         return connection

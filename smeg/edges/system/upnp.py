@@ -8,10 +8,11 @@ other address that it names.
 from __future__ import annotations
 
 import socket
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from html import escape
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPException
 from ipaddress import IPv4Address
 from itertools import chain, islice
 from json import detect_encoding
@@ -23,6 +24,7 @@ from msgspec import Struct
 from smeg.decoding import short_line
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.router import Opened, OwnPort, own_address
+from smeg.edges.system.router_http import ConnectionWithDeadline, seconds_until
 from smeg.errors import RemoteError
 
 MAX_PORTS_TRIED = 16
@@ -33,7 +35,9 @@ SEARCHES = 2
 SEARCH_TIMEOUT = 1.0
 """Seconds to wait for an answer to each search."""
 HTTP_TIMEOUT = 5.0
-"""Seconds to wait for an answer by HTTP."""
+"""Seconds for one request by HTTP, with its whole answer."""
+OPEN_TIMEOUT = 30.0
+"""Seconds for all requests that find the router and open one port."""
 SSDP_PORT = 1900
 _SSDP_GROUP = "239.255.255.250"
 _GATEWAY = "urn:schemas-upnp-org:device:InternetGatewayDevice:1"
@@ -66,9 +70,12 @@ class Upnp:
         self._opened: set[tuple[str, int]] = set()
         """The protocols and external ports that the router forwards to this host, as far as is known."""
         self._lost_mappings = False
+        self._deadline = 0.0
+        """The monotonic time at which the current call of `open` or `close` has to end."""
 
     def open(self, port: OwnPort, external: int, seconds: int) -> Opened | None:
         """See `PortOpener.open`."""
+        self._deadline = time.monotonic() + OPEN_TIMEOUT
         connected = self._connected()
         if connected is None:
             return None
@@ -91,9 +98,10 @@ class Upnp:
         self._opened.discard((port[0], external))
         if self._service is None:
             return False
+        self._deadline = time.monotonic() + HTTP_TIMEOUT
         with suppress(OSError):
             with suppress(ServiceError):
-                self._service.call("DeletePortMapping", **_entry(port[0], external))
+                self._service.call("DeletePortMapping", self._deadline, **_entry(port[0], external))
             return True
         return False
 
@@ -105,9 +113,11 @@ class Upnp:
         """The service of the router that has an external address, and that address. None if there is none."""
         cached = [self._service] if self._service is not None else []
         self._service = None
-        for service in chain(cached, islice(find_services(self._router), _MAX_SERVICES)):
+        for service in chain(cached, islice(find_services(self._router, self._deadline), _MAX_SERVICES)):
             with suppress(OSError, ServiceError, ValueError):
-                address = IPv4Address(service.call("GetExternalIPAddress").get("NewExternalIPAddress", ""))
+                address = IPv4Address(
+                    service.call("GetExternalIPAddress", self._deadline).get("NewExternalIPAddress", "")
+                )
                 self._service = service
                 return service, str(address)
         return None
@@ -115,7 +125,7 @@ class Upnp:
     def _is_free(self, service: Service, port: OwnPort, external: int) -> bool:
         """Whether an external port is unused, or is already forwarded to `port` of this host."""
         try:
-            entry = service.call("GetSpecificPortMappingEntry", **_entry(port[0], external))
+            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_entry(port[0], external))
         except ServiceError as error:
             if error.code == _NO_SUCH_ENTRY and (port[0], external) in self._opened:
                 self._lost_mappings = True
@@ -134,15 +144,15 @@ class Upnp:
             "NewPortMappingDescription": "smegmesh",
         }
         try:
-            service.call("AddPortMapping", **mapping, NewLeaseDuration=seconds)
+            service.call("AddPortMapping", self._deadline, **mapping, NewLeaseDuration=seconds)
         except ServiceError:
             # Some routers support only mappings that do not expire, and not all of them return the specific error for
             # that.
-            service.call("AddPortMapping", **mapping, NewLeaseDuration=0)
+            service.call("AddPortMapping", self._deadline, **mapping, NewLeaseDuration=0)
             seconds = 0
         self._opened.add((port[0], external))
         with suppress(ServiceError, ValueError):
-            entry = service.call("GetSpecificPortMappingEntry", **_entry(port[0], external))
+            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_entry(port[0], external))
             if 0 <= (granted := int(entry.get("NewLeaseDuration", seconds))) <= _MAX_LEASE:
                 return granted
         return seconds
@@ -167,25 +177,25 @@ class Service(Struct, frozen=True):
     kind: str
     url: str
 
-    def call(self, action: str, **arguments: object) -> dict[str, str]:
+    def call(self, action: str, deadline: float, **arguments: object) -> dict[str, str]:
         """Call an action. Returns the values in the answer by name. Raises `ServiceError`, and `OSError` if there is no
-        valid answer."""
+        valid answer by the monotonic time `deadline`."""
         inside = "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in arguments.items())
         body = _REQUEST.format(action=action, service=self.kind, arguments=inside)
         headers = {"Content-Type": 'text/xml; charset="utf-8"', "SOAPAction": f'"{self.kind}#{action}"'}
-        status, answer = _request(self.router, "POST", self.url, body, headers)
+        status, answer = _request(self.router, "POST", self.url, deadline, body, headers)
         values = {_name(each): (each.text or "").strip() for each in answer.iter()}
         if status != 200:
             raise ServiceError(values.get("errorCode", str(status)), values.get("errorDescription", ""))
         return values
 
 
-def find_services(router: str) -> Iterator[Service]:
+def find_services(router: str, deadline: float) -> Iterator[Service]:
     """The services of the router that open ports. A router may have several, of which only one is connected."""
     # A malformed URL raises `ValueError`.
     with suppress(OSError, ValueError):
         for location in _locations(router):
-            _, description = _request(router, "GET", location)
+            _, description = _request(router, "GET", location, deadline)
             base = next((each.text for each in description.iter() if _name(each) == "URLBase" and each.text), location)
             for each in description.iter():
                 values = {_name(value): (value.text or "").strip() for value in each}
@@ -197,14 +207,15 @@ def _locations(router: str) -> list[str]:
     """The URLs of the router's description."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
         udp.bind((own_address(router), 0))
-        udp.settimeout(SEARCH_TIMEOUT)
         for _ in range(SEARCHES):
             # Search by unicast and by multicast. Many firewalls let in only answers to unicast, and some routers answer
             # only to multicast.
             for address in (router, _SSDP_GROUP):
                 udp.sendto(_SEARCH.encode(), (address, SSDP_PORT))
+            deadline = time.monotonic() + SEARCH_TIMEOUT
             with suppress(TimeoutError):
                 for _ in range(_MAX_ANSWERS):
+                    udp.settimeout(seconds_until(deadline))
                     answer, sender = udp.recvfrom(_MAX_BYTES)
                     lines = (line.partition(":") for line in answer.decode("latin-1").splitlines())
                     found = [value.strip() for name, _, value in lines if name.strip().lower() == "location"]
@@ -214,18 +225,23 @@ def _locations(router: str) -> list[str]:
 
 
 def _request(
-    router: str, method: str, url: str, body: str | None = None, headers: Mapping[str, str] | None = None
+    router: str,
+    method: str,
+    url: str,
+    deadline: float,
+    body: str | None = None,
+    headers: Mapping[str, str] | None = None,
 ) -> tuple[int, ElementTree.Element]:
     """The HTTP status and the XML of an answer. Raises `OSError`, also if the answer is malformed."""
     try:
         parts = urlsplit(url)
         if parts.scheme != "http" or parts.hostname != router:
             raise ConnectionError(f"{url} is not on the router")
-        connection = HTTPConnection(router, parts.port or 80, timeout=HTTP_TIMEOUT)
+        connection = ConnectionWithDeadline(router, parts.port or 80, min(deadline, time.monotonic() + HTTP_TIMEOUT))
         try:
             connection.request(method, parts._replace(scheme="", netloc="").geturl() or "/", body, dict(headers or {}))
-            answer = connection.getresponse()
-            data = answer.read(_MAX_BYTES)
+            with connection.getresponse() as answer:
+                data = answer.read(_MAX_BYTES)
         finally:
             connection.close()
         # The encoding that the XML declares is ignored, because routers name encodings that do not exist.
