@@ -215,9 +215,10 @@ class MeasuredPaths:
         return echoes
 
     def answered(self, key: NodeKey, number: int, seconds: float) -> None:
-        """A member has answered this request after so many seconds."""
+        """A member has answered this request after so many seconds. They follow from a time in the reply, which the
+        member can change."""
         path = self._paths.get(key)
-        if path is None or number not in path.unanswered:
+        if path is None or number not in path.unanswered or seconds > ECHO_TIMEOUT:
             return
         size, sent_at = path.unanswered.pop(number)
         if size == SMALL:

@@ -177,3 +177,15 @@ def test_pings_lost_during_an_outage_do_not_count_as_loss() -> None:
     link.mtu = 1500
     link.play(2 * ECHO_INTERVAL)
     assert link.paths.quality()[ONE].lost == 0
+
+
+@pytest.mark.parametrize("claimed", [1e300, float("inf")])
+def test_a_reply_with_an_impossible_time_counts_as_lost(claimed: float) -> None:
+    link = Link(1500)
+    link.paths.used([ONE], MTU, 0.0)
+    for echo in link.paths.due(Schedule(0.0)):
+        link.paths.answered(ONE, echo.number, claimed)
+    assert link.paths.quality() == {}
+    link.mtu = 1340
+    link.play(60)
+    assert link.size == 1340
