@@ -30,6 +30,7 @@ from smeg.errors import LocalError
 from smeg.membership.name_conflicts import name_keepers
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import DeviceState, PeerStats, Quality
+from smeg.model.device_evictions import evicted_by_settings
 from smeg.model.enforced_rules import SETTING as RULES
 from smeg.model.former_members import FormerMembers
 from smeg.model.ipv4 import MeshNetwork, network_of
@@ -295,7 +296,7 @@ class MeshView(Struct):
 
     def static_clients(self, wall: int) -> Mapping[IPv6Address, tuple[NodeKey, StaticClient]]:
         """The static clients by address, each with the peer that serves it."""
-        return static_clients(self.id, self.table, self.member_annexes, wall)
+        return static_clients(self.id, self.table, self.member_annexes, wall, evicted_by_settings(self.admin_documents))
 
     @property
     def reference(self) -> MeshName:

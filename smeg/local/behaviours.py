@@ -8,6 +8,8 @@ from smeg.local.confirming import Confirming
 from smeg.local.contacts import StoredContacts
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.dead_since import DeadSince
+from smeg.local.ended_devices import EndedDevices
+from smeg.local.evicting_devices import LastingDeviceEvictions
 from smeg.local.forgetting import Returning
 from smeg.local.granting import Granting
 from smeg.local.history_lists import HistoryLists
@@ -56,7 +58,8 @@ class Behaviours:
             HistoryLists(context),
             self.rules,
             SettingCopies(context),
-            self.static_clients,
+            LastingDeviceEvictions(context),
+            EndedDevices(context, self.static_clients.announce),
             served,
             DeadSince(context),
             Returning(context),

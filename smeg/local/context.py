@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from ipaddress import IPv6Address
 from random import Random
 
 from smeg.core import Message
@@ -16,7 +17,8 @@ from smeg.local.publishing import Publishing
 from smeg.local.saving import Saving
 from smeg.local.setting_signer import SettingSigner
 from smeg.local.settings import Keys
-from smeg.model.static_clients import StaticClient
+from smeg.model.device_evictions import evicted
+from smeg.model.static_clients import Listing, StaticClient, listings, static_clients
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
@@ -46,6 +48,21 @@ class MeshContext:
         self.publishing = Publishing(self.directory, keys.identity, self.saving)
         self.as_spare: tuple[StaticClient, ...] = ()
         """The devices of other peers for which this node is the spare. `served_devices.py` sets it."""
+
+    def devices(self) -> dict[IPv6Address, Listing]:
+        """All valid devices by address, each with the peer that serves it now."""
+        directory = self.directory
+        return static_clients(self.mesh, directory.members, directory.annexes, self.wall(), directory.evicted_devices)
+
+    def device_listings(self) -> dict[bytes, list[Listing]]:
+        """For the key of each valid device, all peers that list it."""
+        directory = self.directory
+        return listings(self.mesh, directory.members, directory.annexes, self.wall(), directory.evicted_devices)
+
+    def evicted_devices(self) -> frozenset[bytes]:
+        """The keys of the devices that are evicted in either form."""
+        directory = self.directory
+        return directory.evicted_devices | evicted(self.mesh, directory.members, directory.annexes, self.wall())
 
 
 class Behaviour:

@@ -26,6 +26,7 @@ from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
 from smeg.documents.tokens import Contact
 from smeg.membership.presence import is_time_limited
 from smeg.membership.retired_tokens import RetiredTokens
+from smeg.model.device_evictions import NOBODY, evicted_by_settings
 from smeg.model.former_members import FormerMembers
 from smeg.model.members import Members
 from smeg.model.standing import NO_CLOCK, Standing, standing_of, standings
@@ -58,6 +59,8 @@ class MemberDirectory:
         self.admins: tuple[AdminCertificate, ...] = ()
         """The certificates of the current admins. The longest-serving admin comes first."""
         self.admin_documents: Mapping[NodeKey, AdminDocument] = {}
+        self.evicted_devices = NOBODY
+        """The WireGuard keys of the devices that these documents evict."""
         self.settings_clock = NO_CLOCK
         self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
         self._credentials: Mapping[bytes, CertifiedNode] = {}
@@ -75,6 +78,7 @@ class MemberDirectory:
                 self.issuers = message.issuers
                 self.admins = message.admins
                 self.admin_documents = message.admin_documents
+                self.evicted_devices = evicted_by_settings(message.admin_documents.values())
                 self._credentials, self._tallies = message.credentials, message.tallies
                 self.settings_clock = message.clock
             case m.AnnexesChanged():

@@ -27,10 +27,10 @@ from smeg.local.admins import remove_if_admin
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
+from smeg.local.evicting_devices import evict_static_client
 from smeg.local.invitations import usable_tokens
 from smeg.local.lookup import as_member, check_is_other, find_node_or_device
 from smeg.local.saving import Change
-from smeg.local.static_client_host import evict_static_client
 
 MAX_REASON_BYTES = 200
 

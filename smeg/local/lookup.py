@@ -15,7 +15,7 @@ from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.membership.device_names import Devices, describe_device, named_devices
 from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, unknown_node
-from smeg.model.static_clients import Listing, static_clients
+from smeg.model.static_clients import Listing
 
 
 class _Rank(IntEnum):
@@ -42,7 +42,7 @@ def find_node(directory: MemberDirectory, text: str) -> NodeKey:
 def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
     """Like `find_node`, or a device with the peer that has added it. Raises `LocalError`."""
     directory = context.directory
-    devices = static_clients(context.mesh, directory.members, directory.annexes, context.wall())
+    devices = context.devices()
     everything: list[Named[NodeKey | IPv6Address]] = [*_named_nodes(directory)]
     everything += named_devices(devices, directory.members)
     found = Naming(everything).meanings(text)

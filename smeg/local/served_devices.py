@@ -15,10 +15,11 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.local.context import Behaviour, MeshContext
+from smeg.local.ended_devices import expired_here
 from smeg.local.spares import MAX_AS_SPARE, naming
 from smeg.model import device_sightings
 from smeg.model.device_sightings import MAX_TURN, NOT_SEEN, Sighting, sighting
-from smeg.model.static_clients import MAX_STATIC, StaticClient, holder, listings, static_clients
+from smeg.model.static_clients import MAX_STATIC, StaticClient, holder
 from smeg.schedule import Schedule
 
 GONE_AFTER_SECONDS = 600
@@ -45,7 +46,7 @@ class ServedDevices(Behaviour):
         self._problems: list[Problem] = []
 
     def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.MembersChanged | m.AnnexesChanged):
+        if isinstance(message, m.MembersChanged | m.AnnexesChanged | m.AuthorityChanged):
             self._is_outdated = True
         elif isinstance(message, m.DevicesSeen):
             self._seen, self._review_at = message, now
@@ -54,9 +55,10 @@ class ServedDevices(Behaviour):
         """`own` are the static clients of this node that are on disk."""
         context, directory = self._context, self._directory
         self._own, self._is_outdated = own, False
-        devices = static_clients(context.mesh, directory.members, directory.annexes, context.wall()).values()
+        devices = context.devices().values()
         own_keys = {client.wireguard for client in own}
-        others = (each for each in devices if each[1].wireguard not in own_keys)
+        left_out = own_keys | expired_here(context, (client for _, client in devices))
+        others = (each for each in devices if each[1].wireguard not in left_out)
         named = naming(directory.own, directory.members, others)
         context.as_spare = tuple(named[:MAX_AS_SPARE])
         keys = own_keys | {client.wireguard for client in context.as_spare}
@@ -117,7 +119,7 @@ class ServedDevices(Behaviour):
     def _contested(self) -> Iterator[Problem]:
         """A problem for each device of this node that another peer has taken or blocked by listing its key."""
         context, directory = self._context, self._directory
-        listed = listings(context.mesh, directory.members, directory.annexes, context.wall()) if self._own else {}
+        listed = context.device_listings() if self._own else {}
         for client in self._own:
             claims = listed.get(client.wireguard, [])
             rivals: list[NodeKey] = [peer for peer, _ in claims if peer != directory.own]

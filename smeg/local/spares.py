@@ -17,7 +17,7 @@ from smeg.local.lookup import find_member
 from smeg.model.device_details import DeviceDetails
 from smeg.model.device_proofs import is_proven
 from smeg.model.members import Members
-from smeg.model.static_clients import StaticClient, listings, spare_of, static_clients
+from smeg.model.static_clients import StaticClient, spare_of
 from smeg.replacing import replace
 
 MAX_AS_SPARE = 64
@@ -42,7 +42,7 @@ def with_spare(context: MeshContext, details: DeviceDetails, name: str | None) -
         return details
     directory = context.directory
     spare = find_member(directory, name)
-    devices = static_clients(context.mesh, directory.members, directory.annexes, context.wall()).values()
+    devices = context.devices().values()
     if spare.key == directory.own:
         reason = "it is the device's first peer"
     elif spare.key not in directory.members:
@@ -63,7 +63,7 @@ def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -
     """The details of a new device, with the proof that it belongs to this node. Raises `LocalError`, also if a peer has
     the key already."""
     directory = context.directory
-    others = listings(context.mesh, directory.members, directory.annexes, context.wall()).get(details.wireguard, ())
+    others = context.device_listings().get(details.wireguard, ())
     for peer, client in others:
         if peer != directory.own:
             message = f"the device {client.name} of {directory.members[peer].record.name} has this key"

@@ -16,6 +16,7 @@ from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, Inv
 from smeg.local.directory import MemberDirectory
 from smeg.membership.settings_watch import TIMED
 from smeg.model import tags
+from smeg.model.device_evictions import evicted_by_settings
 
 MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
 """The most documents of a removed admin that can stay valid."""
@@ -27,7 +28,7 @@ class _Rank(IntEnum):
     WHOLE_MESH = 1
     """Admin changes, confirmations, the rules and the IPv4 network."""
     REVOCATION = 2
-    """It keeps a known node out, or ends a token that may outlast the admin."""
+    """It keeps a known node or a device out, or ends a token that may outlast the admin."""
     CERTIFICATE = 3
     OTHER = 4
     UNUSED_TOKEN = 5
@@ -71,6 +72,8 @@ def _rank(
             return _Rank.WHOLE_MESH
         case SettingPart() if tags.is_of_invitation(document.setting) and document.setting not in used_tags:
             return _Rank.UNUSED_TOKEN
+        case SettingPart() if evicted_by_settings([document]):
+            return _Rank.REVOCATION
         case InviteEnd():
             return _Rank.REVOCATION if document.invite in lasting else _Rank.UNUSED_TOKEN
         case NodeEviction() if document.subject in nodes:

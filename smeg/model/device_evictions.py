@@ -1,13 +1,16 @@
-"""Evictions of static clients: the annex in which an admin publishes them, and how it is verified.
+"""Evictions of static clients. An admin signs each eviction in two forms, and either form is enough.
 
-A static client is not a member, so a `Remove` document cannot name it. Instead, the admin's node publishes an annex
-with the WireGuard keys of the evicted static clients. It contains the admin's certificate, and a signature by the
-admin's key. So it is valid no matter which member publishes it. The peer that vouched for a static client then drops
-it. Even if that peer does not, all other members do.
+- A setting of the mesh has the WireGuard key of the static client in its name. Like all documents of admins, the
+  setting stays in force after its admin has left.
+- An annex of the admin's node lists the keys. Release 4 and older write and read only this form. The annex contains the
+  admin's certificate and signature, and ends with the membership of the node that publishes it.
+
+The peer that vouched for an evicted static client drops it. Even if that peer does not, all other members do.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Container, Iterable, Mapping
 from functools import lru_cache
 
@@ -19,6 +22,7 @@ from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, read_certificate
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, base64, from_base64, sign, verify
+from smeg.documents.removes import AdminDocument, SettingPart
 from smeg.documents.signing import parse
 from smeg.errors import RemoteError
 from smeg.model.annex_table import labelled
@@ -29,6 +33,18 @@ MAX_EVICTED = 64
 """Keys in one annex."""
 _SIGNED = b"smegmesh/1/static-evicted\0"
 NOBODY: frozenset[bytes] = frozenset()
+_SETTING = re.compile(r"evicted-device:([0-9a-f]{64})")
+
+
+def setting_name(wireguard: bytes) -> str:
+    """The name of the setting that evicts the static client with this key. Its value has no meaning."""
+    return f"evicted-device:{wireguard.hex()}"
+
+
+def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
+    """The WireGuard keys of the static clients that these documents evict."""
+    matches = (_SETTING.fullmatch(each.setting) for each in admin_documents if isinstance(each, SettingPart))
+    return frozenset(bytes.fromhex(match[1]) for match in matches if match)
 
 
 def evictions(mesh: str, admin: AdminCertificate, seed: Secret, devices: Iterable[bytes]) -> bytes:

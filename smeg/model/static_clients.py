@@ -31,9 +31,9 @@ from smeg.documents.certificates import MAX_TIME, Role
 from smeg.documents.keys import KEY_BYTES, NodeKey, from_wireguard_text, wireguard_text
 from smeg.errors import LocalError
 from smeg.model import device_details
-from smeg.model.annex_table import labelled
+from smeg.model.annex_table import Annexes, labelled
 from smeg.model.device_details import DeviceDetails
-from smeg.model.device_evictions import evicted
+from smeg.model.device_evictions import NOBODY, evicted
 from smeg.model.device_proofs import is_proven
 from smeg.model.device_sightings import sighting
 from smeg.model.members import Members
@@ -122,12 +122,13 @@ def read_body(listed: list[_ClientFields]) -> tuple[StaticClient, ...]:
 
 
 def static_clients(
-    mesh: str, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]], wall: int
+    mesh: str, members: Members, annexes: Annexes, wall: int, evicted_keys: frozenset[bytes] = NOBODY
 ) -> dict[IPv6Address, tuple[NodeKey, StaticClient]]:
     """All valid static clients of a mesh, by address, each with the peer that serves it now. `wall` is in seconds since
-    1970. If a member has the address of a static client, the static client does not count."""
+    1970, and `evicted_keys` come from `evicted_by_settings`. If a member has the address of a static client, the static
+    client does not count."""
     found: dict[IPv6Address, Listing] = {}
-    for wireguard, claims in listings(mesh, members, annexes, wall).items():
+    for wireguard, claims in listings(mesh, members, annexes, wall, evicted_keys).items():
         address, held = overlay_address(mesh, wireguard), holder(mesh, claims)
         if held is not None and members.at(address) is None:
             found[address] = _serving_peer(*held, members, annexes), held[1]
@@ -135,12 +136,12 @@ def static_clients(
 
 
 def listings(
-    mesh: str, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]], wall: int
+    mesh: str, members: Members, annexes: Annexes, wall: int, evicted_keys: frozenset[bytes] = NOBODY
 ) -> dict[bytes, list[Listing]]:
     """The valid static clients that peers list, by their keys. Peers with lower keys come first."""
     found: dict[bytes, list[Listing]] = {}
     vouching = sorted(labelled(annexes, LABEL))
-    gone = evicted(mesh, members, annexes, wall) if vouching else frozenset()
+    gone = evicted_keys | evicted(mesh, members, annexes, wall) if vouching else NOBODY
     for node in vouching:
         member = members.get(node)
         if member is None or member.role is not Role.PEER:

@@ -55,6 +55,8 @@ class StoredMesh:
     """Whether this comes from a backup, so that the other members may know newer documents of this node."""
     dead_since: tuple[tuple[bytes, int], ...] = ()
     """The first 8 bytes of the key of each dead member, and since when it is dead in seconds since 1970."""
+    expired_devices: tuple[tuple[int, bytes], ...] = ()
+    """The expiry and the WireGuard key of each device that this node has seen expire as its spare."""
 
 
 class Ended(Struct, frozen=True):

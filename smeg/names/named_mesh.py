@@ -8,6 +8,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.annex_table import Annexes
+from smeg.model.device_evictions import NOBODY
 from smeg.model.device_numbers import device_addresses
 from smeg.model.static_clients import static_clients
 from smeg.names.index import Ipv4Names, MeshNames
@@ -18,6 +19,7 @@ class NamedMesh:
         self.id = mesh_id
         self.name = ""
         self.annexes: Annexes = {}
+        self.evicted_devices = NOBODY
         self.index = MeshNames()
         self.ipv4 = Ipv4Names(mesh_id)
         self._device_ipv4: Mapping[IPv6Address, IPv4Address] = {}
@@ -51,6 +53,6 @@ class NamedMesh:
 
     def read_static_clients(self, wall: int) -> bool:
         """Update the static clients. Returns whether they have changed."""
-        devices = static_clients(self.id, self.index.members, self.annexes, wall)
+        devices = static_clients(self.id, self.index.members, self.annexes, wall, self.evicted_devices)
         self._device_ipv4 = device_addresses(self.ipv4.mesh.network, devices)
         return self.index.static_clients.take(devices)

@@ -34,6 +34,7 @@ from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import Service
+from smeg.model.device_evictions import evicted_by_settings
 from smeg.model.ipv4 import network_of
 from smeg.names.named_mesh import NamedMesh
 from smeg.replacing import replace
@@ -126,6 +127,7 @@ class Zone:
             case m.AuthorityChanged(mesh_id, admin_documents=admin_documents):
                 mesh = self._mesh(mesh_id)
                 mesh.ipv4.mesh = network_of(mesh_id, admin_documents.values())
+                mesh.evicted_devices = evicted_by_settings(admin_documents.values())
                 changed = mesh.read_annexes(self._wall())
             case m.LivenessChanged(mesh_id, pruned=pruned):
                 changed = self._mesh(mesh_id).index.set_pruned(pruned)

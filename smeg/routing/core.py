@@ -29,6 +29,7 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
+from smeg.model.device_evictions import evicted_by_settings
 from smeg.model.ipv4 import network_of
 from smeg.model.load_sharing import DEFAULT, part_of
 from smeg.model.route_policy import RoutePolicy
@@ -100,7 +101,9 @@ class RoutingTable(Scheduled):
                     routed.offers.inherit(message.annexes.get(self._own, {}))
                     self._restore_distances(message.annexes.get(self._own, {}), now)
             case m.AuthorityChanged(mesh):
-                self._mark_changed(mesh).ipv4_network = network_of(mesh, message.admin_documents.values())
+                routed = self._mark_changed(mesh)
+                routed.ipv4_network = network_of(mesh, message.admin_documents.values())
+                routed.evicted_devices = evicted_by_settings(message.admin_documents.values())
             case m.OwnCertificates():
                 self._mark_changed(message.mesh).own_certificates = message.certificates
                 for routed in self._meshes.values():

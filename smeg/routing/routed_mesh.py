@@ -13,6 +13,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.documents.verifier import Verifier
 from smeg.model.advertised_routes import Advertisement, may_advertise
+from smeg.model.device_evictions import NOBODY
 from smeg.model.device_numbers import device_addresses
 from smeg.model.exit_chains import ExitChain
 from smeg.model.ipv4 import mapped_host, network_of, plain
@@ -67,6 +68,7 @@ class RoutedMesh:
         """Prefixes behind this node that its certificate does not allow."""
         self._static_client_routes: Routes = {}
         """Routes to static clients, through the peers that vouch for them."""
+        self.evicted_devices = NOBODY
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
         self._older = OlderDestinations()
         self.ipv4 = MeshIpv4(mesh, own)
@@ -94,7 +96,7 @@ class RoutedMesh:
 
     def update_static_clients(self, wall: int) -> None:
         """Update the routes to static clients, which are listed in annexes."""
-        found = static_clients(self.id, self.received.members, self.received.annexes, wall)
+        found = static_clients(self.id, self.received.members, self.received.annexes, wall, self.evicted_devices)
         routes: Routes = {
             (prefix := host_prefix(address)): (Route(prefix, via, True),)
             for address, (via, _) in found.items()

@@ -14,6 +14,7 @@ from smeg.documents.records import Member
 from smeg.documents.removes import AdminDocument
 from smeg.model import ipv4
 from smeg.model.annex_table import Annexes, authors
+from smeg.model.device_evictions import evicted_by_settings
 from smeg.model.device_numbers import device_addresses
 from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.model.load_sharing import DEFAULT
@@ -164,7 +165,7 @@ def _phones(
     admin_documents: Collection[AdminDocument],
     wall: int,
 ) -> Iterable[Entity]:
-    devices = static_clients(mesh, members, annexes, wall)
+    devices = static_clients(mesh, members, annexes, wall, evicted_by_settings(admin_documents))
     numbered = device_addresses(network, devices)
     taken, settings = set(numbered.values()), standings(admin_documents) if devices else {}
     for address, (peer, client) in devices.items():

@@ -8,7 +8,7 @@ from smeg import messages as m
 from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError
 from smeg.local.directory import MemberDirectory
-from smeg.local.static_client_host import keys_to_evict
+from smeg.local.evicting_devices import keys_to_evict
 from smeg.membership.core import Membership
 from smeg.model.device_evictions import MAX_EVICTED
 from smeg.model.static_clients import LABEL, MAX_STATIC, StaticClient, body, read_body

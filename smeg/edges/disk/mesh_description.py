@@ -46,6 +46,8 @@ TEMPORARY_KEYS = ("planned", "former")
 
 _DEATH = struct.Struct(">8sq")
 """An entry of `StoredMesh.dead_since`."""
+_EXPIRY = struct.Struct(">q32s")
+"""An entry of `StoredMesh.expired_devices`."""
 _INTERFACE = re.compile(rf"(?!\.{{1,2}}\Z)[A-Za-z0-9_=+.-]{{1,{MAX_INTERFACE_NAME}}}")
 
 
@@ -69,6 +71,7 @@ class Description(Struct, frozen=True):
     restored: int
     stale: bool
     dead_since: tuple[tuple[bytes, int], ...] = ()
+    expired_devices: tuple[tuple[int, bytes], ...] = ()
 
 
 def secrets(mesh: StoredMesh) -> dict[str, Secret]:
@@ -110,6 +113,8 @@ def encode(mesh: StoredMesh) -> bytes:
         body["restored"] = {"at": mesh.restored, "stale": mesh.stale}
     if mesh.dead_since:
         body["deadSince"] = base64(b"".join(_DEATH.pack(*entry) for entry in mesh.dead_since))
+    if mesh.expired_devices:
+        body["expiredDevices"] = base64(b"".join(_EXPIRY.pack(*entry) for entry in mesh.expired_devices))
     try:
         encoded = orjson.dumps(body, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
         parse(encoded, mesh.id)
@@ -167,15 +172,16 @@ def parse(data: bytes, mesh: str) -> Description:
         overlap,
         former,
         *_restored(rest.get("restored")),
-        _dead_since(rest.get("deadSince")),
+        _packed_list(rest.get("deadSince"), _DEATH, "dead members"),
+        _packed_list(rest.get("expiredDevices"), _EXPIRY, "expired devices"),
     )
 
 
-def _dead_since(value: object) -> tuple[tuple[bytes, int], ...]:
+def _packed_list(value: object, entry: struct.Struct, what: str) -> tuple[Any, ...]:
     packed = _decode_bytes(value) if value is not None else b""
-    if len(packed) % _DEATH.size:
-        raise ValueError("mesh.json has an invalid list of dead members")
-    return tuple(_DEATH.iter_unpack(packed))
+    if len(packed) % entry.size:
+        raise ValueError(f"mesh.json has an invalid list of {what}")
+    return tuple(entry.iter_unpack(packed))
 
 
 def _restored(value: object) -> tuple[int, bool]:

@@ -86,6 +86,7 @@ class MeshFolder:
             restored=description.restored,
             stale=description.stale,
             dead_since=description.dead_since,
+            expired_devices=description.expired_devices,
         )
 
     def _read_temporary_key(self, stem: str, public: Mapping[str, bytes]) -> Secret | None:

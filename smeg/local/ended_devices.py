@@ -1,0 +1,62 @@
+"""Makes the end of a device last, whatever a clock shows later.
+
+The first peer of an evicted or expired device removes the device from its files. A spare cannot change the list of the
+first peer, which may be off. So the spare saves which of the listed devices it has seen expire.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.saving import Change
+from smeg.model.static_clients import NEVER, StaticClient, listed_by_anybody
+from smeg.replacing import replace
+from smeg.schedule import Schedule
+
+POLL_SECONDS = 60.0
+"""The wall clock may jump, so it is read at least this often while a device has an expiry."""
+MAX_REMEMBERED = 1024
+"""Expired devices of other peers. Beyond this number, those that expired first are forgotten."""
+
+
+def expired_here(context: MeshContext, clients: Iterable[StaticClient]) -> set[bytes]:
+    """The keys of those `clients` that this node has seen expire as their spare."""
+    remembered = set(context.saving.stored.expired_devices)
+    return {client.wireguard for client in clients if (client.expires, client.wireguard) in remembered}
+
+
+class EndedDevices(Behaviour):
+    """`announce` publishes the devices in this node's files, and asks for their tunnels."""
+
+    def __init__(self, context: MeshContext, announce: Callable[[], list[Message]]) -> None:
+        self._context = context
+        self._announce = announce
+        self._check_at: float | None = 0.0
+
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.MembersChanged | m.AnnexesChanged | m.AuthorityChanged):
+            self._check_at = now
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        context, stored = self._context, self._context.saving.stored
+        if context.saving.is_writing_files or not schedule.is_due(self._check_at):
+            return []
+        # A clock that is known to be ahead of the other members' clocks ends no device for good.
+        wall = min(context.wall(), context.settings.time())
+        evicted = context.evicted_devices()
+        own = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)
+        listed = listed_by_anybody(context.directory.annexes)
+        as_spare = [each for each in listed if each.details and each.details.spare == context.directory.own]
+        expired = {(each.expires, each.wireguard) for each in as_spare if each.expires <= wall}
+        remembered = tuple(sorted(expired.union(stored.expired_devices))[-MAX_REMEMBERED:])
+
+        waits = [each.expires - wall for each in (*own, *as_spare) if wall < each.expires < NEVER]
+        self._check_at = schedule.now + min(POLL_SECONDS, *waits) if waits else None
+        if (own, remembered) == (stored.statics, stored.expired_devices):
+            return []
+        context.saving.commit(Change(files=replace(stored, statics=own, expired_devices=remembered), retry=True))
+        # The tunnels end at once, even if the disk is full.
+        return self._announce()

@@ -1,0 +1,70 @@
+"""An admin evicts a device of any peer, in both forms of `smeg/model/device_evictions.py`."""
+
+from __future__ import annotations
+
+from smeg.commands.members import Evicted
+from smeg.core import Message
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.errors import LocalError
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.directory import MemberDirectory
+from smeg.local.saving import Change
+from smeg.model.device_evictions import LABEL as EVICTED
+from smeg.model.device_evictions import MAX_EVICTED, evictions, read_evictions, setting_name
+from smeg.model.static_clients import LABEL, StaticClient, static_clients
+from smeg.schedule import Schedule
+
+
+def evict_static_client(context: MeshContext, peer: NodeKey, client: StaticClient) -> Change[Evicted]:
+    mesh, annexes = context.mesh, context.publishing.annexes
+    answer: Evicted = {
+        "evicted": client.name,
+        "peer": node_id(peer),
+        "tunnels": [wireguard_text(client.wireguard)],
+        "guests": [],
+        "ended_tokens": [],
+        "changed": True,
+    }
+    before, _ = read_evictions(mesh, annexes.body(EVICTED))
+    if client.wireguard in before:
+        context.saving.check_written()
+        return Change(answer={**answer, "changed": False})
+    keys = keys_to_evict(context.directory, mesh, before, client, context.wall())
+    annexes.set(EVICTED, evictions(mesh, *context.authority.admin(), keys))
+    return Change(answer=answer, waits_for_annexes=True)
+
+
+def keys_to_evict(
+    directory: MemberDirectory, mesh: str, before: frozenset[bytes], client: StaticClient, wall: int
+) -> frozenset[bytes]:
+    """The keys from `before` and that of `client`. If these are too many for one annex, keys that no peer vouches for
+    any more are left out. Raises `LocalError`."""
+    keys = before | {client.wireguard}
+    if len(keys) > MAX_EVICTED:
+        vouching = {node: {LABEL: annexes[LABEL]} for node, annexes in directory.annexes.items() if LABEL in annexes}
+        vouched = static_clients(mesh, directory.members, vouching, wall)
+        keys &= {each.wireguard for _, each in vouched.values()} | {client.wireguard}
+    if len(keys) > MAX_EVICTED:
+        message = f"{MAX_EVICTED} evicted devices are still connected to a peer"
+        raise LocalError("too-many-evicted", message, "evict those peers")
+    return keys
+
+
+class LastingDeviceEvictions(Behaviour):
+    """Signs the setting for each key in this node's annex. So the evictions from before an upgrade last, too."""
+
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._signed: set[bytes] = set()
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        context, directory = self._context, self._context.directory
+        in_annex, _ = read_evictions(context.mesh, context.publishing.annexes.body(EVICTED))
+        missing = in_annex - directory.evicted_devices - self._signed
+        if missing and not directory.is_catching_up and context.authority.is_admin():
+            for key in sorted(missing):
+                signed = context.settings.change(directory.setting(setting_name(key)), lambda _: b"evicted")
+                context.saving.commit(Change(documents=signed.documents, retry=True))
+            self._signed |= missing
+        return []
