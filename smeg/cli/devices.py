@@ -189,4 +189,5 @@ def remove(settings: CliSettings, mesh: str, name: str) -> None:
     result = remove_device(settings.ask, mesh, name)
     show_done(settings, result, f"{name} is no longer in {mesh}")
     if result["evicted"] and settings.machine_format is None:
-        report("note", "it was the device of another peer, so it is evicted: its key never counts again")
+        found = f"{result['name']} ({result.get('address')}) was a device of {result.get('peer')}"
+        report("note", f"{found}, so it is evicted: its key never counts again")

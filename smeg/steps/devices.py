@@ -179,6 +179,10 @@ def _remarks_on(endpoint: str) -> list[str]:
 class RemovedDevice(DeletedDevice):
     evicted: bool
     """Whether it was the device of another peer. Then its key never counts again."""
+    address: NotRequired[str]
+    """The IPv6 address of an evicted device."""
+    peer: NotRequired[str]
+    """The name of the peer that had added an evicted device."""
 
 
 def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
@@ -198,7 +202,9 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
         message = f"{row['name']} is a device of {row['first_peer']}, and this node is not an admin"
         hint = f"run `smeg-cli device remove {mesh} {row['name']}` on {row['first_peer']}, or on an admin"
         raise LocalError("not-an-admin", message, hint) from None
-    return {"name": row["name"], "evicted": True, "changed": evicted["changed"]}
+    return RemovedDevice(
+        name=row["name"], evicted=True, address=row["address"], peer=row["first_peer"], changed=evicted["changed"]
+    )
 
 
 def _remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
