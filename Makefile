@@ -9,6 +9,8 @@
 #                      Python packages that setup.cfg allows
 # make soak            one mesh with all features on, and one mishap after another for MINUTES=30; SEED=2 draws others.
 #                      CLOCK=quick runs it in a guest whose clock jumps over waits; PAUSE=600 puts seconds between mishaps
+# make soak-day        two daemons live for HOURS=24 in such a guest, and must not keep growing
+# make fuzz            odd bytes for each parser that reads the network, MINUTES=5 each; ONLY='dns routers' chooses some
 # make check           style, types, and the quick tests of the folders in which something has changed
 # make lint            style, types and the directions of imports
 # make bench [QUICK=1] measures the figures in docs/performance.md
@@ -126,7 +128,7 @@ service_python = $(shell for each in python3 /usr/bin/python3 /usr/bin/python3.1
 kernel_wireguard = unshare $$([ "$$(id -u)" = 0 ] || echo --user --map-root-user) --net \
 	ip link add probe type wireguard 2>/dev/null
 
-.PHONY: demo test test-slow test-long test-hosts test-kernel kernel-packages test-machines test-versions soak check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
+.PHONY: demo test test-slow test-long test-hosts test-kernel kernel-packages test-machines test-versions soak soak-day fuzz check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
 
 demo: .venv/installed | demo-packages
 	@KEEP='$(KEEP)' $(bin)/python -m scenarios.demo
@@ -174,6 +176,14 @@ soak: .venv/installed-dev | test-packages $(if $(CLOCK),kernel-packages)
 	SMEG_SOAK_MINUTES='$(or $(MINUTES),30)' SMEG_SOAK_PAUSE='$(PAUSE)' SMEG_SEED='$(or $(SEED),1)' \
 	  $(if $(CLOCK),$(bin)/python -m tests.kernel.run --quick-clock --) \
 	  $(bin)/python -m pytest --capture=no --tb=short tests/soak/test_soak.py
+
+soak-day: .venv/installed-dev | test-packages kernel-packages
+	@$(bin)/python -m compileall -q smeg actors scenarios
+	SMEG_SOAK_HOURS='$(or $(HOURS),24)' $(bin)/python -m tests.kernel.run --quick-clock -- \
+	  $(bin)/python -m pytest --capture=no --tb=short tests/soak/test_day.py
+
+fuzz: .venv/installed-fuzz
+	$(bin)/python -m tests.fuzzing.suite $(addprefix --minutes=,$(MINUTES)) $(ONLY)
 
 # Tests the folders with uncommitted changes. If there are none, it tests those that the last commit has changed.
 check: lint
@@ -269,6 +279,10 @@ clean:
 
 .venv/installed-dev: .venv/installed
 	$(bin)/pip install --quiet --disable-pip-version-check --editable '.[dev]'
+	@touch $@
+
+.venv/installed-fuzz: .venv/installed-dev
+	$(bin)/pip install --quiet --disable-pip-version-check --editable '.[fuzz]'
 	@touch $@
 
 .venv/bin/pip: | python-packages

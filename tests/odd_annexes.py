@@ -115,7 +115,7 @@ class MeshWithLiar(World):
         self.start()
         self.run(12.0)
         (stored,) = self.liar.disk.load().meshes
-        self._admin, self._admin_seed = parse(stored.admission[0])[0], stored.admin_seed
+        self._admin, self.admin_seed = parse(stored.admission[0])[0], stored.admin_seed
         self._counters = count(1000)
         self.examples = self._examples()
         """A valid body for each kind of annex, by label."""
@@ -142,7 +142,7 @@ class MeshWithLiar(World):
 
     def sign_setting(self, name: str, value: bytes) -> None:
         version, wall = next(self._counters), self.victim.runtime.wall()
-        parts = seal_setting(self.mesh, name, version, value, self._admin, self._admin_seed, wall)
+        parts = seal_setting(self.mesh, name, version, value, self._admin, self.admin_seed, wall)
         self.send_documents(*(part.raw for part in parts))
 
     def sign_rules(self, content: bytes) -> None:
@@ -181,7 +181,7 @@ class MeshWithLiar(World):
             **static_clients.bodies([static_clients.StaticClient("phone", phone, static_clients.NEVER, details)]),
             **advertisement_labels.bodies(self.mesh, offers, proofs, liar.identity),
             device_sightings.LABEL: device_sightings.body({phone: device_sightings.Sighting(1, WALL_START, True)}),
-            device_evictions.LABEL: device_evictions.evictions(self.mesh, admin, self._admin_seed, [bytes(range(32))]),
+            device_evictions.LABEL: device_evictions.evictions(self.mesh, admin, self.admin_seed, [bytes(range(32))]),
             enforced_rules.LABEL: orjson.dumps({"version": 0, "problem": "nft is not installed"}),
             exit_chains.LABEL: exit_chains.body(exit_chains.ExitChain((node_id(self.victim.key),), True)),
             ipv4.LABEL: ipv4.body(7),

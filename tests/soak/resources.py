@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import os
+from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 
 from tests.nodes import Node
+from tests.soak.growth import FEWEST_SAMPLES, keeps_growing, quarters
+from tests.soak.story import Story
 
 ALLOWANCES = {"memory_kib": 1024, "descriptors": 2, "threads": 1, "files": 1, "files_kib": 256}
 """How much each figure may rise from one quarter of a run to the next."""
@@ -34,3 +37,30 @@ def _file_sizes(*folders: Path) -> dict[Path, int]:
             with suppress(FileNotFoundError):
                 sizes[path] = path.stat().st_size
     return sizes
+
+
+class Samples:
+    """The measurements of one run."""
+
+    def __init__(self, story: Story) -> None:
+        self._story = story
+        self._series: defaultdict[tuple[str, str], list[int]] = defaultdict(list)
+        """By machine and figure."""
+
+    def take(self, node: Node) -> None:
+        figures = measure(node)
+        self._story.tell(f"  {node.name}: " + " ".join(f"{figure}={value}" for figure, value in figures.items()))
+        for figure, value in figures.items():
+            self._series[node.name, figure].append(value)
+
+    def check_growth(self) -> None:
+        if min(map(len, self._series.values())) < FEWEST_SAMPLES:
+            self._story.tell(f"growth is not judged, because that takes {FEWEST_SAMPLES} samples")
+            return
+        growing = []
+        for (machine, figure), series in self._series.items():
+            line = f"{figure} of {machine}, by quarters of the run: {', '.join(f'{q:g}' for q in quarters(series))}"
+            self._story.tell(line)
+            if keeps_growing(series, ALLOWANCES[figure]):
+                growing.append(line)
+        assert not growing, "\n".join(["these figures keep growing:", *growing])

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import re
 import time
-from collections import defaultdict
 
 from scenarios.real.hosts import World
 from tests.soak.company import Company
-from tests.soak.growth import FEWEST_SAMPLES, keeps_growing, quarters
 from tests.soak.mishaps import Mishaps
 from tests.soak.network import Network
 from tests.soak.observer import Observer
-from tests.soak.resources import ALLOWANCES, measure
+from tests.soak.resources import Samples
 from tests.soak.story import Story
 
 _ERROR_IN_LOG = re.compile(r"Traceback \(most recent call last\)|^\S+ \[(error|critical) ", re.MULTILINE)
@@ -27,8 +25,7 @@ class Soak:
         self._mishaps, self._survivors = mishaps.endless(), mishaps.survivors
         self.count = 0
         """The mishaps that have begun."""
-        self._series: defaultdict[tuple[str, str], list[int]] = defaultdict(list)
-        """The samples of each machine and figure."""
+        self.samples = Samples(self.story)
         self.observer.wait_until_healed()
         survivors = " and ".join(self._survivors)
         self.story.tell(f"the mesh works, with WireGuard in {self.company.backend}; {survivors} run until the end")
@@ -43,7 +40,8 @@ class Soak:
             time.sleep(pause)
             self.story.tell(f"after the pause, all works within {self.observer.wait_until_healed():.0f} s")
         self._check_for_failures()
-        self._take_samples()
+        for machine in self._survivors:
+            self.samples.take(self.company.nodes[machine])
 
     def _check_for_failures(self) -> None:
         """The logs also cover daemons that have ended since, and jobs."""
@@ -54,22 +52,3 @@ class Soak:
             for log in host.folder.glob("smeg-node.log"):
                 error = _ERROR_IN_LOG.search(text := log.read_text())
                 assert error is None, f"the log of {machine} has an error:\n{text[error.start() :][:4000]}"
-
-    def _take_samples(self) -> None:
-        for machine in self._survivors:
-            figures = measure(self.company.nodes[machine])
-            self.story.tell(f"  {machine}: " + " ".join(f"{figure}={value}" for figure, value in figures.items()))
-            for figure, value in figures.items():
-                self._series[machine, figure].append(value)
-
-    def check_growth(self) -> None:
-        if self.count < FEWEST_SAMPLES:
-            self.story.tell(f"growth is not judged, because that takes {FEWEST_SAMPLES} mishaps")
-            return
-        growing = []
-        for (machine, figure), series in self._series.items():
-            line = f"{figure} of {machine}, by quarters of the run: {', '.join(f'{q:g}' for q in quarters(series))}"
-            self.story.tell(line)
-            if keeps_growing(series, ALLOWANCES[figure]):
-                growing.append(line)
-        assert not growing, "\n".join(["these figures keep growing:", *growing])

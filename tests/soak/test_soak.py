@@ -25,4 +25,4 @@ def test_the_mesh_heals_after_each_mishap_and_nothing_keeps_growing() -> None:
         soak = Soak(world, SEED)
         while soak.count < FEWEST_MISHAPS or soak.story.seconds < 60 * MINUTES:
             soak.go_through_a_mishap(PAUSE)
-        soak.check_growth()
+        soak.samples.check_growth()

@@ -118,7 +118,7 @@ class WireGuardPort:
                 start = (packet[0] & 15) * 4 if family == socket.AF_INET else 0
                 if len(packet) >= start + _HEADER.size:
                     source = Endpoint(host.partition("%")[0], _HEADER.unpack_from(packet, start)[0])
-                    for payload in _split(packet[start + _HEADER.size :]):
+                    for payload in split_joined(packet[start + _HEADER.size :]):
                         yield source, payload
 
     def send(self, payload: bytes, to: Endpoint) -> None:
@@ -157,7 +157,7 @@ def _attach(raw: socket.socket, port: int, sessions: Sequence[int] | None) -> No
     raw.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HL", len(steps), ctypes.addressof(code)))
 
 
-def _split(payload: bytes) -> Iterator[bytes]:
+def split_joined(payload: bytes) -> Iterator[bytes]:
     """The kernel may have joined packets of one sender. They have the same size, but the last one may be smaller."""
     size = _SIZES.get(payload[:4], 0)
     if payload[:4] == DATA:

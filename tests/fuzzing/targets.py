@@ -1,0 +1,15 @@
+"""The targets of `make fuzz`, by name."""
+
+from tests.fuzzing import members, names, strangers
+
+TARGETS = {
+    "gossip": members.Gossip,
+    "paths": members.PathMessages,
+    "documents": members.Documents,
+    "annexes": members.Annexes,
+    "dns": names.Dns,
+    "routers": strangers.Routers,
+    "datagrams": strangers.Datagrams,
+    "joining": strangers.Joining,
+    "metrics": strangers.Metrics,
+}
