@@ -104,6 +104,14 @@ def test_too_many_connections_keep_strangers_out_before_members() -> None:
     assert policy.decide(KEY, 0.0) is ZapStatus.LATER
 
 
+def test_strangers_get_half_of_the_room_that_members_leave() -> None:
+    policy = make_policy()
+    policy.member_connections, policy.active_connections = 80, 90
+    assert policy.decide(KEY, 0.0) is ZapStatus.ALLOW
+    policy.active_connections = 91
+    assert policy.decide(KEY, 0.0) is ZapStatus.LATER
+
+
 @given(st.floats(0.1, 100), st.floats(1, 50), st.lists(st.floats(0, 10), max_size=60))
 def test_an_allowance_never_gives_more_than_its_burst_and_rate(rate: float, burst: float, gaps: list[float]) -> None:
     allowance = TokenBucket(rate, burst)

@@ -141,6 +141,11 @@ class Connections:
         """The number of connections on which something has arrived."""
         return len(self._open) - len(self._silent)
 
+    @property
+    def of_members(self) -> int:
+        """The number of connections that have proved a member's key."""
+        return len(self._open) - len(self._of_strangers)
+
     def is_connected(self, curve: bytes) -> bool:
         """Whether there is an open connection that has proved this key."""
         return curve in self._open_by_key

@@ -40,7 +40,7 @@ class Limits(Struct, frozen=True):
     max_inbound: int = 4096
     """Connections that others made to this node. Above this number even members have to try again later."""
     max_inbound_for_strangers: int = 2048
-    """Connections that others made to this node. Above this number strangers have to try again later."""
+    """Connections of strangers while no member is connected. Every two connections of members lower it by one."""
     max_outbound: int = 512
     """Keys that this node dials at the same time."""
     endpoints: int = 8

@@ -275,6 +275,7 @@ class Transport:
         self._listener.read_monitor(now)
         connections = self._listener.connections
         self._policy.active_connections = connections.active
+        self._policy.member_connections = connections.of_members
         for ended in connections.ended:
             self._sender.forget(ended.curve, ended.routing_id)
             if not connections.is_connected(ended.curve):

@@ -37,13 +37,15 @@ Decide = Callable[[bytes, float], ZapStatus]
 
 
 class AccessPolicy:
-    """Members are let in while there is room. Strangers are let in at a limited rate, and only while there is much
-    room. An evicted node is a stranger like any other key."""
+    """Members are let in while there is room. Strangers are let in at a limited rate, and get only half of the room
+    that members leave. An evicted node is a stranger like any other key."""
 
     def __init__(self, strangers: TokenBucket, room: int, stranger_room: int) -> None:
         self.members: Container[bytes] = frozenset()
         self.active_connections = 0
         """The number of connections on which something has arrived. The owner keeps it up to date."""
+        self.member_connections = 0
+        """The number of active connections that have proved a member's key."""
         self._strangers = strangers
         self._room = room
         self._stranger_room = stranger_room
@@ -51,7 +53,7 @@ class AccessPolicy:
     def decide(self, curve: bytes, now: float) -> ZapStatus:
         if curve in self.members:
             return ZapStatus.ALLOW if self.active_connections <= self._room else ZapStatus.LATER
-        if self.active_connections <= self._stranger_room and self._strangers.take(now):
+        if self.active_connections <= self._stranger_room + self.member_connections // 2 and self._strangers.take(now):
             return ZapStatus.ALLOW
         return ZapStatus.LATER
 
