@@ -210,7 +210,7 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
 def _remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """None if this node has no such device."""
     try:
-        return {**ask(DELETE_STATIC({"mesh": mesh, "name": name})), "evicted": False}
+        return RemovedDevice(**ask(DELETE_STATIC({"mesh": mesh, "name": name})), evicted=False)
     except SmegError as error:
         if error.problem.code not in ("unknown-static", "static-needs-peer"):
             raise

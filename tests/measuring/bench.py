@@ -14,7 +14,7 @@ from scenarios.planned_runs import Run
 from scenarios.run import play
 from scenarios.script.reading import read
 from smeg.errors import LocalError
-from tests.measuring import beside, changes, costs, joiner, names, pairs, relays, rules
+from tests.measuring import beside, changes, connections, costs, joiner, names, pairs, relays, rules
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +43,7 @@ PARTS = {
     "changes": Part(partial(changes.measure, changes.PEERS), 10_000, 300),
     "changes-clients": Part(partial(changes.measure, changes.CLIENTS), 10_000, 300),
     "changes-rules": Part(partial(changes.measure, changes.EVERYTHING), 10_000, 300),
+    "connections": Part(connections.measure, 3000, 300),
     "beside": Part(beside.measure, 20, 5),
     "costs": Part(costs.measure, 20, 5),
     "names": Part(names.measure, 3000, 300),
