@@ -225,7 +225,18 @@ def an_offer_is_open_only_to_the_meshes_in_which_the_node_may_make_it(folder: Pa
             assert sh(f"for to in 192.168.1.20 203.0.113.1; do {ping}; done").split() == expected.split(), forbidden
 
 
+def a_bridge_is_for_containers_only_if_nothing_leads_out_of_it(folder: Path) -> None:
+    sh(NETWORKS + "ip link add docker0 up type bridge; ip address add 172.17.0.1/16 dev docker0")
+    # Many kernels for tests have neither bonds nor VLANs, so the ports exist only as folders.
+    sh("""mount -t tmpfs none /sys/class/net; cd /sys/class/net
+        mkdir -p eno1/device bond0/lower_eno1 bond0.5/lower_bond0 veth1 veth2
+        mkdir -p lan/bridge lan/brif/bond0.5 wan/bridge wan/brif/veth1 docker0/bridge docker0/brif/veth2""")
+    with closing(Keeper(folder)) as keeper:
+        assert [link.name for link in keeper.read().links if link.is_for_containers] == ["docker0"]
+
+
 CHECKS = (
+    a_bridge_is_for_containers_only_if_nothing_leads_out_of_it,
     an_offer_is_open_only_to_the_meshes_in_which_the_node_may_make_it,
     any_plan_follows_any_other_and_is_applied_only_once,
     whatever_another_program_removes_comes_back,

@@ -32,7 +32,9 @@ def read_facts(ip: RouteSocket) -> HostFacts:
             own += [each.ip for each in addresses[index]]
             indexes[name] = index
         elif name not in ("lo", DEAD_END) and can_be_named(name) and (addresses[index] or families):
-            links.append(HostLink(name, tuple(addresses[index]), families, is_tunnel(name), is_container_bridge(name)))
+            # A bridge with a default route is an uplink, whatever its ports look like.
+            is_for_containers = not families and is_container_bridge(name)
+            links.append(HostLink(name, tuple(addresses[index]), families, is_tunnel(name), is_for_containers))
     gateways = (gateway for hops in defaults.values() for _, gateway in hops if gateway is not None)
     return HostFacts(
         links=tuple(links),

@@ -124,7 +124,7 @@ def is_internal(interface: str) -> bool:
 
 def is_container_bridge(interface: str) -> bool:
     folder = _NET / interface
-    return (folder / "bridge").is_dir() and not any(_is_hardware(port.name) for port in _entries(folder / "brif"))
+    return (folder / "bridge").is_dir() and not any(_may_lead_outside(port.name) for port in _entries(folder / "brif"))
 
 
 def is_tunnel(interface: str) -> bool:
@@ -134,11 +134,10 @@ def is_tunnel(interface: str) -> bool:
     )
 
 
-def _is_hardware(port: str) -> bool:
-    """Whether a port of a bridge leads out of this host: a network card, or a bond or VLAN on one."""
+def _may_lead_outside(port: str) -> bool:
+    """Whether a port of a bridge is a network card, or is built on other interfaces, like a bond or a VLAN."""
     folder = _NET / port
-    below = [entry.name.removeprefix("lower_") for entry in _entries(folder) if entry.name.startswith("lower_")]
-    return (folder / "device").exists() or any((_NET / name / "device").exists() for name in below)
+    return any(entry.name in ("device", "bonding") or entry.name.startswith("lower_") for entry in _entries(folder))
 
 
 def _entries(folder: Path) -> list[Path]:
