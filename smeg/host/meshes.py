@@ -5,22 +5,24 @@ from __future__ import annotations
 from collections.abc import Collection
 from ipaddress import IPv6Network
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.core import Message
-from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
+from smeg.documents.addresses import host_prefix, node_id, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
 from smeg.host.devices import with_devices
 from smeg.host.nft_text import collapsed
 from smeg.model import ipv4
+from smeg.model.annex_table import Annexes
 from smeg.model.host_plan import HostSettings, MeshOnHost
 from smeg.model.load_sharing import DEFAULT, OVERLAY_BITS, is_part_of_default
 from smeg.model.members import Members
 from smeg.model.static_clients import StaticClient
+from smeg.model.withheld_offers import withheld_offers
 from smeg.replacing import replace
 from smeg.routing.problems import exit_gone
 
@@ -35,6 +37,9 @@ class _Mesh(Struct):
     awaited: frozenset[type[Message]] = _ALL_INPUTS
     clients: tuple[StaticClient, ...] = ()
     routes: m.RoutesChanged | None = None
+    name: str = ""
+    """Empty until the mesh has started."""
+    annexes: Annexes = field(default_factory=dict)
 
 
 class HostMeshes:
@@ -44,7 +49,7 @@ class HostMeshes:
         self.settings = settings
         self.keeps_in = kept_in
         """Whether internet traffic has to take an exit. After `smeg-cli exit use` it does at once, even if there is no
-        exit yet. With `acceptDefaults`, this begins with the first exit."""
+        exit yet. With `acceptDefaults`, this begins with the first exit, even if that exit cannot be set up."""
         self.last_exit = ""
         """The name of the exit that was used last."""
         self.interfaces: set[str] = set()
@@ -71,6 +76,10 @@ class HostMeshes:
                 self._meshes.pop(message.mesh, None)
             case m.MembersChanged():
                 self._mesh(message.mesh).members = message.members
+            case m.AnnexesChanged():
+                self._mesh(message.mesh).annexes = message.annexes
+            case m.MeshStarted():
+                self._mesh(message.mesh).name = message.name
             case m.FilterWanted() if message.filter is not None:
                 self._update(self._mesh(message.mesh), message)
             case m.DeviceReady() | m.RoutesChanged() | m.StaticClientsServed() | m.ForwardingNeeded():
@@ -105,7 +114,7 @@ class HostMeshes:
 
     def _decide_on_exit(self) -> None:
         is_due = self.keeps_in or self.settings.exit.use is True or self._has_exit()
-        self.keeps_in = self.settings.routes.uses_exit and is_due
+        self.keeps_in = self.settings.routes.uses_exit and (is_due or self._knows_withheld_exit())
         meshes = self._meshes.values()
         names = (mesh.members[key].record.name for mesh in meshes for key in mesh.exits if key in mesh.members)
         self.last_exit = min(names, default=self.last_exit) if self.keeps_in else ""
@@ -131,6 +140,14 @@ class HostMeshes:
         if not self.keeps_in or self.settings.exit.or_direct or self._has_exit():
             return None
         return exit_gone(self.last_exit, self.settings.exit.use is True)
+
+    def _knows_withheld_exit(self) -> bool:
+        return any(
+            self.settings.routes.of(id_, mesh.name).accepts_exit(node_id(key), mesh.members[key].record.name)
+            for id_, mesh in self._meshes.items()
+            for key, offers in withheld_offers(mesh.members, mesh.annexes).items()
+            if mesh.name and DEFAULT in offers
+        )
 
     def _has_exit(self) -> bool:
         return any(mesh.exits for mesh in self._meshes.values())

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 
+import pytest
+
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.host.meshes import HostMeshes
-from smeg.model import ipv4
+from smeg.model import ipv4, withheld_offers
 from smeg.model.exits import ExitSwitch
 from smeg.model.host_plan import Filter, HostSettings
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from tests.odd_annexes import MeshWithLiar
 
 HOME = "a" * 32
 OTHER = NodeKey(bytes(32))
@@ -65,3 +68,14 @@ def test_routes_are_sorted_into_shared_networks_and_other_meshes() -> None:
     meshes.handle(m.RoutesChanged(HOME, routes, address=ADDRESS, beyond=(IPv4Network("192.168.1.0/24"),)))
     (mesh,) = meshes.on_host()
     assert list(map(str, (*mesh.shared, *mesh.bridged))) == ["192.168.1.0/24", "2001:db8::/48", "fd0c::/64"]
+
+
+@pytest.mark.parametrize(("accepting_in", "is_blocked"), [("demo", True), ("work", False)])
+def test_an_exit_that_cannot_be_set_up_blocks_the_hosts_that_would_use_it(accepting_in, is_blocked) -> None:
+    world = MeshWithLiar()
+    world.publish(withheld_offers.LABEL, withheld_offers.body({DEFAULT: "it does not forward"}))
+    view = world.victim.dashboard.find("demo")
+    meshes = HostMeshes(HostSettings(RoutePolicy(meshes={accepting_in: ACCEPTING.general})), kept_in=False)
+    for message in (view.members, view.annexes, view.started):
+        meshes.handle(message)
+    assert meshes.keeps_in is is_blocked
