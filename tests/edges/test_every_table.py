@@ -22,7 +22,8 @@ exec "$@"
 """
 """Runs a command on a system that has no names for protocols, ports and routing tables."""
 PATIENT = """
-from smeg.edges.system import commands
+from smeg.edges.system import commands, nftables
+nftables.TIMEOUT_SECONDS = 200.0
 commands.run.__defaults__ = "", 200.0
 """
 """Gives programs more time. On a busy or emulated machine, `nft` may need long for the kernel to load its modules."""

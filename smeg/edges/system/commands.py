@@ -41,7 +41,9 @@ def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Co
         done = subprocess.run(
             [path, *command[1:]], input=stdin.encode(), capture_output=True, timeout=timeout, check=False
         )
-    except (OSError, subprocess.TimeoutExpired) as error:
+    except subprocess.TimeoutExpired:
+        return CommandResult("", f"{command[0]} did not finish within {timeout:g} s")
+    except OSError as error:
         return CommandResult("", str(error))
     if done.returncode != 0:
         lines = done.stderr.decode(errors="replace").strip().splitlines()

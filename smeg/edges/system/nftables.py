@@ -10,6 +10,8 @@ from smeg.edges.system.commands import run
 from smeg.edges.system.host_watch import filter_generation
 
 _LOAD = ("nft", "-f", "-")
+TIMEOUT_SECONDS = 45.0
+"""On a slow machine, the first table has to wait until the kernel has loaded its modules."""
 
 
 def removal(family: str, name: str) -> str:
@@ -45,8 +47,9 @@ class NftablesTable:
         whole table is replaced. `first` is further input for the same transaction."""
         if rules == self._rules and not first and self.is_intact():
             return ""
-        is_updated = bool(update) and not first and self.is_intact() and run(_LOAD, update).worked
-        error = "" if is_updated else run(_LOAD, first + replacement(self._family, self._name, rules)).error
+        is_updated = bool(update) and not first and self.is_intact() and run(_LOAD, update, TIMEOUT_SECONDS).worked
+        whole = first + replacement(self._family, self._name, rules)
+        error = "" if is_updated else run(_LOAD, whole, TIMEOUT_SECONDS).error
         self._rules = None if error else rules
         self._generation = filter_generation()
         self._listing = self._list()
@@ -70,4 +73,6 @@ class NftablesTable:
 
     def _list(self) -> str:
         """Empty if there is no such table."""
-        return run(["nft", *self._list_options, "list", "table", self._family, self._name]).output
+        return run(
+            ["nft", *self._list_options, "list", "table", self._family, self._name], timeout=TIMEOUT_SECONDS
+        ).output
