@@ -235,7 +235,31 @@ def a_bridge_is_for_containers_only_if_nothing_leads_out_of_it(folder: Path) -> 
         assert [link.name for link in keeper.read().links if link.is_for_containers] == ["docker0"]
 
 
+def a_share_is_set_up_on_a_full_disk_and_the_next_daemon_turns_its_forwarding_off(folder: Path) -> None:
+    full = folder / "full"
+    sh(NETWORKS + f"mkdir {full}; mount -t tmpfs -o size=4k none {full}; head -c 4096 /dev/zero >{full}/log")
+    before = state()
+    with closing(Keeper(full)) as keeper:
+        assert keeper.set_up(Case(shared=SharedHere((Share(LAN, "oslo"),)))).sysctls["ipv4/conf/lan/forwarding"] == "1"
+    with closing(Keeper(full)) as keeper:
+        keeper.set_up(NOTHING)
+        keeper.set_up(NOTHING)
+    assert (state(), list(Path("/run").glob("*.json"))) == (before, [])
+
+
+def the_sysctl_that_a_container_is_told_to_set_is_enough(folder: Path) -> None:
+    sh(NETWORKS + "mount --bind /proc/sys /proc/sys; mount -o remount,bind,ro /proc/sys")
+    using = Case(ExitSwitch(use=True), meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN,)),))
+    with closing(Keeper(folder)) as keeper:
+        problem = KernelSettings(folder, print).ensure(replace(using, facts=keeper.read()).plan().sysctls, ())
+        setting = problem.hint.partition("--sysctl ")[2].strip("`")
+        sh(f"mount -o remount,bind,rw /proc/sys; sysctl {setting}; mount -o remount,bind,ro /proc/sys")
+        keeper.set_up(using)
+
+
 CHECKS = (
+    the_sysctl_that_a_container_is_told_to_set_is_enough,
+    a_share_is_set_up_on_a_full_disk_and_the_next_daemon_turns_its_forwarding_off,
     a_bridge_is_for_containers_only_if_nothing_leads_out_of_it,
     an_offer_is_open_only_to_the_meshes_in_which_the_node_may_make_it,
     any_plan_follows_any_other_and_is_applied_only_once,

@@ -1,7 +1,7 @@
 """Changes the kernel's network settings, and gives them their former values back.
 
 The former values are in a file of the state folder, so that the next daemon knows which forwarding is the owner's. The
-file counts only until the next boot.
+file counts only until the next boot. So while the disk is full, a file in /run can take its place.
 
 Before Linux 6.17, IPv6 forwarding has only a switch for the whole host, and any value but 0 turns it on. The daemon
 writes 2 while it borrows this switch. So it can see when the owner, or Docker, writes the usual 1.
@@ -9,7 +9,9 @@ writes 2 while it borrows this switch. So it can see when the owner, or Docker, 
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Callable, Container, Iterable
+from hashlib import blake2b
 from pathlib import Path
 
 import orjson
@@ -43,6 +45,7 @@ class KernelSettings:
 
     def __init__(self, folder: Path, changed: Changed) -> None:
         self._file = folder / FILE
+        self._file_in_memory = Path("/run", f"smegmesh-{blake2b(bytes(folder), digest_size=8).hexdigest()}-{FILE}")
         self._changed = changed
         self._former, self._has_borrowed = self._load()
         """The former values of the settings that were changed, in that order, and whether `_BORROWED` was written.
@@ -125,9 +128,8 @@ class KernelSettings:
             return  # The interface has just been removed.
         except OSError as error:
             message = f"cannot write {path}: {error.strerror}"
-            raise LocalError(
-                NO_PERMISSION, message, "run smeg-node as root, and where /proc/sys is writable"
-            ) from error
+            hint = _container_hint(name, value) if error.errno == errno.EROFS else "run smeg-node as root"
+            raise LocalError(NO_PERMISSION, message, hint) from error
         self._changed(name, present, value, is_repair)
 
     def _forget(self, names: Iterable[str]) -> None:
@@ -142,21 +144,47 @@ class KernelSettings:
             return
         if lasting:
             saved = {"boot": read_kernel_file(_BOOT_ID), "former": lasting, "has_borrowed": self._has_borrowed}
-            write_file(self._file, orjson.dumps(saved), PRIVATE_FILE)
+            self._write_file(orjson.dumps(saved))
         else:
             remove_file(self._file)
+            self._remove_file_in_memory()
         self._saved = lasting, self._has_borrowed
+
+    def _write_file(self, data: bytes) -> None:
+        """If neither file can be written, this raises the `LocalError` about the state folder."""
+        try:
+            write_file(self._file, data, PRIVATE_FILE)
+        except LocalError as error:
+            try:
+                write_file(self._file_in_memory, data, PRIVATE_FILE)
+            except LocalError:
+                raise error from None
+        else:
+            self._remove_file_in_memory()
+
+    def _remove_file_in_memory(self) -> None:
+        # Where /run is read-only, even the removal of a missing file fails.
+        if self._file_in_memory.exists():
+            remove_file(self._file_in_memory)
 
     def _load(self) -> tuple[dict[str, str], bool]:
         """Nothing if the file is missing, damaged, or from an earlier boot."""
         try:
-            found = orjson.loads(self._file.read_bytes())
+            found = orjson.loads((self._file_in_memory if self._file_in_memory.exists() else self._file).read_bytes())
         except (OSError, ValueError):
             return {}, False
         match found:
             case {"boot": boot, "former": dict(former)} if boot == read_kernel_file(_BOOT_ID):
                 return {name: str(value) for name, value in former.items()}, found.get("has_borrowed") is True
         return {}, False
+
+
+def _container_hint(name: str, value: str) -> str:
+    """A container gets its settings before it has a mesh interface, so the hint is for all interfaces."""
+    family, _, _, setting = name.split("/")
+    if setting.endswith("forwarding"):
+        setting, value = "forwarding", _ON
+    return f"make /proc/sys writable; or for a container, add `--sysctl net.{family}.conf.all.{setting}={value}`"
 
 
 def remove_file(file: Path) -> None:
