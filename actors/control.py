@@ -35,6 +35,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import node_key
 from smeg.edges.serving.control import ControlServer
 from smeg.edges.system.own_process import own_process
+from smeg.edges.system.service_notice import Watchdog
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from smeg.replacing import replace
@@ -69,6 +70,7 @@ class ControlActor(Actor):
             node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run, config.dns_zone
         )
         self._exit_checker = exit_check.ExitChecker(self._dashboard, config.has_interfaces)
+        self._watchdog = Watchdog()
         self._server: ControlServer | None = None
         # An answer to a request of an earlier Control actor must not match a ticket of this one.
         self._ticket = int.from_bytes(runtime.entropy(4)) << 32
@@ -99,6 +101,7 @@ class ControlActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         assert self._server is not None, "begin opened it"
+        self._watchdog.act(schedule)
         self._expire_forwarded(schedule)
         out: list[Message] = []
         deferred, self._deferred = self._deferred, []

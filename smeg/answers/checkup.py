@@ -37,7 +37,7 @@ def _daemon(facts: Facts, config: Config) -> Iterable[Finding]:
         error = facts.daemon_error or Problem(
             "daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`"
         )
-        yield Finding("daemon", State.WARNING, error.message, error.hint)
+        yield Finding("daemon", State.WRONG if facts.is_daemon_silent else State.WARNING, error.message, error.hint)
     elif facts.daemon.version != facts.version:
         message = f"smeg-node is version {facts.daemon.version}, but smeg-cli is {facts.version}"
         yield Finding(
@@ -146,6 +146,8 @@ def _ports(facts: Facts, config: Config) -> Iterable[Finding]:
             yield Finding("ports", State.GOOD, f"{label} is in use while smeg-node runs")
         elif facts.access_denied:
             yield Finding("ports", State.UNKNOWN, f"{label} is in use, probably by smeg-node", "run this as root")
+        elif facts.is_daemon_silent:
+            yield Finding("ports", State.UNKNOWN, f"{label} is in use, and smeg-node does not say whether it uses it")
         elif protocol == "udp":
             yield Finding("ports", State.WARNING, f"{label} cannot be used ({error}), so the next free one is used",
                           "open that port in the firewall, or set wireguardPort")  # fmt: skip

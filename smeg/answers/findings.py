@@ -146,3 +146,8 @@ class Facts(Struct, frozen=True):
     def access_denied(self) -> bool:
         """Whether a daemon may be running that this user is not allowed to ask."""
         return self.daemon_error is not None and self.daemon_error.code == "no-permission"
+
+    @property
+    def is_daemon_silent(self) -> bool:
+        """Whether a daemon listens at the control socket, but has not answered."""
+        return self.daemon_error is not None and self.daemon_error.code == "timeout"

@@ -8,6 +8,7 @@ import pytest
 
 from tests.machines.machine import Machine
 from tests.machines.watching import no_ping_lost
+from tests.nodes import wait_for
 
 ASK_API = """python3 -c '
 from urllib.request import Request, urlopen
@@ -53,3 +54,12 @@ def test_an_api_that_cannot_start_is_not_said_to_run(one: Machine) -> None:
     assert done.returncode != 0
     assert "cannot listen on 127.0.0.1 port 51880" in done.stdout
     assert "smeg-api is running" not in done.stdout
+
+
+def test_the_watchdog_restarts_a_daemon_that_hangs_and_no_other(pair: list[Machine]) -> None:
+    one, two = pair
+    main_pid = "systemctl show --property=MainPID --value smeg-node"
+    hung, well = one.run(main_pid).strip(), two.run(main_pid)
+    one.run(f"kill -STOP {hung}")
+    wait_for("another daemon answers", lambda: one.succeeds("smeg-cli --timeout 5 members"), 90)
+    assert (one.run(main_pid).strip() != hung, two.run(main_pid)) == (True, well)

@@ -26,6 +26,7 @@ from smeg.requests import (
 SOCKET_MODE = 0o660
 MAX_PATH = zmq.IPC_PATH_MAX_LEN
 """In bytes. A longer path does not fit into a socket address."""
+_IF_HUNG = "allow more time with --timeout; if smeg-node still does not answer, run `smeg-cli service restart`"
 _POLL_INTERVAL = 0.5
 """Seconds between two checks that the daemon still runs, while its answer is awaited."""
 
@@ -67,7 +68,8 @@ def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float)
         while not requester.poll(_milliseconds(deadline - time.monotonic())):
             if time.monotonic() >= deadline:
                 message = f"smeg-node did not answer {command} within {timeout:g} s, but may still complete it"
-                raise LocalError("timeout", message, "see `smeg-cli status`, or allow more time with --timeout")
+                hint = _IF_HUNG if command == "status" else "see `smeg-cli status`, or allow more time with --timeout"
+                raise LocalError("timeout", message, hint)
             _check_still_running(path)
         answer = decode_reply(requester.recv())
     except zmq.ZMQError as error:

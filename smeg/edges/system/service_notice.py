@@ -10,6 +10,7 @@ from collections.abc import Collection
 from contextlib import suppress
 
 from smeg.edges.system.interfaces import ipv6_addresses
+from smeg.schedule import Schedule
 
 READY = "READY=1"
 STOPPING = "STOPPING=1"
@@ -26,6 +27,20 @@ def notify(state: str) -> None:
             # `@` stands for the zero byte at the beginning of the name of an abstract socket.
             sender.connect(f"\0{path[1:]}" if path.startswith("@") else path)
             sender.sendall(state.encode())
+
+
+class Watchdog:
+    """Tells the service manager at intervals that this process still works, if the manager asks for that."""
+
+    def __init__(self) -> None:
+        microseconds = os.environ.get("WATCHDOG_USEC", "")
+        self._interval = int(microseconds) / 1e6 / 4 if microseconds.isdecimal() else 0.0
+        self._due_at = 0.0
+
+    def act(self, schedule: Schedule) -> None:
+        if self._interval and schedule.is_due(self._due_at):
+            self._due_at = schedule.now + self._interval
+            notify("WATCHDOG=1")
 
 
 def notify_ready(interfaces: Collection[str]) -> None:

@@ -140,6 +140,10 @@ def parse_get(answer: bytes, now: float) -> UapiDevice:
     return UapiDevice(public_key, listen_port, fwmark, peers, handshakes)
 
 
+class UapiTimeoutError(LocalError):
+    """The process has not answered in time."""
+
+
 class UapiSocket:
     """The control socket of one userspace device. Every request ends after at most `timeout` seconds."""
 
@@ -190,7 +194,8 @@ class UapiSocket:
                         raise LocalError("uapi-garbled", f"the control socket of {self._name} broke off its answer")
                     answer += chunk
             except TimeoutError as error:
-                raise failure(errno.ETIMEDOUT, "use the control socket", self._name) from error
+                problem = failure(errno.ETIMEDOUT, "use the control socket", self._name).problem
+                raise UapiTimeoutError(problem.code, problem.message) from error
             except (FileNotFoundError, ConnectionError) as error:
                 raise device_gone(self._name) from error
             except OSError as error:

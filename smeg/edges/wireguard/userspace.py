@@ -23,6 +23,7 @@ from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.edges.wireguard.uapi import (
     UapiDevice,
     UapiSocket,
+    UapiTimeoutError,
     parse_get,
     render_key,
     render_mark,
@@ -46,6 +47,8 @@ PAUSE_SECONDS = 0.002
 """Seconds between two checks while waiting."""
 PEERS_IN_SET = 250
 """The most peers in one request."""
+ATTEMPTS_UNTIL_HUNG = 2
+"""A process hangs if so many requests in a row time out. One timeout may come from a stall of the whole host."""
 ERROR_OUTPUT_SECONDS = 2.0
 """Seconds that a program that failed may take to print its error again."""
 
@@ -64,6 +67,7 @@ class UserspaceBackend(HostBackend):
         self._child: subprocess.Popen[bytes] | None = None
         self._adopted: OtherProcess | None = None
         """The process, if a killed daemon had started it."""
+        self._timeouts = 0
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
         return self._device().handshakes
@@ -119,7 +123,17 @@ class UserspaceBackend(HostBackend):
         return UapiSocket(self._opened().spec.name)
 
     def _device(self) -> UapiDevice:
-        return parse_get(self._uapi().get(), time.time())
+        """A process that hangs counts as gone, so the owner closes this backend and opens another."""
+        while self._timeouts < ATTEMPTS_UNTIL_HUNG:
+            try:
+                answer = self._uapi().get()
+            except UapiTimeoutError:
+                self._timeouts += 1
+            else:
+                self._timeouts = 0
+                return parse_get(answer, time.time())
+        message = f"{self._program} for {self._opened().spec.name} has stopped answering"
+        raise LocalError("device-gone", message, "smeg-node ends that process, and starts a new one")
 
     def _set(self, what: str, request: bytes) -> None:
         if number := self._uapi().set(request):
