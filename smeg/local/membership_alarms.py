@@ -116,10 +116,19 @@ class MembershipAlarms(Behaviour):
             self._check_at = schedule.now + CHECK_INTERVAL
             directory = self._context.directory
             time_limited = directory.is_time_limited(certified)
-            self._warning = expiry_warning(
+            self._warning = self._admin_warning(wall) or expiry_warning(
                 self._name, certified.expires, wall, time_limited=time_limited, outdated=directory.outdated()
             )
         return []
+
+    def _admin_warning(self, wall: int) -> Problem | None:
+        """A warning if no admin can renew certificates, because the admins' own certificates end, too."""
+        last = max((admin.grant.expires for admin in self._context.directory.admins), default=None)
+        if last is None or last - wall >= WARNING_PERIOD:
+            return None
+        end = f"{'ended' if last <= wall else 'ends'} on {datetime.fromtimestamp(last, UTC):%Y-%m-%d}"
+        message = f"the certificate of the last admin of {self._name} {end}; members stay, but nobody can join then"
+        return Problem(ENDING, message, "only the root key can renew it: run `smeg-cli root use FILE` on an admin")
 
     def problems(self) -> list[Problem]:
         return [each for each in (problem_of(self._verdict, self._name), self._warning) if each is not None]

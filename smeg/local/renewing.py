@@ -77,6 +77,8 @@ class Renewing(Behaviour):
         self._key_requests: Mapping[NodeKey, bytes] = {}
         """The annexes in which members ask for another WireGuard key."""
         self._check_at = 0.0
+        self._had_root = self._authority.has_root()
+        self._admins: tuple[AdminCertificate, ...] = ()
         self._renews_from: float | None = None
         """When `STARTUP_GRACE` ends. None until the members are known."""
 
@@ -99,6 +101,9 @@ class Renewing(Behaviour):
                 if bodies != self._key_requests:
                     self._key_requests = bodies
                     self._check_at = now
+            case m.AuthorityChanged() if message.admins != self._admins:
+                # With a renewed certificate, this admin can renew those of members again.
+                self._admins, self._check_at = message.admins, min(self._check_at, now)
             case m.DateChanged():
                 # More certificates may be about to end.
                 self._check_at = min(self._check_at, now)
@@ -122,6 +127,9 @@ class Renewing(Behaviour):
         return request if request.is_proven(self._context.mesh, member.certified) else None
 
     def act(self, schedule: Schedule) -> list[Message]:
+        if self._authority.has_root() != self._had_root:
+            # The owner may have brought the root key only for a moment, to renew the admins.
+            self._had_root, self._check_at = self._authority.has_root(), 0.0
         # Before the members are known, the certificates that were resumed would be dropped.
         if self._renews_from is None or not schedule.is_due(self._check_at):
             return []
