@@ -106,6 +106,8 @@ class MeshView(Struct):
     """The endpoints at which short codes of members were answered, by CURVE key."""
     path_quality: Mapping[NodeKey, Quality] = field(default_factory=dict)
     """The quality of the paths to members with which this host exchanges packets."""
+    hears_nobody: bool = False
+    """Whether this node is a client that has stopped hearing any member."""
 
     def update(self, message: Message, node: NodeKey, wall: int = 0) -> None:
         """Store a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970."""
@@ -117,7 +119,9 @@ class MeshView(Struct):
                 # A node that joins is talking to a member.
                 self.has_contact = message.state not in ("starting", "restarting")
             case m.FirstContact():
-                self.has_contact = True
+                self.has_contact, self.hears_nobody = True, False
+            case m.HearingChanged():
+                self.hears_nobody = message.hears_nobody
             case m.MeshStarted():
                 self.started = message
                 self.phase = "started"

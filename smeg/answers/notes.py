@@ -47,7 +47,7 @@ def unreached_members(view: MeshView, node: NodeKey, now: float) -> list[Problem
     """A note about living members that packets do not reach: clients, and peers behind relays. A peer whose own tunnel
     is silent is a problem instead (`path_problems`)."""
     silent = {key for key, each in view.silent_tunnels.items() if now - each.since >= CLIENT_SILENT_SECONDS}
-    if not (silent | view.silent_through_relay) - view.pruned:
+    if view.hears_nobody or not (silent | view.silent_through_relay) - view.pruned:
         return []
     paths, is_peer = PathReport(view, node, now), view.table.rings.is_peer
     unreached = [

@@ -65,7 +65,7 @@ def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
 
 
 def path_problems(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
-    return _unreachable_peers(view, own, now) or cut_off(view, own)
+    return cut_off(view, own) or _unreachable_peers(view, own, now)
 
 
 def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
@@ -84,7 +84,7 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     first = min(peers, key=lambda key: silent_since[key])
     names, seconds = first_few(map(view.display_name, peers)), now - silent_since[first]
     if all(gossip_failed_too(view, key) for key in peers):
-        message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s, but other members do"
+        message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s"
         hint = (
             "look for a firewall or missing route between the two hosts; or add a peer that reaches both: it will relay"
         )
@@ -102,7 +102,7 @@ def cut_off(view: MeshView, own: NodeKey) -> list[Problem]:
     peers = [key for key in table.rings.peers if key != own]
     if member is None or not peers or not (member.role is Role.CLIENT or member.record.client):
         return []
-    if any(key not in view.pruned for key in peers):
+    if not view.hears_nobody and any(key not in view.pruned for key in peers):
         return []
     if all(each.record.client for each in table.values()):
         message = f"all members of {view.name} are clients, so none can connect to another"

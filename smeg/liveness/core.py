@@ -88,7 +88,7 @@ class Heartbeat(Scheduled):
             case m.Received() if message.sender is not None:
                 try:
                     out = self._receive(message.sender, message.payload, now)
-                    return out + self._hiding.ask(message.sender, now) + self._reports.member_heard()
+                    return out + self._hiding.ask(message.sender, now) + self._reports.member_heard(now)
                 except RemoteError:
                     return []
             case m.MembersChanged():
@@ -250,6 +250,9 @@ class Heartbeat(Scheduled):
         out += self._hiding.dial(schedule)
         self._states.expire(schedule)
         out += self._dissemination.act(schedule)
+        probes = self._probes
+        are_silent = not self._recipients.is_peer and 0 < len(probes.watched) == len(probes.timed_out)
+        out += self._reports.silence(are_silent, schedule)
         return out + self._update_recipients(schedule)
 
     def _own_beat(self, now: float) -> bytes:

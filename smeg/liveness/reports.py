@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import inf
 
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey, interned
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.watched_member import WatchedMember
+from smeg.schedule import Schedule
+
+SILENCE_SECONDS = 10.0
+"""A client whose own peers are silent tries other peers. If any of them can be reached, it answers within this time."""
 
 
 class LivenessReports:
@@ -16,12 +21,25 @@ class LivenessReports:
         self._mesh = mesh
         self._states = states
         self._had_contact = False
+        self._heard_at = -inf
+        self._hears_nobody = False
 
-    def member_heard(self) -> list[Message]:
+    def member_heard(self, now: float) -> list[Message]:
+        self._heard_at = now
         if self._had_contact:
             return []
         self._had_contact = True
         return [m.FirstContact(self._mesh)]
+
+    def silence(self, are_own_peers_silent: bool, schedule: Schedule) -> list[Message]:
+        """Report when a client stops hearing any member, and when it hears a member again."""
+        ends_at = self._heard_at + SILENCE_SECONDS
+        # A client that turns to other peers has not heard anybody yet.
+        hears_nobody = (are_own_peers_silent or self._hears_nobody) and self._had_contact and schedule.now >= ends_at
+        if are_own_peers_silent and schedule.now < ends_at:
+            schedule.wake_at(ends_at)
+        before, self._hears_nobody = self._hears_nobody, hears_nobody
+        return [m.HearingChanged(self._mesh, hears_nobody)] if hears_nobody != before else []
 
     def liveness(
         self, leader: NodeKey | None, silent_peers: frozenset[NodeKey], hidden: frozenset[NodeKey]

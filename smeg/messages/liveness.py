@@ -75,6 +75,13 @@ class HostProbeAnswered(Struct, frozen=True):
     member: NodeKey
 
 
+class HearingChanged(Struct, frozen=True):
+    """Whether this client has stopped hearing any member. It then cannot know which members are alive."""
+
+    mesh: str
+    hears_nobody: bool
+
+
 class FirstContact(Struct, frozen=True):
     """For the first time since the mesh has started on this node, another member was heard."""
 

@@ -153,7 +153,7 @@ def test_a_member_that_neither_wireguard_nor_gossip_reaches_is_a_problem() -> No
     fed.feed(m.LinkFailed(HOME.id, fed.members[other.key].certified.curve, GOSSIP, "unreachable"))
     assert "does a firewall separate the two hosts?" in fed.why(other.label)["reason"]
     (problem,) = fed.dashboard.status(None, NOW)["problems"]
-    assert problem["message"] == "neither WireGuard nor gossip has reached a for 20 s, but other members do"
+    assert problem["message"] == "neither WireGuard nor gossip has reached a for 20 s"
 
 
 def test_each_change_of_a_path_is_logged_once() -> None:
