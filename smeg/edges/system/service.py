@@ -227,9 +227,9 @@ class Background:
         pid = _listener_pid(self._control)
         if pid is None:
             return False
-        if process := OtherProcess.find(pid):
-            # If the daemon takes too long, its own alarm ends it.
-            process.end(how, 30.0)
+        # If the daemon takes too long, its own alarm ends it. A daemon that hangs sets no alarm.
+        if (process := OtherProcess.find(pid)) and not process.end(how, 35.0):
+            process.end(signal.SIGKILL, 5.0)
         return True
 
     def ended(self) -> Problem | None:
