@@ -5,7 +5,7 @@ A command that only shows something is answered here, from the newest snapshots 
 `Request` with a ticket, and the `Reply` with that ticket goes back to the client. Only `exit-check` goes to
 `exit_check.py` instead.
 
-This actor also writes the events of `smeg/answers/journal.py` to the log.
+This actor also writes the events of `smeg/answers/journal.py` to the log, and each change that a command makes.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from actors.base import Actor
 from actors.runtime import Runtime
 from actors.wiring import short_name
 from smeg import messages as m
+from smeg.answers.change_log import change_fields
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.journal import Event
 from smeg.answers.mesh_view import SHORT_ID_LENGTH
@@ -88,6 +89,7 @@ class ControlActor(Actor):
         match message:
             case m.Reply():
                 if pending := self._forwarded.pop(message.ticket, None):
+                    self._log_change(pending.command, message)
                     self._reply(pending.client, message.problem or message.result or {})
             case m.MetricsAsked():
                 return [m.MetricsPage(self._metrics(now))]
@@ -181,6 +183,15 @@ class ControlActor(Actor):
             if schedule.is_due(pending.since + REQUEST_TIMEOUT):
                 del self._forwarded[ticket]
                 self._reply(pending.client, problem)
+
+    def _log_change(self, command: Command, reply: m.Reply) -> None:
+        if find(command.name, command.arguments).effect == "shows":
+            return
+        if reply.problem is not None:
+            # The arguments of a failed command may be anything, such as a key that was pasted by mistake.
+            self.runtime.log("info", "command failed", command=command.name, code=reply.problem.code)
+        elif reply.result and reply.result.get("changed"):
+            self.runtime.log("info", "changed", **change_fields(command.name, command.arguments, reply.result))
 
     def _log(self, event: Event) -> None:
         fields = {"mesh": event.mesh, "node": event.node, "name": event.name, "code": event.code, "text": event.text}

@@ -26,6 +26,7 @@ from actors.optional import optional_actors
 from actors.runtime import Runtime
 from actors.stop_order import LEAVE_TIMEOUT_SECONDS, STAGES
 from actors.threads import ThreadedRuntime
+from smeg import __version__
 from smeg.config.configuration import Config
 from smeg.config.variables import misspelt_variables
 from smeg.edges.disk.configured_token import Marks
@@ -157,10 +158,16 @@ def serve(config: Config, read: Callable[[], Config], clean_up_only: bool) -> Pr
     for number in LEFT_BY_SIGNAL:
         signal.signal(number, stop)
     signal.signal(signal.SIGHUP, hang_up)
+    if not clean_up_only:
+        log("info", "starting", {"version": __version__, "name": config.name})
     runtime.start(node)
     node.open()
     while isinstance(event := events.get(), (Shutdown, Reload)):
+        if isinstance(event, Shutdown):
+            log("info", "stopping", {})
         node.address.tell(event)
+    if event is None and not clean_up_only:
+        log("info", "stopped", {})
     return event
 
 

@@ -1,0 +1,24 @@
+"""The fields of the log line for a change that a person has made.
+
+Only the listed fields are logged, so the secret argument of a new command stays out of the log.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+_ARGUMENTS = (
+    "mesh", "name", "node", "alias", "role", "prefixes", "exit", "tags", "revoke", "ephemeral", "uses", "expires",
+    "spare", "undo", "with_guests", "dead_for", "use", "or_direct", "local_names", "for", "offer", "network", "site",
+    "both_ways", "range", "on", "trial",
+)  # fmt: skip
+_FROM_ANSWER = {"node": "node_id", "version": "version", "address": "address"}
+"""The fields of an answer, and their names in the log."""
+
+
+def change_fields(command: str, arguments: Mapping[str, object], answer: Mapping[str, object]) -> dict[str, object]:
+    fields = {"command": command, **{name: arguments.get(name) for name in _ARGUMENTS}}
+    fields |= {logged: answer.get(name) for name, logged in _FROM_ANSWER.items()}
+    if command in ("invite", "cancel-token"):
+        fields["token_id"] = answer.get("id")
+    return {name: value for name, value in fields.items() if value not in (None, "", [], ())}
