@@ -52,6 +52,7 @@ COMMANDS = {
         Listed("routes", "routes", "List the routes that members advertise, and which are used."),
         Listed("plan", "routes", "Show the interface of MESH and pending changes to it."),
         Listed("converge", "connectivity", "Check whether other members have this node's changes."),
+        Listed("report", "bug_report", "Write what a bug report needs into FILE."),
     ),
     "Describe this node to others": (
         Listed("rename", "names", "Give this node another name in all its meshes."),

@@ -177,6 +177,10 @@ class Systemd:
         output = _run(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
         return why_ended(output, f"systemd reports that {self._name} has failed", self.log)
 
+    def log_command(self, lines: int) -> list[str]:
+        """The command that prints the last lines of the log."""
+        return ["journalctl", "--no-pager", f"--unit={self._name}", f"--lines={lines}"]
+
 
 class Background:
     """Runs smeg-node as a process that outlives the command that started it. `control` is the daemon's socket, `log`
@@ -194,6 +198,9 @@ class Background:
     @property
     def log(self) -> str:
         return f"tail {self._file}"
+
+    def log_command(self, lines: int) -> list[str]:
+        return ["tail", "-n", str(lines), str(self._file)]
 
     def enable_at_boot(self) -> None:
         """Does nothing: a background process cannot start at boot."""

@@ -1,0 +1,31 @@
+"""`smeg-cli report`: writes what a bug report needs into a file."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from smeg.cli.daemon_process import node_service
+from smeg.cli.parameters import config_option
+from smeg.cli.program import show_done, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.edges.system.user_files import PRIVATE, new_file
+from smeg.steps.bug_report import LAST_LINES, bug_report
+
+
+@click.command()
+@click.argument("file", type=click.Path(path_type=Path))
+@config_option
+@with_settings
+def report(settings: CliSettings, file: Path, config_file: Path | None) -> None:
+    """Write what a bug report needs into FILE.
+
+    The file has versions, the configuration, status, doctor, members and paths, routes, tables of nftables, and the
+    last events and lines of the log. It has no keys, tokens or hooks, but it has names and addresses. This works
+    without smeg-node, too. As root it can collect more.
+    """
+    with new_file(file, PRIVATE) as write:
+        write(bug_report(settings.ask, config_file, node_service().log_command(LAST_LINES)))
+    message = f"{file} is written; it has names and addresses, so read it before you pass it on"
+    show_done(settings, {"file": str(file), "changed": True}, message)
