@@ -210,7 +210,8 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
 def _remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """None if this node has no such device."""
     try:
-        return RemovedDevice(**ask(DELETE_STATIC({"mesh": mesh, "name": name})), evicted=False)
+        deleted = ask(DELETE_STATIC({"mesh": mesh, "name": name}))
+        return {"name": deleted["name"], "evicted": False, "changed": deleted["changed"]}
     except SmegError as error:
         if error.problem.code not in ("unknown-static", "static-needs-peer"):
             raise
