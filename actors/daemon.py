@@ -32,6 +32,7 @@ from smeg.config.variables import misspelt_variables
 from smeg.edges.disk.configured_token import Marks
 from smeg.edges.disk.lock import wait_until_unlocked
 from smeg.edges.disk.store import Store
+from smeg.edges.host_setup.facts import check_no_other_vpn
 from smeg.edges.system.own_process import raise_open_files
 from smeg.edges.system.service_notice import READY, STOPPING, notify, notify_ready
 from smeg.edges.system.standard_streams import OutputFiles
@@ -85,6 +86,7 @@ def production(config: Config, runtime: Runtime, read_config: Callable[[], Confi
         read_config=read_config,
         for_config=for_config,
         marks=Marks(config.state_dir),
+        check_exit_use=check_no_other_vpn if real else lambda: None,
     )
 
 

@@ -77,3 +77,5 @@ class ActorEnvironment(Struct, frozen=True):
     None in the simulator, whose configuration never changes."""
     marks: Marks | None = None
     """The meshes that a configured token must not join again. None in the simulator."""
+    check_exit_use: Callable[[], None] = lambda: None
+    """Raises `LocalError` if this host cannot begin to use an exit."""

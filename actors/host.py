@@ -28,14 +28,16 @@ from smeg.edges.host_setup.tables import instead_of_rules
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import Problem
+from smeg.host.diversions import Overtaking
 from smeg.host.meshes import HostMeshes
 from smeg.host.outcome import NOT_SET_UP, Outcome
 from smeg.host.plan import plan_host
 from smeg.model.enforced_rules import Instead
-from smeg.model.host_plan import HostSettings
+from smeg.model.host_plan import HostFacts, HostSettings
 from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.shared_here import read_network
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 STARTUP = 10.0
@@ -70,6 +72,7 @@ class HostActor(Actor):
         self._meshes = HostMeshes(settings, self._kept_in)
         self._watch = HostWatch()
         self._keeper = HostKeeper(folder, self._log_setting)
+        self._overtaking = {4: Overtaking(), 6: Overtaking()}
         self._inherited = mesh_interfaces()
         """The interfaces that an earlier daemon has left, until the first check."""
         self._startup_ends = runtime.now() + STARTUP
@@ -161,7 +164,7 @@ class HostActor(Actor):
         meshes, existing = self._meshes, mesh_interfaces()
         self._inherited = set()
         self._inputs = self._present_inputs()
-        facts = self._keeper.read()
+        facts = self._read_facts()
         present = [mesh for mesh in meshes.on_host() if mesh.interface in existing]
         make = partial(
             plan_host, meshes.settings, present, facts, meshes.keeps_in, self._has_rules(), meshes.gossip_ports
@@ -181,6 +184,13 @@ class HostActor(Actor):
         if meshes.keeps_in and not self._kept_in:
             self.runtime.log("info", "internet traffic is kept inside the mesh from now on")
         self._kept_in = meshes.keeps_in
+
+    def _read_facts(self) -> HostFacts:
+        facts, overtaken = self._keeper.read(), {}
+        for family, rules in facts.other_rules.items():
+            if (priority := self._overtaking[family].follow(rules.diversion, self.runtime.now())) is not None:
+                overtaken[family] = priority
+        return replace(facts, overtaken=overtaken)
 
     def _schedule_check(self, schedule: Schedule, was_due: bool) -> None:
         ended = self.runtime.now()

@@ -71,6 +71,8 @@ class ReloadHandler:
         config = self._factory.config
         function = SWITCHES[find(request.command, request.arguments)]
         switched, result = function(config, request.arguments, self._runtime.wall())
+        if request.arguments.get("use") is True:
+            self._factory.environment.check_exit_use()
         change = compare(config, switched)
         environment = self._environment_for(change)
         save_switches(config, switched)

@@ -11,6 +11,7 @@ from typing import cast
 
 from smeg import __version__
 from smeg import messages as m
+from smeg.answers.causes import causes_first
 from smeg.answers.forecast import forecast
 from smeg.answers.journal import MAX_EVENTS, Event, Journal
 from smeg.answers.members import member_rows, mesh_row, static_client_rows
@@ -255,7 +256,7 @@ class Dashboard:
         notes += [problem for problem in reported if problem.code in _MESH_NOTES]
         for code in _HOST_NOTES:
             notes += [problem for problem in reported if problem.code == code][:1]
-        return problems, notes
+        return causes_first(problems, notes)
 
     def metrics(self, now: float, queues: Mapping[str, Queue], process: Process) -> str:
         """All metrics, as text for Prometheus."""

@@ -11,6 +11,7 @@ from msgspec import Struct, field
 from smeg import messages as m
 from smeg.errors import Problem
 from smeg.host.devices import blocked_problem, for_devices, no_names
+from smeg.host.diversions import rule_problems
 from smeg.host.forwarding import ForwardingPlan, forwards
 from smeg.host.layout import Layout
 from smeg.model.forwarding import MESH_ADDRESSES_OPEN, TABLES_NOT_HELD
@@ -72,6 +73,7 @@ class Outcome(Struct, frozen=True, dict=True):
 
     def _problems(self) -> Iterator[Problem]:
         applied = self.applied
+        yield from rule_problems(self.layout)
         yield from self.exit_problems()
         yield from self._table_problems()
         yield from self.plan.clashes.values()

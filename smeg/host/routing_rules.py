@@ -2,7 +2,8 @@
 
 | Priority | Rules | They exist |
 |---|---|---|
-| 80 to 89 | `_exit_rules` | while internet traffic has to take an exit |
+| just before another program's rule | `_overtaking_rules` | while that rule takes all traffic |
+| 79 to 89 | `_exit_rules` | while internet traffic has to take an exit |
 | 21240 to 21242, 32770 | `_share_rules` | while other members share networks |
 | 21244 | `_device_rules` | on a host with devices and several meshes |
 | 21245 to 21253 | `smeg/edges/wireguard/routes.py` | with the IPv6 routes of the mesh interfaces |
@@ -11,20 +12,31 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from itertools import product
 
 from smeg.host.layout import Layout
 from smeg.host.nft_text import collapsed
 from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.exits import GOSSIP_DSCP
-from smeg.model.kernel_routing import MAIN_TABLE, UNMARKED_TABLE, RoutingRule, own_table
+from smeg.model.kernel_routing import (
+    INTERFACE_RULES,
+    LOCAL_TABLE,
+    MAIN_TABLE,
+    UNMARKED_TABLE,
+    OtherRules,
+    RoutingRule,
+    own_table,
+)
 from smeg.model.shares import WIDEST
 from smeg.replacing import replace
 
-EXIT_RULES = range(80, 90)
+EXIT_RULES = range(79, 90)
 """These priorities come before those of other VPNs."""
-_MARKED, _EXEMPT, _QUERIES, _NEAR, _INTERNET, _BOUND_QUERIES, _REFUSED = EXIT_RULES[:7]
+_LOCAL, _MARKED, _EXEMPT, _QUERIES, _NEAR, _INTERNET, _BOUND_QUERIES, _REFUSED = EXIT_RULES[:8]
 _END = EXIT_RULES[-1]
 _HIDDEN, _OWN_ROUTES, _SHARED = range(21240, 21243)
+OVERTAKING_PRIORITIES = 3
+"""How many priorities the rules before a diversion take."""
 _DEVICES = 21244
 _LAST = 32770
 """This priority comes after that of the main table."""
@@ -36,7 +48,11 @@ _GOSSIP_CLASS = GOSSIP_DSCP << 2
 
 def routing_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
     for family in (4, 6):
-        rules = [*_exit_rules(layout, family, gossip_ports), *_share_rules(layout, family)]
+        rules = [
+            *_exit_rules(layout, family, gossip_ports),
+            *_share_rules(layout, family),
+            *_overtaking_rules(layout, family),
+        ]
         yield from (replace(rule, family=family) for rule in rules)
     yield from _device_rules(layout)
 
@@ -46,6 +62,9 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
     a leak, so answers to the internet then stop."""
     if family not in layout.kept_in:
         return
+    if layout.facts.other_rules.get(family, OtherRules()).local_priority > _LOCAL:
+        # Cilium moves the kernel's rule for the host's own addresses from 0 to 100.
+        yield RoutingRule(_LOCAL, LOCAL_TABLE)
     yield RoutingRule(_MARKED, UNMARKED_TABLE, mark=EXIT_MARK)
 
     exempt = RoutingRule(_EXEMPT, goto=_END)
@@ -112,3 +131,23 @@ def _share_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     for sender in senders:
         yield replace(sender, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=WIDEST - 1 if family == 4 else 0)
         yield replace(sender, priority=_SHARED, table=UNMARKED_TABLE, suppress=0)
+
+
+def _overtaking_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
+    """Each rule names a destination in the meshes or in a shared network, so no other packet bypasses the other VPN."""
+    diverted_at = layout.facts.overtaken.get(family)
+    if diverted_at is None:
+        return
+    first = min(diverted_at - OVERTAKING_PRIORITIES, _HIDDEN)
+    meshes, shared = collapsed(layout.networks()["meshes"], family), collapsed(layout.shared, family)
+    # The rules of the interfaces choose among bridges, and keep their turn where they still come before the diversion.
+    to_main = first if diverted_at <= INTERFACE_RULES.stop else diverted_at - 1
+    yield from (RoutingRule(to_main, MAIN_TABLE, suppress=0, destination=str(each)) for each in meshes)
+    if diverted_at > INTERFACE_RULES.stop:
+        return
+    rules = [rule for rule in _share_rules(layout, family) if rule.priority != _LAST]
+    if family == 6:
+        rules += [replace(rule, mark=0) for rule in rules if rule.mark == SHARED_MARK]
+        rules.append(RoutingRule(_HIDDEN, MAIN_TABLE, tos=_GOSSIP_CLASS))
+    for rule, network in product(rules, shared):
+        yield replace(rule, priority=first + rule.priority - _HIDDEN, destination=rule.destination or str(network))

@@ -10,7 +10,7 @@ from msgspec import Struct, field
 from smeg.errors import Problem
 from smeg.model.exits import ExitSwitch
 from smeg.model.forwarding import Mode
-from smeg.model.kernel_routing import Network, RouteKind, RoutingRule
+from smeg.model.kernel_routing import Network, OtherRules, RouteKind, RoutingRule
 from smeg.model.openings import Opening
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shared_here import SharedHere
@@ -99,6 +99,10 @@ class HostFacts(Struct, frozen=True):
     first_ephemeral_port: int = 32768
     user: int = 0
     """The id of the user as whom the daemon runs."""
+    other_rules: Mapping[int, OtherRules] = field(default_factory=dict)
+    """By family."""
+    overtaken: Mapping[int, int] = field(default_factory=dict)
+    """By family, the priority of the diversion before which the meshes need rules: see `smeg/host/diversions.py`."""
 
 
 class Filter(Struct, frozen=True):

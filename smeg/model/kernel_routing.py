@@ -75,6 +75,25 @@ class RoutingRule(Struct, frozen=True, order=True):
         return not (self.table or self.goto or self.refuses)
 
 
+class Diversion(Struct, frozen=True):
+    """Another program's rule that sends all traffic to a table with a default route, as a VPN does."""
+
+    priority: int
+    table: int
+    interface: str
+    is_tunnel: bool
+
+
+class OtherRules(Struct, frozen=True):
+    """What matters to smegmesh of the routing rules of the kernel and of other programs, for one family."""
+
+    local_priority: int = 0
+    """The priority of the rule for the host's own addresses."""
+    has_main_rule: bool = True
+    diversion: Diversion | None = None
+    """The first such rule, if it comes before the rule for the main table."""
+
+
 def own_table(index: int) -> int:
     """The number of the table for packets from the own addresses of the interface with this index."""
     return DIRECT_MARK + index % (1 << 24)

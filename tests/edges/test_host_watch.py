@@ -35,7 +35,7 @@ is_reported("ip address add 2001:db8::1/64 dev eth0 nodad")
 for protocol, expect in (("bird", is_not_reported), ("83", is_reported)):
     is_not_reported(f"ip -6 route add 2001:db8:1::/64 dev eth0 proto {protocol}")
     expect(f"ip -6 route del 2001:db8:1::/64 dev eth0 proto {protocol}")
-is_not_reported("ip -6 rule add from 2001:db8::1 lookup 5 priority 5")
+is_reported("ip -6 rule add from 2001:db8::1 lookup 5 priority 5")
 is_reported("ip -6 rule del priority 5")
 if subprocess.run(["nft", "list", "tables"]).returncode == 0:
     before = filter_generation()

@@ -29,6 +29,7 @@ PARTS = (
     Part("tests/daemons/test_exit_use.py"),
     Part("tests/daemons/test_exit_daemons.py", real_clock=True),
     Part("tests/daemons/test_default_route.py"),
+    Part("tests/daemons/test_crowded_hosts.py"),
     # Devices.
     Part("tests/daemons/test_phones.py"),
     Part("tests/daemons/test_spare_peers.py", smoke=True),

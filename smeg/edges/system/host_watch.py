@@ -30,6 +30,7 @@ _RTM_NEWADDR = 20
 _RTM_DELADDR = 21
 _RTM_NEWROUTE = 24
 _RTM_DELROUTE = 25
+_RTM_NEWRULE = 32
 _RTM_DELRULE = 33
 _RTM_NEWNETCONF = 80
 _ROUTE_GROUPS = 1 | 0x10 | 0x40 | 0x80 | 0x100 | 0x400 | 1 << 18 | 1 << 23 | 1 << 24
@@ -78,12 +79,14 @@ class AddressWatch(_NetlinkWatch):
 
 
 class HostWatch(_NetlinkWatch):
-    """Notices when another program may have changed a setting that meshes need: an address or a default route was added
-    or removed; an interface, one of smegmesh's routes or any routing rule was removed; or forwarding, `rp_filter` or
-    the rules of nftables have changed."""
+    """Notices when another program may have changed a setting that meshes need: an address, a default route or a
+    routing rule was added or removed; an interface or one of smegmesh's routes was removed; or forwarding, `rp_filter`
+    or the rules of nftables have changed."""
 
     def __init__(self) -> None:
-        routes = _accepting(_RTM_DELLINK, _RTM_NEWADDR, _RTM_DELADDR, _RTM_DELRULE, _RTM_NEWNETCONF, routes=True)
+        routes = _accepting(
+            _RTM_DELLINK, _RTM_NEWADDR, _RTM_DELADDR, _RTM_NEWRULE, _RTM_DELRULE, _RTM_NEWNETCONF, routes=True
+        )
         super().__init__(
             _subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, routes),
             _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP, _accepting(_NFT_MSG_NEWGEN)),

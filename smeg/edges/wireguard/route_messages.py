@@ -19,6 +19,7 @@ from smeg.model.kernel_routing import ANY, MAIN_TABLE, KernelRoute, RouteKind, R
 FAMILIES = {4: AF_INET, 6: AF_INET6}
 _KINDS: dict[int, RouteKind] = {rtnl.rt_type["local"]: "local", rtnl.rt_type["unreachable"]: "unreachable"}
 _FIB_RULE_INVERT = 2
+_SELECTORS = ("iifname", "oifname", "tun_id", "l3mdev", "uid_range", "ip_proto", "sport_range", "dport_range")
 _ALL_BITS = 0xFFFFFFFF
 
 
@@ -141,6 +142,14 @@ def read_rule(rule: nlmsg) -> RoutingRule:
         tos=rule["tos"],
         user=_first(rule.get("uid_range"), ANY),
     )
+
+
+def is_general_rule(rule: nlmsg) -> bool:
+    """Whether a rule sends every packet without a mark to a table, and accepts a default route from there."""
+    has_selector = rule["src_len"] or rule["dst_len"] or rule["tos"] or any(map(rule.get, _SELECTORS))
+    takes_unmarked = bool(rule.get("fwmark")) == bool(rule["flags"] & _FIB_RULE_INVERT)
+    takes_default_route = rule.get("suppress_prefixlen", _ALL_BITS) == _ALL_BITS
+    return bool(rule["action"] == FR_ACT_TO_TBL and not has_selector and takes_unmarked and takes_default_route)
 
 
 def _range(number: int) -> str:

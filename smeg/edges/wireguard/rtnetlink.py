@@ -27,6 +27,7 @@ from smeg.edges.wireguard.route_messages import (
     FAMILIES,
     address_message,
     is_default_route,
+    is_general_rule,
     message,
     new_route_message,
     read_address,
@@ -61,6 +62,13 @@ class NextHop(Struct, frozen=True):
     """The next router, or the destination itself if it is on the link."""
     mtu: int
     """In bytes; 0 for that of the link."""
+
+
+class DefaultHop(Struct, frozen=True):
+    table: int
+    index: int
+    """The index of the link."""
+    gateway: IPv4Address | IPv6Address | None
 
 
 class RouteSocket:
@@ -176,13 +184,18 @@ class RouteSocket:
             answers = self._request(rtnl.RTM_GETROUTE, DUMP, message(rtmsg, family=FAMILIES[family], proto=PROTOCOL))
         return [read_route(each) for each in answers if (each["family"], each["proto"]) == (FAMILIES[family], PROTOCOL)]
 
-    def default_routes(self, family: int) -> list[tuple[int, IPv4Address | IPv6Address | None]]:
-        """The index of the link, and the gateway, of each default route that is not smegmesh's, in all tables."""
+    def default_routes(self, family: int) -> list[DefaultHop]:
+        """The next hops of each default route that is not smegmesh's, in all tables."""
         query = message(rtmsg, family=FAMILIES[family])
         with explained("read the routes", "the kernel"):
             answers = self._request(rtnl.RTM_GETROUTE, DUMP, query, is_wanted=is_default_route)
         routes = (each for each in answers if each["family"] == FAMILIES[family] and each["proto"] != PROTOCOL)
-        return [hop for route in routes if route["type"] == _UNICAST for hop in read_hops(route)]
+        return [
+            DefaultHop(route.get("table"), *hop)
+            for route in routes
+            if route["type"] == _UNICAST
+            for hop in read_hops(route)
+        ]
 
     def add_route(self, route: KernelRoute, interface: str) -> None:
         """`interface` is the name for error messages."""
@@ -210,9 +223,19 @@ class RouteSocket:
 
     def rules(self, family: int = 6) -> list[RoutingRule] | None:
         """smegmesh's routing rules. None if the kernel has no policy routing."""
+        found = self._all_rules(family)
+        return None if found is None else [read_rule(each) for each in found if each.get("protocol") == PROTOCOL]
+
+    def general_rules(self, family: int) -> list[RoutingRule] | None:
+        """The rules of the kernel and of other programs that send every unmarked packet to a table, in order. None if
+        the kernel has no policy routing."""
+        if (found := self._all_rules(family)) is None:
+            return None
+        return [read_rule(each) for each in found if each.get("protocol") != PROTOCOL and is_general_rule(each)]
+
+    def _all_rules(self, family: int) -> list[nlmsg] | None:
         with explained("read the rules", "the kernel", ignored=(errno.EAFNOSUPPORT, errno.EOPNOTSUPP)):
-            answers = self._request(rtnl.RTM_GETRULE, DUMP, message(fibmsg, family=FAMILIES[family]))
-            return [read_rule(answer) for answer in answers if answer.get("protocol") == PROTOCOL]
+            return self._request(rtnl.RTM_GETRULE, DUMP, message(fibmsg, family=FAMILIES[family]))
         return None
 
     def check_policy_routing(self, family: int) -> None:
