@@ -24,11 +24,12 @@ from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.host_setup.keeper import HostKeeper, was_kept_in
-from smeg.edges.host_setup.tables import instead_of_rules
+from smeg.edges.host_setup.tables import instead_of_rules, packet_counts
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
-from smeg.errors import Problem
+from smeg.errors import LocalError, Problem
 from smeg.host.diversions import Overtaking
+from smeg.host.forwarded_packets import READ_SECONDS, DropWatch
 from smeg.host.meshes import HostMeshes
 from smeg.host.outcome import NOT_SET_UP, Outcome
 from smeg.host.plan import plan_host
@@ -72,6 +73,9 @@ class HostActor(Actor):
         self._meshes = HostMeshes(settings, self._kept_in)
         self._watch = HostWatch()
         self._keeper = HostKeeper(folder, self._log_setting)
+        self._drops = DropWatch()
+        self._drops_problem: Problem | None = None
+        self._count_at = 0.0
         self._overtaking = {4: Overtaking(), 6: Overtaking()}
         self._inherited = mesh_interfaces()
         """The interfaces that an earlier daemon has left, until the first check."""
@@ -123,6 +127,7 @@ class HostActor(Actor):
         elif is_due or self._present_inputs() != self._inputs:
             self._check()
             self._schedule_check(schedule, is_due)
+        self._watch_drops(schedule)
         yield from self._report(schedule)
         yield from self._reply(schedule)
 
@@ -206,6 +211,20 @@ class HostActor(Actor):
         plan = self._outcome.plan
         return not (plan.keeps_in or plan.routes or plan.rules or plan.sysctls or plan.openings or self._has_rules())
 
+    def _watch_drops(self, schedule: Schedule) -> None:
+        """A firewall that is known to be closed has a problem of its own, with the commands that open it."""
+        outcome = self._outcome
+        if outcome is None or not outcome.plan.openings or outcome.applied.table_error or outcome.applied.closed:
+            self._drops, self._drops_problem = DropWatch(), None
+        elif schedule.is_due(self._count_at):
+            self._count_at = schedule.now + READ_SECONDS
+            try:
+                self._drops.read(packet_counts())
+            except LocalError as error:
+                self._drops_problem = error.problem
+            else:
+                self._drops_problem = self._drops.problem()
+
     def _load_filters(self, meshes: Iterable[str]) -> Iterator[Message]:
         """Load the tables with the rules of these meshes, where they differ from those in the kernel."""
         for wanted in [self._filters[mesh] for mesh in meshes if mesh in self._filters]:
@@ -234,6 +253,8 @@ class HostActor(Actor):
             yield from (checked for checked, _ in self._outcome.offers)
             yield from self._outcome.for_devices
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
+        if self._drops_problem is not None:
+            problems[self._drops_problem.code] = self._drops_problem
         for blocked in filter(None, blocks):
             if self._meshes.last_exit or not self._meshes.keeps_in or schedule.now >= self._startup_ends:
                 problems[blocked.code] = blocked

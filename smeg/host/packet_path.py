@@ -12,9 +12,10 @@
 | 8. keep in | `_keep_in`: nothing bypasses the exit. | the same |
 
 The functions in this file write the chains of the table `TABLE`. `layout.py` defines the sets that they name, such as
-`@near`. Three more things are on a host:
+`@near`. Four more things are on a host:
 
 - `forwarding.py` has the settings of the kernel, and the accept rules in the firewalls of other programs.
+- `forwarded_packets.py` counts packets in step 6, to notice other firewalls.
 - `plan.py` has the IPv4 addresses and routes. Those of IPv6 are in `smeg/edges/wireguard/routes.py`.
 - `smeg/edges/wireguard/relay_offload.py` passes on encrypted packets for others, before step 1.
 
@@ -32,6 +33,7 @@ from collections.abc import Iterator
 from itertools import permutations
 
 from smeg.host.devices import may_lend_exit
+from smeg.host.forwarded_packets import counting_chains
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, TableForBothFamilies, collapsed, only
@@ -87,7 +89,7 @@ def packet_path(layout: Layout) -> str:
             table.add_chain(name, hook, rules)
         elif layout.kept_in and any(rules):
             table.add_chain(name, hook, [f"{only(4)} accept", *rules])
-    return table.text()
+    return table.text() + ("".join(counting_chains()) if any(forwarding.openings()) else "")
 
 
 def _guard_addresses(layout: Layout) -> Chains:

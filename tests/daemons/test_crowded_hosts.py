@@ -34,7 +34,7 @@ class Office:
             shell(node.host, f"echo nameserver {SITE} >resolv.conf", "mount --bind resolv.conf /etc/resolv.conf")
         start_mesh(nodes, "home")
         for network in ("192.168.7.0/24", "2001:db8:7::/64"):
-            self.gate.call("share", network=network)
+            self.gate.cli("share", network)
         self.gate.call("exit", offer=True)
         self.wait_until_it_works()
 
@@ -116,3 +116,20 @@ def test_after_a_flush_of_all_rules_the_printed_remedy_works(office):
         shell(office.laptop.host, "ip rule flush")
         shell(office.laptop.host, re.search("`(.*)`", only_problem(office.laptop, "main-rule-missing")["hint"])[1])
         office.wait_until_it_works(SITE)
+
+
+def test_a_firewall_that_drops_forwarded_packets_is_noticed_although_it_looks_open(office):
+    drops = {0: f"ip daddr {PRINTER}", 500: f"ip6 saddr {PRINTER_6}"}
+    chains = (
+        f"chain c{at} {{ type filter hook forward priority {at}; {which} drop; }};" for at, which in drops.items()
+    )
+    office.gate.host.run(["nft", f"table inet other {{ {' '.join(chains)} }}"])
+
+    def are_both_named() -> bool:
+        assert not any(map(office.laptop.pings, (PRINTER, PRINTER_6)))
+        said = str(office.gate.call("status")["problems"])
+        return "IPv4 requests" in said and "IPv6 answers" in said
+
+    wait_for("status names the dropped packets", are_both_named, 30)
+    shell(office.gate.host, "nft delete table inet other")
+    office.wait_until_it_works()
