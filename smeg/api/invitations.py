@@ -10,7 +10,7 @@ from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.api.qr import WantsQr, WithQr, with_qr
 from smeg.commands.declaration import Http
-from smeg.commands.invitations import Admitting, Inviting, NewToken, Tokens
+from smeg.commands.invitations import Admitting, Inviting, Tokens
 from smeg.commands.values import Changed, InMesh
 from smeg.steps.inviting import CODE_SECONDS, new_code, new_token, private_address_note, tokens_of
 
@@ -21,8 +21,9 @@ class InvitingWithQr(Inviting, WantsQr):
     pass
 
 
-class Invite(NewToken, WithQr):
-    pass
+class Invite(Changed, WithQr):
+    token: str
+    """A secret: anyone who has it can join."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/invites", status=201, query=("qr",)))

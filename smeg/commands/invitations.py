@@ -38,6 +38,8 @@ class Inviting(Admitting):
 class NewToken(Changed):
     token: str
     """A secret: anyone who has it can join."""
+    id: NotRequired[str]
+    """The id that `list-tokens` shows. It is no secret."""
 
 
 INVITE = Command(

@@ -64,7 +64,8 @@ def invite(context: MeshContext, arguments: Inviting) -> Change[NewToken]:
     documents += exempt_new_token(context, facts)
     if named := tags.checked(arguments.get("tags") or ()):
         documents += context.settings.for_token(tags.of_invitation(invitation.document.hash), tags.value(named), facts)
-    return Change(documents=documents, answer={"token": token.reveal().decode(), "changed": True})
+    answer = NewToken(token=token.reveal().decode(), id=_token_id(invitation.document.hash), changed=True)
+    return Change(documents=documents, answer=answer)
 
 
 @carries_out(LIST_TOKENS)
