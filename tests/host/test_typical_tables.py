@@ -1,0 +1,38 @@
+"""The folder `tables/` has the packet paths of three typical hosts, so that a diff shows what a change does to them.
+
+`python -m tests.host.test_typical_tables` writes these files again.
+"""
+
+from pathlib import Path
+
+import pytest
+
+from smeg.host.nft_text import contents
+from smeg.host.packet_path import TABLE
+from smeg.model.exits import ExitSwitch
+from smeg.model.shared_here import SharedHere
+from smeg.model.shares import Share
+from smeg.replacing import replace
+from tests.host.hosts import FAR_LAN, HOME, LAN, UPLINK, Case
+
+FOLDER = Path(__file__).with_name("tables")
+WITH_EXIT = replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN,))
+HOSTS = {
+    "member.nft": Case().with_facts(links=(UPLINK,)),
+    "user-of-exit-and-share.nft": Case(ExitSwitch(use=True), meshes=(WITH_EXIT,)).with_facts(links=(UPLINK,)),
+    "exit-with-share.nft": Case(ExitSwitch(offer=True), SharedHere((Share(LAN, "office"),))),
+}
+
+
+def table(name):
+    return f"table inet {TABLE} {{\n{contents(HOSTS[name].plan().packet_path)}}}\n"
+
+
+@pytest.mark.parametrize("name", HOSTS)
+def test_the_table_in_the_repository_is_current(name):
+    assert table(name) == (FOLDER / name).read_text(), f"if this change is meant, run `python -m {__name__}`"
+
+
+if __name__ == "__main__":
+    for each in HOSTS:
+        (FOLDER / each).write_text(table(each))
