@@ -89,6 +89,10 @@ class Namespaces:
             for pid in children(process.pid) or [process.pid]:
                 with suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
+            process.wait()
+            # The command's own children would keep its output open.
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
             process.communicate()
             raise
         return subprocess.CompletedProcess(list(argv), process.returncode, out, err)

@@ -130,10 +130,11 @@ def test_a_command_gets_its_input_and_tells_its_status(world: World) -> None:
         host.run(["false"])
 
 
-def test_a_command_past_its_time_is_killed(world: World) -> None:
+@pytest.mark.parametrize("command", ["exec sleep 1000", "sleep 1000 | cat"])
+def test_a_command_past_its_time_is_killed(world: World, command: str) -> None:
     host = world.host("one")
     with pytest.raises(subprocess.TimeoutExpired):
-        host.run(["sleep", "1000"], timeout=0.1)
+        host.run(["sh", "-c", command], timeout=0.1)
     until(lambda: pids(host, "sleep") == [])
 
 
