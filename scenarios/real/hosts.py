@@ -40,9 +40,8 @@ mount -t tmpfs -o mode=755 tmpfs /run
 ip link set lo up
 ip link add underlay type bridge stp_state 0 forward_delay 0 mcast_snooping 0
 ip link set underlay up
-trap '' CHLD
 echo ready
-exec cat >/dev/null 2>&1
+exec env --ignore-signal=CHLD cat >/dev/null 2>&1
 """
 
 # Process 1 is the first one of the world, so `netns 1` is the namespace of the switch. Without sysfs (refused in some
