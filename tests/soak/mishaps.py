@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
 from smeg.edges.wireguard.routes import PROTOCOL
-from tests.nodes import Node, all_at_once, wait_for_value
+from tests.nodes import Node, all_at_once, wait_for, wait_for_value
 from tests.random_hosts.network import shell
 from tests.soak.company import MESH, Company
 from tests.soak.network import ADMINS, LAB_LAN, LAPTOPS, MEMBERS, SERVERS
@@ -95,6 +95,10 @@ class Mishaps:
         node = self._any(MEMBERS)
         self._tell(f"the firewall of {node.name} flushes all tables")
         shell(node.host, "nft flush ruleset")
+        # The held tables hide this mishap, but they would end with the daemon in the next mishap.
+        listing = ["nft", "list", "tables", "inet"]
+        wanted = {"smeg-packet-path", *(mesh["interface"] for mesh in node.call("status")["meshes"])}
+        wait_for("the tables are back", lambda: wanted <= set(node.host.run(listing).stdout.split()), 5)
 
     # Mishaps of the network.
 
