@@ -16,8 +16,8 @@ READ_SECONDS = 10.0
 """The time between two readings of the counters."""
 QUIET_READINGS = 6
 """After so many readings without a dropped packet, the problem is over even if no packet has passed."""
-_POINTS = {"entered": -9, "before_rules": 9, "after_rules": 11, "passed": 2**31 - 1}
-"""The priority of each point. The tables with the rules of the meshes filter at 10."""
+_POINTS = {"entered": -9, "before_rules": 4, "after_rules": 11, "passed": 2**31 - 1}
+"""The priority of each point. The tables with the rules of the meshes filter at 5 and at 10."""
 _DIRECTIONS = {
     "requests": f"iifname {MESHES} ct direction original",
     "answers": f"oifname {MESHES} ct direction reply",
