@@ -14,6 +14,7 @@ from random import Random
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.beats import Beats
+from actors.inbox_turn import InboxTurn
 from actors.outbox import Outbox
 from actors.own_addresses import OwnAddresses
 from actors.runtime import Runtime
@@ -57,9 +58,6 @@ MEASURE_EVERY = 1.0
 the other actors have to know that before they give up its tunnel."""
 MAX_TIMER_DELAY = 0.05
 """Seconds for which waiting messages may delay `act`, unless `act` itself takes long."""
-INBOX_SHARE = 3
-LONGEST_INBOX_TURN = 0.5
-"""Then waiting messages get `INBOX_SHARE` times as long as `act` took, up to so many seconds."""
 MAX_HOSTS = 1024
 """Addresses of other nodes that are remembered for each mesh."""
 BATCHES = 8
@@ -113,10 +111,8 @@ class GossipActor(Actor):
         self._listen_problem: Problem | None = None
         """Why this actor does not listen at the configured address."""
         self._unknown_senders = 0
-        self._counted_at = self._count_at = self._measure_at = self._settled_at = 0.0
-        self._inbox_turn_until: float | None = None
-        self._was_interrupted = False
-        """Whether messages were waiting when the last `settle` began."""
+        self._counted_at = self._count_at = self._measure_at = 0.0
+        self._inbox_turn = InboxTurn(MAX_TIMER_DELAY)
         self._has_received = False
         """Whether a message has come since the last measurement. On idle connections the kernel measures nothing."""
         self._beats = Beats(self._switchboard)
@@ -155,15 +151,7 @@ class GossipActor(Actor):
                 self._only_datagrams = False
                 out = self._handle(message, now)
         # A busy actor's inbox may not be empty for long, and redials and timeouts must not wait for that.
-        return [*out, *self.settle(now)] if self.address.waiting and self._is_settling_overdue(now) else out
-
-    def _is_settling_overdue(self, now: float) -> bool:
-        """`settle` reads messages, whose answers end up in this actor's inbox. So after a long `settle` the inbox gets
-        a longer turn. Otherwise a peer with thousands of clients would read faster than it can answer."""
-        if self._inbox_turn_until is None:
-            turn = INBOX_SHARE * (now - self._settled_at) if self._was_interrupted else 0.0
-            self._inbox_turn_until = now + min(max(MAX_TIMER_DELAY, turn), LONGEST_INBOX_TURN)
-        return now >= self._inbox_turn_until
+        return [*out, *self.settle(now)] if self.address.waiting and self._inbox_turn.is_over(now) else out
 
     def _handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
@@ -209,7 +197,7 @@ class GossipActor(Actor):
         return []
 
     def settle(self, now: float) -> Iterable[Message]:
-        self._settled_at, self._inbox_turn_until, self._was_interrupted = now, None, bool(self.address.waiting)
+        self._inbox_turn.end(now, are_messages_waiting=bool(self.address.waiting))
         is_deadline_far = now + SLACK_SECONDS < (self.next_deadline() or now)
         if self._only_datagrams and is_deadline_far and not self.transport.pending():
             return []
