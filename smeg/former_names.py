@@ -46,7 +46,7 @@ def forwarding(self: object) -> Forwarding:
     return Forwarding(host=True, interface=None)
 
 
-def turn_on(self: object, setting: Setting) -> None:
+def turn_on_forwarding(self: object, setting: Setting) -> None:
     """An interface in memory has nothing to turn on."""
 
 
