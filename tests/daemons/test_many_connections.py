@@ -1,4 +1,4 @@
-"""A peer does all its work while 3,000 clients are connected."""
+"""A peer does all its work while 3,000 clients are connected. This test needs an idle machine."""
 
 import pytest
 
