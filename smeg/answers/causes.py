@@ -6,7 +6,7 @@ from smeg.errors import Problem
 from smeg.host.diversions import EXIT_DIVERTED, MAIN_RULE_MISSING
 
 _SILENCE = frozenset({"no-peer", "unreachable", "not-reached", "alone", "udp-blocked", "exit-gone"})
-_CONSEQUENCES = {MAIN_RULE_MISSING: _SILENCE, EXIT_DIVERTED: _SILENCE, "no-peer": frozenset({"not-alive"})}
+_CONSEQUENCES = {MAIN_RULE_MISSING: _SILENCE, EXIT_DIVERTED: _SILENCE, "no-peer": frozenset[str]()}
 """By the code of a cause, the codes whose hints would mislead while that cause lasts."""
 
 
