@@ -235,8 +235,9 @@ class Background:
         if pid is None:
             return False
         # If the daemon takes too long, its own alarm ends it. A daemon that hangs sets no alarm.
-        if (process := OtherProcess.find(pid)) and not process.end(how, 35.0):
-            process.end(signal.SIGKILL, 5.0)
+        if (process := OtherProcess.find(pid)) and not (process.end(how, 35.0) or process.end(signal.SIGKILL, 5.0)):
+            message = f"{NAME} (process {pid}) has not ended, even after SIGKILL"
+            raise LocalError("stop-failed", message, f"see its state with `ps -l {pid}`, or restart the host")
         return True
 
     def ended(self) -> Problem | None:

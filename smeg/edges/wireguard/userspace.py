@@ -118,6 +118,7 @@ class UserspaceBackend(HostBackend):
                 self._socket.path.unlink(missing_ok=True)
         finally:
             self._socket = self._child = self._adopted = None
+            self._timeouts = 0
 
     def _uapi(self) -> UapiSocket:
         return UapiSocket(self._opened().spec.name)
