@@ -31,7 +31,7 @@ from smeg.model.shares import WIDEST
 from smeg.replacing import replace
 
 EXIT_RULES = range(79, 90)
-"""These priorities come before those of other VPNs."""
+"""The priorities of the rules that exist while an exit is used."""
 _LOCAL, _MARKED, _EXEMPT, _QUERIES, _NEAR, _INTERNET, _BOUND_QUERIES, _REFUSED = EXIT_RULES[:8]
 _END = EXIT_RULES[-1]
 _HIDDEN, _OWN_ROUTES, _SHARED = range(21240, 21243)

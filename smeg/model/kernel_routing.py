@@ -85,13 +85,13 @@ class Diversion(Struct, frozen=True):
 
 
 class OtherRules(Struct, frozen=True):
-    """What matters to smegmesh of the routing rules of the kernel and of other programs, for one family."""
+    """A summary of the routing rules of the kernel and of other programs, for one family."""
 
     local_priority: int = 0
     """The priority of the rule for the host's own addresses."""
     has_main_rule: bool = True
     diversion: Diversion | None = None
-    """The first such rule, if it comes before the rule for the main table."""
+    """The first diversion, if it comes before the rule for the main table."""
 
 
 def own_table(index: int) -> int:

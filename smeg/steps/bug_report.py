@@ -48,7 +48,7 @@ def bug_report(ask: Ask, config_file: Path | None, log_command: Sequence[str]) -
 
 
 def _configuration(file: Path | None) -> dict[str, object]:
-    """The values in force. The text of the file is not included, because its comments may contain anything."""
+    """The values from the file and the environment. The file's comments are left out: they may contain secrets."""
     config = configured(file)
     values = {key.name: getattr(config, key.field) for key in KEYS if key.field not in _HOOKS}
     meshes = {

@@ -1,4 +1,4 @@
-"""What a member can send. The input is signed with its keys, and goes through all actors of a simulated node."""
+"""Targets for a member's messages. Each input is signed with the member's keys, and sent to a simulated node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a router or any other host can send without a key of the mesh."""
+"""Targets for the packets that a router or any other host can send without a key of the mesh."""
 
 from __future__ import annotations
 
