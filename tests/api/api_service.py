@@ -8,6 +8,7 @@ import logging
 import os
 import re
 import secrets
+import shutil
 import signal
 import subprocess
 import sys
@@ -18,6 +19,7 @@ from logging.handlers import BufferingHandler
 from pathlib import Path
 from typing import Any
 
+import smeg
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.api.guard import AccessPolicy, Guard
@@ -117,7 +119,11 @@ def api_program(folder: Path, socket: Path, user: tuple[int, int] | None = None)
     folder.mkdir(exist_ok=True)
     log = folder / "api.log"
     token = folder / "api.token"
-    program = [str(PROGRAMS / "smeg-api")] if user is None else [sys.executable, "-c", AS_ANOTHER, *map(str, user)]
+    program = [str(PROGRAMS / "smeg-api")]
+    if user is not None:
+        # The API reads its own source and its page, and the clone may be in a private folder.
+        shutil.copytree(Path(smeg.__file__).parent, folder / "smeg", dirs_exist_ok=True)
+        program = ["env", f"PYTHONPATH={folder}", sys.executable, "-P", "-c", AS_ANOTHER, *map(str, user)]
     command = [*program, "--socket", str(socket), "--port", "0", "--token-file", str(token)]
     with log.open("wb") as out:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True)
