@@ -13,13 +13,13 @@ from actors.factory import ActorFactory
 from actors.meshes import MeshEntry, Meshes
 from actors.runtime import Runtime
 from smeg.backoff import Backoff
-from smeg.commands.meshes import NOT_JOINED, STAYS_OUT
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.decoding import decode
 from smeg.documents.pasted_tokens import without_comments
 from smeg.documents.tokens import Token, read_token
 from smeg.edges.disk.configured_token import read_token_file
 from smeg.errors import LocalError, Problem
+from smeg.problems.members import NOT_JOINED, STAYS_OUT
 from smeg.schedule import Schedule
 
 READ_INTERVAL_SECONDS = 1.0
@@ -155,10 +155,8 @@ class ConfiguredJoin:
         token, source, failure = self._token, self._source, self._failure
         if token is not None and token.mesh in self._stays_out:
             message = f"this node has left {token.name} or was evicted, so it does not join again by {source}"
-            return [
-                Problem(STAYS_OUT, message, "to return, run `smeg-cli join-mesh` with a token; or remove the setting")
-            ]
+            return [STAYS_OUT.problem(message)]
         message = f"this node has not joined {'a mesh' if token is None else token.name} by {source} yet"
         if failure is None:
-            return [Problem(NOT_JOINED, message, "wait a moment")]
-        return [Problem(NOT_JOINED, f"{message}: {failure.message}", f"{failure.hint}; smeg-node keeps trying")]
+            return [NOT_JOINED.problem(message)]
+        return [NOT_JOINED.problem(f"{message}: {failure.message}", "failed", advice=failure.hint)]

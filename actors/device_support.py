@@ -11,8 +11,8 @@ from actors.supervision import Supervisor
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.model.exits import NO_DEVICE_DNS
 from smeg.model.stored import StoredMesh
+from smeg.problems.names import DEVICE_DNS_UNUSABLE
 
 _NOT_FORWARDED = (
     "this host does not forward IPv6, so the device cannot reach other members; remove `forwarding: none` from the "
@@ -71,5 +71,4 @@ class DeviceSupport:
                 if actor.prepare is not None:
                     actor.prepare("")
         except LocalError as error:
-            problem = error.problem
-            self._not_loaded = Problem(NO_DEVICE_DNS, f"devices find no names: {problem.message}", problem.hint)
+            self._not_loaded = DEVICE_DNS_UNUSABLE.caused_by(error.problem, "devices find no names")

@@ -34,10 +34,12 @@ from smeg.edges.system.dns_forwarder import DnsForwarder
 from smeg.edges.system.nameservers import Server, program_resolvers
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
-from smeg.model.exits import DNS_PORT, NO_DEVICE_DNS
+from smeg.model.exits import DNS_PORT
 from smeg.names.device_names import DeviceNames
 from smeg.names.exit_queries import OtherMeshes, final_answer, other_meshes, read_query
 from smeg.names.zone import Zone
+from smeg.problems.exits import EXIT_DNS_UNUSABLE
+from smeg.problems.names import DEVICE_DNS_UNUSABLE
 from smeg.schedule import Schedule
 
 CHECK_INTERVAL = 2.0
@@ -233,5 +235,6 @@ def check_port(interface: str) -> None:
 def _cannot_listen(interface: str, port: int, error: OSError, is_exit: bool) -> Problem:
     what = "this exit cannot answer DNS queries" if is_exit else "this peer cannot answer the DNS queries of devices"
     message = f"{what} at port {port} of {interface}: {error.strerror}"
-    hint = f"`ss -lntup 'sport = {port}'` shows which program has that port"
-    return Problem("exit-dns-unusable" if is_exit else NO_DEVICE_DNS, message, hint)
+    if is_exit:
+        return EXIT_DNS_UNUSABLE.problem(message, port=port)
+    return DEVICE_DNS_UNUSABLE.problem(message, "port", port=port)

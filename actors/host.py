@@ -31,13 +31,14 @@ from smeg.errors import LocalError, Problem
 from smeg.host.diversions import Overtaking
 from smeg.host.forwarded_packets import READ_SECONDS, DropWatch
 from smeg.host.meshes import HostMeshes
-from smeg.host.outcome import NOT_SET_UP, Outcome
+from smeg.host.outcome import Outcome
 from smeg.host.plan import plan_host
 from smeg.model.enforced_rules import Instead
 from smeg.model.host_plan import HostFacts, HostSettings
 from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.shared_here import read_network
+from smeg.problems.host import HOST_NOT_SET_UP
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -57,9 +58,7 @@ PAUSE_FACTOR = 20.0
 the host all the time."""
 LONGEST_PAUSE = 1.0
 """In seconds. The pause is longer only if a check takes more than a quarter of this."""
-_STILL_BUSY = Problem(
-    NOT_SET_UP, "the setting is saved, but this host is not set up for it yet", "see `smeg-cli status`"
-)
+_STILL_BUSY = HOST_NOT_SET_UP.problem("the setting is saved, but this host is not set up for it yet", "pending")
 
 
 class HostActor(Actor):

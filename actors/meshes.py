@@ -32,6 +32,7 @@ from smeg.local import authority
 from smeg.local.settings import Keys, Origin
 from smeg.model.ipv4 import network_of
 from smeg.model.stored import Ended, StoredMesh
+from smeg.problems.members import AUTHORITY_KEPT
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -329,8 +330,7 @@ class Meshes(dict[str, MeshEntry]):
         if keys_folder and (entry.problem is not None or not entry.tickets):
             # No reply will mention the folder.
             message = f"this node has left {name}, but its root and admin keys are still in {keys_folder}"
-            hint = "move them to a safe place, or to the folder of this mesh on another member"
-            self._problems.add(Problem("authority-kept", message, hint))
+            self._problems.add(AUTHORITY_KEPT.problem(message))
         if entry.problem is not None:
             return entry.answer_tickets(None, entry.problem)
         result: LeftMesh = {"mesh": {"name": name, "id": mesh}, "changed": True}

@@ -38,8 +38,8 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys, Origin
-from smeg.model.restored import REPLACED
 from smeg.model.stored import StoredMesh
+from smeg.problems.members import REPLACED
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -287,7 +287,7 @@ class Node(Actor):
         if entry is None or entry.phase is not MeshPhase.DELETING:
             return []
         replies = self._meshes.deleted(mesh, keys_folder)
-        if entry.problem is not None and entry.problem.code == REPLACED and not self._meshes:
+        if entry.problem is not None and entry.problem.code == REPLACED.code and not self._meshes:
             # Another machine has the keys of this one. `program.py` starts the daemon again, with new keys.
             self._shut_down(entry.problem)
         return replies

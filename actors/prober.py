@@ -19,7 +19,7 @@ from smeg.edges.system.host_routes import reaches
 from smeg.edges.system.tcp_probe import TcpProbe
 from smeg.errors import Problem
 from smeg.routing.probing import EVERY, TIMEOUT, OfferedNetworks, Probing
-from smeg.routing.problems import UPLINK_LOST, networks_lost
+from smeg.routing.problems import NO_TARGET_ANSWERS, networks_lost
 from smeg.schedule import Schedule
 
 POLL_EVERY = 0.1
@@ -53,7 +53,7 @@ class ProberActor(Actor):
 
     def problems(self) -> Iterator[Problem]:
         if self._probing.reached is False:
-            yield UPLINK_LOST
+            yield NO_TARGET_ANSWERS
         if lost := self._offered.lost:
             yield networks_lost(lost)
 

@@ -28,6 +28,7 @@ from smeg.errors import LocalError, Problem
 from smeg.limits import LONGEST_PAUSE
 from smeg.model.exits import ExitSwitch
 from smeg.model.mesh_settings import without_mesh
+from smeg.problems.daemon import RELOAD_FAILED
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -140,8 +141,7 @@ class ReloadHandler:
             self._runtime.log("info", "nothing to reload", problem=str(problem))
             return
         self._runtime.log("error", "reload failed", code=problem.code, problem=str(problem))
-        hint = f"{problem.hint}, then run `smeg-cli reload`; until then the old settings apply"
-        self._problems.add(Problem("reload-failed", problem.message, hint))
+        self._problems.add(RELOAD_FAILED.problem(problem.message, advice=problem.hint))
 
     def _environment_for(self, change: Change) -> ActorEnvironment:
         """Raises `LocalError` if the change needs code that cannot be loaded."""

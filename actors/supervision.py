@@ -20,6 +20,7 @@ from smeg import messages as m
 from smeg.backoff import Backoff
 from smeg.core import Message
 from smeg.errors import Problem
+from smeg.problems.daemon import ACTOR_DOWN
 from smeg.schedule import Schedule
 
 DAY = 86400.0
@@ -105,9 +106,8 @@ class Supervisor:
 
     def problems(self) -> list[Problem]:
         """One for each actor that waits for its restart."""
-        hint = "smeg-node restarts it automatically"
         return [
-            Problem("actor-down", f"{short_name(slot)} is restarting: {child.last_error}", hint)
+            ACTOR_DOWN.problem(f"{short_name(slot)} is restarting: {child.last_error}")
             for slot, child in self._children.items()
             if child.restart_at is not None
         ]

@@ -26,9 +26,10 @@ from smeg.edges.disk.exit_switch import read_switch, write_switch
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.disk.shares_file import read_shared, write_shared
 from smeg.errors import LocalError, Problem, set_by_key
-from smeg.model.exits import TURNED_OFF, ExitSwitch
+from smeg.model.exits import ExitSwitch
 from smeg.model.route_policy import names_exit
 from smeg.model.shared_here import read_network
+from smeg.problems.exits import EXIT_TURNED_OFF
 from smeg.replacing import replace
 
 _RENAMED = "renamed"
@@ -92,7 +93,7 @@ def overridden_keys(config: Config) -> list[Problem]:
     if not config.is_exit_turned_off:
         return []
     message = f"internet traffic leaves directly: `smeg-cli exit off` has overridden `exitUse: {config.exit_use}`"
-    return [Problem(TURNED_OFF, message, f"to use the exit again, run `{_command_for_key(config)}`")]
+    return [EXIT_TURNED_OFF.problem(message, command=_command_for_key(config))]
 
 
 @switches(EXIT_PAUSE)

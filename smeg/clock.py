@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from smeg.errors import LocalError
+from smeg.problems.daemon import CLOCK_DIFFERS
 
 EARLIEST = 1_704_067_200
 """In seconds since 1970: the beginning of 2024. smegmesh did not exist yet."""
@@ -35,7 +36,7 @@ def skew_text(ahead: int) -> str:
 
 def how_to_set(ahead: int) -> str:
     """The command that corrects a clock that is `ahead` seconds ahead, and how to keep it right."""
-    return f"set it with `sudo date -s '{-ahead:+d} seconds'`; {NTP_ADVICE}"
+    return CLOCK_DIFFERS.hint(correction=f"{-ahead:+d}")
 
 
 _UNITS = ((365 * 86400, "years"), (86400, "days"), (3600, "hours"), (60, "minutes"), (1, "seconds"))

@@ -22,7 +22,7 @@ from smeg.errors import LocalError, Problem
 from smeg.model.stored import Ended, StoredMesh
 from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
 from smeg.replacing import replace
-from smeg.routing.problems import UPLINK_LOST
+from smeg.routing.problems import NO_TARGET_ANSWERS
 from smeg.tunnels.relaying import Flow
 from smeg.tunnels.underlay import WireGuardPort
 
@@ -163,7 +163,7 @@ class Prober(Actor):
         return [m.UplinkChanged(message.reached)]
 
     def problems(self) -> Iterable[Problem]:
-        return () if self._reached else (UPLINK_LOST,)
+        return () if self._reached else (NO_TARGET_ANSWERS,)
 
 
 class NoPort:

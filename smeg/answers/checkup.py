@@ -14,6 +14,7 @@ from smeg.clock import NTP_ADVICE
 from smeg.config.configuration import Config
 from smeg.config.keys import MAX_MTU, MIN_MTU
 from smeg.errors import Problem
+from smeg.problems.host import NO_FORWARDING
 from smeg.public_addresses import is_public
 
 __all__ = ["CHECKS", "OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "State", "findings"]
@@ -107,23 +108,23 @@ def _ipv6(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("ipv6", State.WRONG, "IPv6 is turned off for new interfaces",
                       "run `sysctl net.ipv6.conf.all.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0`")  # fmt: skip
     else:
-        yield Finding("ipv6", State.GOOD, "IPv6 is on")
+        yield Finding("ipv6", State.GOOD, "IPv6 is on for new interfaces")
 
 
 def _forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
     advertises = bool(config.advertise) or config.advertise_defaults
     if config.is_client:
-        yield Finding("forwarding", State.GOOD, "a client does not forward packets")
+        yield Finding("forwarding", State.GOOD, "not tested: a client does not forward packets")
     elif facts.forwarding:
-        yield Finding("forwarding", State.GOOD, "this host forwards IPv6 packets")
+        yield Finding("forwarding", State.GOOD, "the sysctl for IPv6 forwarding is on")
     elif config.forwarding == "host" or (
         config.forwarding == "mesh" and facts.can_forward_per_interface and not advertises
     ):
-        yield Finding("forwarding", State.GOOD, "smeg-node turns it on when another member needs it")
+        yield Finding("forwarding", State.GOOD, "it is off, and the configuration lets smeg-node turn it on")
     else:
         bridge = config.advertise_routes or any(each.get("advertise_routes") for each in config.meshes.values())
         needed = advertises or bridge
-        hint = "set `forwarding: host` in the configuration, or run `sysctl net.ipv6.conf.all.forwarding=1`"
+        hint = NO_FORWARDING.hint()
         if advertises:
             detail = "advertises routes"
         elif bridge:
@@ -136,7 +137,7 @@ def _forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
 
 def _ports(facts: Facts, config: Config) -> Iterable[Finding]:
     if config.is_client:
-        yield Finding("ports", State.GOOD, "a client needs no open port")
+        yield Finding("ports", State.GOOD, "not tested: a client needs no open port")
         return
     for (protocol, port), error in facts.listening.items():
         label = f"{protocol.upper()} port {port}"
@@ -183,7 +184,7 @@ def _clock(facts: Facts, config: Config) -> Iterable[Finding]:
     elif facts.synchronised is None:
         yield Finding("clock", State.UNKNOWN, "the kernel does not say whether the clock is synchronised")
     else:
-        yield Finding("clock", State.GOOD, "the clock is synchronised")
+        yield Finding("clock", State.GOOD, "the kernel says that the clock is synchronised")
 
 
 def _mtu(facts: Facts, config: Config) -> Iterable[Finding]:
@@ -220,7 +221,7 @@ def _routing_rules(facts: Facts, config: Config) -> Iterable[Finding]:
         )
         yield Finding("routing", State.WARNING, message, hint)
     else:
-        yield Finding("routing", State.GOOD, "no program on this host removes the routing rules of smeg-node")
+        yield Finding("routing", State.GOOD, "systemd-networkd is not set to remove the routing rules of smeg-node")
 
 
 def _dns(facts: Facts, config: Config) -> Iterable[Finding]:

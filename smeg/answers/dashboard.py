@@ -11,7 +11,6 @@ from typing import cast
 
 from smeg import __version__
 from smeg import messages as m
-from smeg.answers.causes import causes_first
 from smeg.answers.forecast import forecast
 from smeg.answers.journal import MAX_EVENTS, Event, Journal
 from smeg.answers.members import member_rows, mesh_row, static_client_rows
@@ -35,18 +34,13 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
-from smeg.model.exits import TURNED_OFF
-from smeg.model.forwarding import MESH_ADDRESSES_OPEN, SLOW_RELAY, TABLES_NOT_HELD
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached as reachable_shares
+from smeg.problems.catalogue import problems_and_notes
 from smeg.replacing import replace
 
 STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
 """The states of a member."""
-_HOST_NOTES = (MESH_ADDRESSES_OPEN, SLOW_RELAY, TABLES_NOT_HELD, TURNED_OFF)
-"""Codes of reported problems that are only notes. They are about the whole host, but every interface reports them."""
-_MESH_NOTES = ("tags-conflict", "ipv4-conflict")
-"""The same, for problems of one mesh."""
 
 
 class Dashboard:
@@ -245,18 +239,15 @@ class Dashboard:
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
         """Problems make the daemon unhealthy. Notes do not."""
         reported = self._journal.problems.of([view.id for view in views])
-        serious = (each for each in reported if each.code not in (*_HOST_NOTES, *_MESH_NOTES))
-        problems = [with_reasons(each, views, self.node, self.policy) for each in serious]
-        problems += [problem for view in views for problem in name_conflicts(view, self.node)]
-        problems += [problem for view in views for problem in path_problems(view, self.node, now)]
-        notes = all_notes(views, self.node, self._keys_without_backup, self.policy)
-        notes += [note for view in views for note in unreached_members(view, self.node, now)]
-        notes += withheld_notes(views, self.node, self.policy)
-        notes += short_name_notes(self._short_names_in_force, self._name)
-        notes += [problem for problem in reported if problem.code in _MESH_NOTES]
-        for code in _HOST_NOTES:
-            notes += [problem for problem in reported if problem.code == code][:1]
-        return causes_first(problems, notes)
+        found = [with_reasons(each, views, self.node, self.policy) for each in reported]
+        for view in views:
+            found += name_conflicts(view, self.node)
+            found += path_problems(view, self.node, now)
+            found += unreached_members(view, self.node, now)
+        found += all_notes(views, self.node, self._keys_without_backup, self.policy)
+        found += withheld_notes(views, self.node, self.policy)
+        found += short_name_notes(self._short_names_in_force, self._name)
+        return problems_and_notes(found)
 
     def metrics(self, now: float, queues: Mapping[str, Queue], process: Process) -> str:
         """All metrics, as text for Prometheus."""

@@ -201,6 +201,8 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
         lambda daemon: daemon.status["healthy"],
     Family("smegmesh_problems", "gauge", "Problems that `status` shows now, by code.", labels=("code",)):
         lambda daemon: Counter(problem["code"] for problem in daemon.status["problems"]),
+    Family("smegmesh_notes", "gauge", "Notes that `status` shows now, by code.", labels=("code",)):
+        lambda daemon: Counter(note["code"] for note in daemon.status["notes"]),
     Family("smegmesh_alarms_total", "counter", "Problems that have begun or changed, by code.", labels=("code",)):
         lambda daemon: daemon.counters.alarms,
     Family("smegmesh_mesh_state", "gauge", "1 for the state that a mesh of this node is in: starting, active, "

@@ -20,6 +20,11 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import keeps_the_past
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.versions import is_older
+from smeg.problems.exits import EXIT_IPV6_ONLY, EXIT_PAUSED
+from smeg.problems.interfaces import PORT_TAKEN
+from smeg.problems.members import ADMIN_KEY_ONLY_HERE, OLDER_VERSION, PAST_IS_KEPT, RULES_ON_TRIAL
+from smeg.problems.names import NAME_SHARED
+from smeg.problems.tunnels import ALONE, NO_ML_KEM, NOT_ALIVE, NOT_REACHED, RELAYS_CAN_READ, SMALL_PACKETS, UDP_BLOCKED
 
 CLIENT_SILENT_SECONDS = 3.0
 """How long a client may be silent without a note. It tries its next relay after about 10 s, and the count restarts."""
@@ -61,7 +66,7 @@ def unreached_members(view: MeshView, node: NodeKey, now: float) -> list[Problem
     alive = "they are alive" if len(unreached) > 1 else "it is alive"
     message = f"packets do not reach {_names(view, unreached)} in {view.name}, although {alive}"
     first = min(map(view.display_name, unreached))
-    return [Problem("not-reached", message, f"run `smeg-cli why {first}` here, and `smeg-cli doctor` there")]
+    return [NOT_REACHED.problem(message, name=first)]
 
 
 def _rules_on_trial(view: MeshView) -> list[Problem]:
@@ -69,7 +74,7 @@ def _rules_on_trial(view: MeshView) -> list[Problem]:
         return []
     until = datetime.fromtimestamp(seconds, UTC)
     message = f"the rules of {view.name} are on trial: the former ones come back at {until:%Y-%m-%d %H:%M:%S} UTC"
-    return [Problem("rules-on-trial", message, "to keep them, run `smeg-cli rules confirm` on an admin's machine")]
+    return [RULES_ON_TRIAL.problem(message)]
 
 
 def _keys_without_backup(views: Collection[MeshView], keys: KeysOnlyHere) -> Iterator[Problem]:
@@ -94,7 +99,7 @@ def _paused_exit(policy: RoutePolicy) -> Iterator[Problem]:
     if policy.paused_until:
         until = datetime.fromtimestamp(policy.paused_until, UTC)
         message = f"the exit is paused: internet traffic leaves this host directly until {until:%Y-%m-%d %H:%M:%S} UTC"
-        yield Problem("exit-paused", message, "to end the pause now, run `smeg-cli exit use` as you did before")
+        yield EXIT_PAUSED.problem(message)
 
 
 def _alone(view: MeshView, node: NodeKey) -> list[Problem]:
@@ -102,25 +107,19 @@ def _alone(view: MeshView, node: NodeKey) -> list[Problem]:
     others = [key for key in view.table if key != node]
     if node not in view.table or not others or any(key not in view.pruned for key in others) or cut_off(view, node):
         return []
-    hint = (
-        "if they are running and have new addresses, run `smeg-cli up` on an admin's machine, and on the others the "
-        "command that it prints"
-    )
-    return [Problem("alone", f"no other member of {view.name} answers", hint)]
+    return [ALONE.problem(f"no other member of {view.name} answers")]
 
 
 def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Problem:
     several = len(meshes) > 1
     keys = f"the {kind} keys of {with_and(meshes)} exist" if several else f"the {kind} key of {meshes[0]} exists"
     message = f"{keys} only on this machine; if {'they are' if several else 'it is'} lost, nobody can {purpose}"
-    hint = "create a backup with `smeg-cli backup FILE`, and keep it on another machine"
-    return Problem("admin-key-only-here", message, hint)
+    return ADMIN_KEY_ONLY_HERE.problem(message)
 
 
 def _ipv4_direct(view: MeshView) -> Problem:
     message = f"only IPv6 goes through the exit of {view.name}; IPv4 still leaves this host directly"
-    hint = "to protect IPv4, too, run `smeg-cli exit offer` on the exit and `smeg-cli exit use` here"
-    return Problem("exit-ipv6-only", message, hint)
+    return EXIT_IPV6_ONLY.problem(message)
 
 
 def shared_name(view: MeshView, node: NodeKey) -> list[Problem]:
@@ -138,7 +137,7 @@ def shared_name(view: MeshView, node: NodeKey) -> list[Problem]:
     else:
         outcome = "the name leads to that one, which had it first"
     message = f"another member of {view.name} is called {name}, too, and {outcome}"
-    return [Problem("name-shared", message, "give this one another name with `smeg-cli rename NAME`")]
+    return [NAME_SHARED.problem(message)]
 
 
 def _past_is_kept(view: MeshView) -> list[Problem]:
@@ -151,7 +150,7 @@ def _past_is_kept(view: MeshView) -> list[Problem]:
     message = (
         f"{view.name} keeps the documents of all its former ephemeral members, because of an older release on {older}"
     )
-    return [Problem("past-is-kept", message, "upgrade smeg-node there, or remove dead members with `smeg-cli forget`")]
+    return [PAST_IS_KEPT.problem(message)]
 
 
 def _older_versions(view: MeshView) -> list[Problem]:
@@ -161,7 +160,7 @@ def _older_versions(view: MeshView) -> list[Problem]:
         return []
     run = "run" if len(older) > 1 else "runs"
     message = f"{_names(view, older)} in {view.name} {run} an older version of smegmesh than {__version__}"
-    return [Problem("older-version", message, "upgrade smeg-node there; `smeg-cli members` shows the versions")]
+    return [OLDER_VERSION.problem(message)]
 
 
 def _absent_members(view: MeshView) -> list[Problem]:
@@ -171,14 +170,13 @@ def _absent_members(view: MeshView) -> list[Problem]:
     quarantined = [member.record.name for member in view.quarantined]
     found = []
     if pruned := view.shown_pruned:
-        hint = "start and connect the machines that should run, and evict those that are gone permanently"
-        found.append(Problem("not-alive", f"no answer from {_names(view, pruned)} in {view.name}", hint))
+        found.append(NOT_ALIVE.problem(f"no answer from {_names(view, pruned)} in {view.name}"))
     if view.down:
         message = f"smeg-node does not run on {_names(view, view.down)} in {view.name}"
-        found.append(Problem("not-alive", message, "start it there with `smeg-cli up`"))
+        found.append(NOT_ALIVE.problem(message, "daemon"))
     if quarantined:
         message = f"no traffic for {first_few(quarantined)} in {view.name}: their invitation was used too often"
-        found.append(Problem("not-alive", message, "evict the members that you did not invite"))
+        found.append(NOT_ALIVE.problem(message, "quarantine"))
     return found
 
 
@@ -191,11 +189,10 @@ def _relays_can_read(view: MeshView) -> list[Problem]:
     older = [key for key in readable if key in table.decrypting_relays]
     if len(older) == len(readable):
         message = f"relays in {view.name} can read what is sent to and from {_names(view, older)}"
-        return [Problem("relays-can-read", message, "install this version of smegmesh there, or evict these members")]
+        return [RELAYS_CAN_READ.problem(message)]
     unable = [key for key in table.rings.peers if key in table.decrypting_relays and key not in view.pruned]
     message = f"relays in {view.name} can read the packets of clients, because of {_names(view, unable)}"
-    hint = "install this version of smegmesh there, and give containers the capability NET_RAW"
-    return [Problem("relays-can-read", message, hint)]
+    return [RELAYS_CAN_READ.problem(message, "relay")]
 
 
 def _names(view: MeshView, keys: Iterable[NodeKey]) -> str:
@@ -207,8 +204,7 @@ def _port_busy(view: MeshView) -> list[Problem]:
     if not view.busy_port or port is None:
         return []
     message = f"another program uses UDP port {view.busy_port}, so {view.name} uses port {port} for now"
-    hint = f"open UDP port {port} in your firewall; or end that program (`ss -lunp` shows it) and restart smeg-node"
-    return [Problem("port-taken", message, hint)]
+    return [PORT_TAKEN.problem(message, port=port)]
 
 
 def _udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:
@@ -218,13 +214,12 @@ def _udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:
     found = []
     if small := _names(view, over_tcp & view.small_udp_only):
         message = f"only small UDP packets get through between this host and {small}; TCP is used, which is slower"
-        hint = (
-            "let fragments of UDP packets through in the firewalls between them; smeg-node then uses UDP automatically"
-        )
-        found.append(Problem("small-packets", message, hint))
+        found.append(SMALL_PACKETS.problem(message))
     if blocked := over_tcp - view.small_udp_only:
         name, key = min((view.display_name(key), key) for key in blocked)
-        message = f"UDP is blocked between this host and {_names(view, blocked)}; TCP is used, which is slower"
+        message = (
+            f"UDP packets got no answer between this host and {_names(view, blocked)}; TCP is used, which is slower"
+        )
         # The side that began to use TCP could not reach the other side's port.
         endpoints = view.table[key].record.wireguard if key in view.tcp.begun else ()
         port = (
@@ -232,18 +227,11 @@ def _udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:
             if endpoints
             else f"{view.listen_port or DEFAULT_WIREGUARD_PORT} of this host"
         )
-        hint = f"open UDP port {port} in the firewalls between them; smeg-node then uses it automatically"
-        found.append(Problem("udp-blocked", message, hint))
+        found.append(UDP_BLOCKED.problem(message, port=port))
     return found
 
 
-_NO_ML_KEM = Problem(
-    "no-ml-kem",
-    "the Python package cryptography has no ML-KEM here, so tunnels have no preshared keys",
-    "install version 48 or later of it from PyPI, and restart smeg-node; or set `presharedKeys: false`",
-)
-_IPV6_EXIT = Problem(
-    "exit-ipv6-only",
-    "this exit carries only IPv6; the IPv4 traffic of members still leaves their own hosts directly",
-    "run `smeg-cli exit offer` to carry IPv4, too",
+_NO_ML_KEM = NO_ML_KEM.problem("the Python package cryptography has no ML-KEM here, so tunnels have no preshared keys")
+_IPV6_EXIT = EXIT_IPV6_ONLY.problem(
+    "this exit carries only IPv6; the IPv4 traffic of members still leaves their own hosts directly", "on_exit"
 )

@@ -134,7 +134,7 @@ def _untested_finding(facts: Facts, config: Config) -> Finding:
         message = f"cannot read the firewall rules: {facts.firewall_errors[0]}"
         return Finding("firewall", State.UNKNOWN, message, "run this as root")
     if not names:
-        return Finding("firewall", State.GOOD, "no firewall of this host drops packets by default")
+        return Finding("firewall", State.GOOD, "nft and iptables show no firewall that drops packets by default")
     commands = commands_to_open(facts, config)
     if not commands:
         return Finding("firewall", State.GOOD, f"{with_and(names)} is active, and has rules for the ports of the mesh")

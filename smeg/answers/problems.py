@@ -15,6 +15,8 @@ from smeg.answers.wording import first_few
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
+from smeg.problems.names import ALIAS_TAKEN, NAME_TAKEN
+from smeg.problems.tunnels import NO_PEER, ONLY_CLIENTS, UNREACHABLE
 
 UNREACHABLE_AFTER = 10.0
 """Seconds without an answer after which a member is a problem. Until then, another endpoint or a relay may work."""
@@ -59,8 +61,7 @@ def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
             message = (
                 f"in {view.name}, the {kind} of this node ({label}) is also the alias of {view.display_name(holder)}"
             )
-            hint = f"the name leads there; choose another alias with `smeg-cli put-alias {view.name} ALIAS`"
-            problems.append(Problem(f"{kind}-taken", message, hint))
+            problems.append((ALIAS_TAKEN if kind == "alias" else NAME_TAKEN).problem(message, mesh=view.name))
     return problems
 
 
@@ -85,14 +86,9 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     names, seconds = first_few(map(view.display_name, peers)), now - silent_since[first]
     if all(gossip_failed_too(view, key) for key in peers):
         message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s"
-        hint = (
-            "look for a firewall or missing route between the two hosts; or add a peer that reaches both: it will relay"
-        )
-    else:
-        message = f"gossip reaches {names}, but WireGuard has had no answer for {seconds:.0f} s"
-        port = wireguard_port(view, first)
-        hint = f"run `smeg-cli doctor` on {view.display_name(first)} to check whether its UDP port {port} is open"
-    return [Problem("unreachable", message, hint)]
+        return [UNREACHABLE.problem(message, "no_gossip")]
+    message = f"gossip reaches {names}, but WireGuard has had no answer for {seconds:.0f} s"
+    return [UNREACHABLE.problem(message, name=view.display_name(first), port=wireguard_port(view, first))]
 
 
 def cut_off(view: MeshView, own: NodeKey) -> list[Problem]:
@@ -106,10 +102,5 @@ def cut_off(view: MeshView, own: NodeKey) -> list[Problem]:
         return []
     if all(each.record.client for each in table.values()):
         message = f"all members of {view.name} are clients, so none can connect to another"
-        hint = "on a host that others can reach, set `role: auto` and run `smeg-cli reload`"
-        return [Problem("only-clients", message, hint)]
-    hint = (
-        "check the network connection of this host; if it works, run `smeg-cli up` on an admin's machine, and here the "
-        "command that it prints"
-    )
-    return [Problem("no-peer", f"no peer of {view.name} answers: {first_few(map(view.display_name, peers))}", hint)]
+        return [ONLY_CLIENTS.problem(message)]
+    return [NO_PEER.problem(f"no peer of {view.name} answers: {first_few(map(view.display_name, peers))}")]

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable
 from smeg.answers.wording import first_few
 from smeg.errors import Problem
 from smeg.messages import ShortNameClash, ShortNameOwner, ShortNamesDecided
+from smeg.problems.names import SHORT_NAME_HIDES, SHORT_NAME_TAKEN, SHORT_NAMES_UNSAVED
 
 NOTE_CODES = ("short-name-taken", "short-name-hides")
 _REASONS = {
@@ -32,8 +33,8 @@ def short_name_notes(decided: ShortNamesDecided | None, own_name: str) -> list[P
     by_owner = {owner: [clash for clash in clashes if clash.owner is owner] for owner in ShortNameOwner}
     notes = [_note(owner, found) for owner, found in by_owner.items() if found]
     if decided is not None and decided.unsaved is not None:
-        message = f"short names may change their meaning at the next start: {decided.unsaved.message}"
-        notes.append(Problem("short-names-unsaved", message, decided.unsaved.hint))
+        effect = "short names may change their meaning at the next start"
+        notes.append(SHORT_NAMES_UNSAVED.caused_by(decided.unsaved, effect))
     return notes
 
 
@@ -44,7 +45,6 @@ def _note(owner: ShortNameOwner, clashes: Collection[ShortNameClash]) -> Problem
     long = first_few(clash.long for clash in clashes)
     if owner is ShortNameOwner.MEMBER:
         message = f"{subject} still {'lead' if s else 'leads'} to {long}, although this host's resolver knows {it} now"
-        hint = "to reach a host outside the mesh, use its full name or its address"
-        return Problem("short-name-hides", message, hint)
+        return SHORT_NAME_HIDES.problem(message)
     message = f"{subject} {does} not lead to the member{s}, because {_REASONS[owner].format(it=it)}"
-    return Problem("short-name-taken", message, f"use {long}")
+    return SHORT_NAME_TAKEN.problem(message, names=long)

@@ -16,10 +16,11 @@ from smeg.model.ipv4 import plain
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.withheld_offers import withheld_offers
+from smeg.problems.exits import EXIT_GONE
+from smeg.problems.kind import USUAL
+from smeg.problems.routes import OFFER_WITHHELD
 from smeg.replacing import replace
-from smeg.routing.problems import EXIT_GONE
 
-OFFER_WITHHELD = "offer-withheld"
 MAX_NOTES = 8
 
 
@@ -51,14 +52,13 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
         for (node, reason), offers in groups.items():
             name = "this node" if node == own else view.display_name(node)
             message = f"{name} does not offer {first_few(offers)} in {view.name} at the moment: {reason}"
-            where = "" if node == own else f"run `smeg-cli status` on {name}; "
-            notes.append(Problem(OFFER_WITHHELD, message, f"{where}the offer comes back by itself once that is fixed"))
+            notes.append(OFFER_WITHHELD.problem(message, "own" if node == own else USUAL, name=name))
     return notes[:MAX_NOTES]
 
 
 def with_reasons(problem: Problem, views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> Problem:
     """If the problem is that there is no exit, add the reasons of the exits that have withdrawn."""
-    if problem.code != EXIT_GONE:
+    if problem.code != EXIT_GONE.code:
         return problem
     reasons = {
         f"; {view.display_name(each.node)} has withdrawn: {each.reason}"

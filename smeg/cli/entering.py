@@ -15,13 +15,14 @@ from smeg.cli.parameters import eviction_message
 from smeg.cli.settings import CliSettings
 from smeg.commands.invitations import LIST_TOKENS
 from smeg.commands.members import MEMBERS
-from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, LIST_MESHES, NOT_JOINED, STAYS_OUT, JoiningMesh, MeshRow
+from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, LIST_MESHES, JoiningMesh, MeshRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import InMesh
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError, SmegError
 from smeg.local.codes import Code
+from smeg.problems.members import NOT_JOINED, STAYS_OUT
 from smeg.replacing import replace
 from smeg.steps.inviting import may_belong_to_code
 from smeg.steps.joining import join_arguments
@@ -92,11 +93,11 @@ def _await_configured_join(settings: CliSettings, deadline: float | None) -> boo
     def check() -> None:
         nonlocal waited
         for problem in settings.ask(STATUS({})).get("problems", []):
-            if problem["code"] in (NOT_JOINED, STAYS_OUT):
+            if problem["code"] in (NOT_JOINED.code, STAYS_OUT.code):
                 waited = True
                 raise LocalError(problem["code"], problem["message"], problem["hint"])
 
-    _repeated(check, (NOT_JOINED,), deadline or time.monotonic() + JOIN_MESH.timeout_seconds)
+    _repeated(check, (NOT_JOINED.code,), deadline or time.monotonic() + JOIN_MESH.timeout_seconds)
     return waited
 
 

@@ -24,7 +24,7 @@ from smeg.commands.values import ID_SHOWN
 from smeg.dns_labels import LABEL_RULE, label
 from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError, SmegError
-from smeg.model.restored import REPLACED
+from smeg.problems.members import REPLACED
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 FILE = click.Path(path_type=Path)
@@ -178,4 +178,4 @@ def only_mesh(settings: CliSettings) -> str:
 def eviction_message(settings: CliSettings) -> str | None:
     """The message of `status` if this node was evicted or replaced by another machine, and has not joined again."""
     problems = settings.ask(STATUS({})).get("problems", [])
-    return next((str(each.get("message")) for each in problems if each.get("code") in ("evicted", REPLACED)), None)
+    return next((str(each.get("message")) for each in problems if each.get("code") in ("evicted", REPLACED.code)), None)

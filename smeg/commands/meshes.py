@@ -5,11 +5,6 @@ from typing import NotRequired, TypedDict
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, InMesh, MeshName, NodeName, NodeText, Nothing, ProblemRow
 
-NOT_JOINED = "not-joined"
-"""The code of the problem while a node tries to join by its configured token."""
-STAYS_OUT = "stays-out"
-"""The code of the problem if it must not, because it has left or was evicted."""
-
 
 class MeshRow(MeshName):
     interface: str

@@ -31,6 +31,7 @@ from smeg.messages.paths import LOCALHOST
 from smeg.model.device import DeviceState, PeerStats
 from smeg.model.members import Members
 from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.problems.tunnels import ENDPOINT_INSIDE_MESH
 from smeg.replacing import replace
 
 MAX_REMEMBERED = 256
@@ -314,6 +315,4 @@ class MemberEndpoints:
             return []
         who = ", ".join(names[:MAX_NAMED]) + (f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else "")
         message = f"{who}: the published endpoint is inside the mesh itself, so this node ignores it"
-        return [
-            Problem("endpoint-inside-mesh", message, "set publicEndpoint on that node to an address outside the mesh")
-        ]
+        return [ENDPOINT_INSIDE_MESH.problem(message)]

@@ -16,6 +16,7 @@ from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import MAX_COUNTER
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import LocalError, RemoteError
+from smeg.problems.routes import ANNEX_TOO_LARGE
 
 MAX_LABEL_BYTES = 160
 MAX_ANNEXES = 1024
@@ -59,7 +60,7 @@ def seal_annex(mesh: str, node: NodeKey, label: str, counter: int, body: bytes, 
     document = seal(Kind.ANNEX, mesh, fields, seed)
     if len(document.raw) > MAX_DOCUMENT:
         message = f"the annex {label} takes {len(document.raw)} bytes, {MAX_DOCUMENT} at most fit"
-        raise LocalError("annex-too-large", message, "advertise fewer routes")
+        raise ANNEX_TOO_LARGE.error(message)
     return document
 
 

@@ -18,16 +18,16 @@ from smeg.errors import Problem
 from smeg.host.forwarding import forwards
 from smeg.host.layout import Layout
 from smeg.model.device_numbers import address_in_file
-from smeg.model.exits import NO_DEVICE_DNS
 from smeg.model.forwarding import Mode
 from smeg.model.host_plan import MeshOnHost
 from smeg.model.kernel_routing import Network
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.nftables_hint import nftables_hint
 from smeg.model.static_clients import StaticClient
+from smeg.problems.exits import DEVICE_EXIT_BLOCKED
+from smeg.problems.kind import USUAL
+from smeg.problems.names import DEVICE_DNS_UNUSABLE
+from smeg.problems.nftables import nft_remedy
 from smeg.replacing import replace
-
-BLOCKED = "device-exit-blocked"
 
 
 def with_devices(mesh: MeshOnHost, clients: Collection[StaticClient]) -> MeshOnHost:
@@ -63,26 +63,29 @@ def for_devices(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None
 
 def blocked_problem(layout: Layout) -> Problem | None:
     """The problem that devices with `--exit` do not reach the internet."""
-    for why, hint in filter(None, (_why_blocked(layout, mesh) for mesh in layout.meshes if mesh.exit_devices)):
-        return Problem(BLOCKED, f"devices with --exit reach the mesh by this peer, but not the internet: {why}", hint)
+    for why, remedy in filter(None, (_why_blocked(layout, mesh) for mesh in layout.meshes if mesh.exit_devices)):
+        return DEVICE_EXIT_BLOCKED.problem(
+            f"devices with --exit reach the mesh by this peer, but not the internet: {why}", remedy
+        )
     return None
 
 
 def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
+    """The reason, and the name of its remedy."""
     way = for_devices(layout, mesh)
     if mesh.guests and way.exit_interface not in ("", mesh.interface) and not may_lend_exit(layout, mesh):
-        return "this host is only their spare, and uses an exit in another mesh", "run `smeg-cli exit offer`"
+        return "this host is only their spare, and uses an exit in another mesh", "spare"
     if way.is_direct or way.exit_interface:
         return None
     if 4 in layout.kept_in:
-        return "the exit that this host uses is gone", "they go on when an exit is back"
+        return "the exit that this host uses is gone", "gone"
     if layout.settings.exit.paused_until:
-        return "this host's use of an exit is paused", "they go on when the pause is over"
-    return "this host neither is an exit nor uses one", "run `smeg-cli exit offer` or `smeg-cli exit use`"
+        return "this host's use of an exit is paused", "paused"
+    return "this host neither is an exit nor uses one", USUAL
 
 
 def no_names(table_error: str) -> Problem:
     message = (
         f"this peer cannot answer the DNS queries of devices, because nftables did not accept rules: {table_error}"
     )
-    return Problem(NO_DEVICE_DNS, message, nftables_hint(table_error))
+    return DEVICE_DNS_UNUSABLE.problem(message, nft_remedy(table_error))

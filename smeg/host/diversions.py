@@ -15,14 +15,13 @@ from smeg.host.layout import Layout
 from smeg.host.routing_rules import EXIT_RULES, OVERTAKING_PRIORITIES
 from smeg.model.host_plan import HostFacts
 from smeg.model.kernel_routing import Diversion
+from smeg.problems.host import EXIT_DIVERTED, MAIN_RULE_MISSING, SHARES_DIVERTED
 
 LOWEST_PRIORITY = 3
 """Below it, wg-quick still has room for its two rules."""
 MAX_MOVES = 3
 MOVES_SECONDS = 60.0
 """If a program overtakes smegmesh's rules more than `MAX_MOVES` times within this time, smegmesh gives up the race."""
-EXIT_DIVERTED = "exit-diverted"
-MAIN_RULE_MISSING = "main-rule-missing"
 
 
 class Overtaking:
@@ -54,7 +53,7 @@ def vpn_in_the_way(facts: HostFacts, families: Collection[int]) -> Problem | Non
         found = rules.diversion
         if family in families and found and (found.is_tunnel or found.priority < EXIT_RULES.stop):
             message = f"this host cannot use an exit, because {_described(found, family)}"
-            return Problem(EXIT_DIVERTED, message, f"turn {found.interface} off, or run `smeg-cli exit off`")
+            return EXIT_DIVERTED.problem(message, interface=found.interface)
     return None
 
 
@@ -64,15 +63,14 @@ def rule_problems(layout: Layout) -> Iterator[Problem]:
     if missing:
         message = f"the routing rule for the main table is missing for {' and '.join(f'IPv{each}' for each in missing)}"
         commands = " && ".join(f"ip -{family} rule add priority 32766 lookup main" for family in missing)
-        yield Problem(MAIN_RULE_MISSING, message, f"add it again with `{commands}`")
+        yield MAIN_RULE_MISSING.problem(message, commands=commands)
     if 4 in layout.kept_in and (problem := vpn_in_the_way(facts, layout.kept_in)):
         yield problem
     for family, rules in facts.other_rules.items():
         found, has_shares = rules.diversion, any(each.version == family for each in layout.shared)
         if found and has_shares and found.priority != facts.overtaken.get(family):
             message = f"this host does not reach shared networks, because {_described(found, family)}"
-            hint = f"give that rule a fixed priority above 100, or turn {found.interface} off"
-            yield Problem("shares-diverted", message, hint)
+            yield SHARES_DIVERTED.problem(message, interface=found.interface)
 
 
 def _described(diversion: Diversion, family: int) -> str:

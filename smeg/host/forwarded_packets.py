@@ -11,6 +11,7 @@ from itertools import product
 
 from smeg.errors import Problem
 from smeg.host.nft_text import MESHES, base_chain, only
+from smeg.problems.host import FORWARDING_DROPPED
 
 READ_SECONDS = 10.0
 """The time between two readings of the counters."""
@@ -65,9 +66,6 @@ class DropWatch:
         dropped = [f"IPv{family} {way}" for (way, family), (first, last) in self._drops.items() if last > first]
         if not dropped:
             return None
-        return Problem(
-            "forwarding-dropped",
-            f"another firewall drops the {' and '.join(dropped)} that this host forwards for members",
-            "find its forward chain with `nft list ruleset`, `iptables-legacy -S` or `ip6tables-legacy -S` on the "
-            "host, and accept packets from and to the interfaces smeg-* there",
+        return FORWARDING_DROPPED.problem(
+            f"another firewall drops the {' and '.join(dropped)} that this host forwards for members"
         )

@@ -146,7 +146,8 @@ class ForwardingPlan(Struct, frozen=True):
             if mesh.address is not None and (mesh.shared or self.layout.keeps_in) and self._is_strict(mesh.interface):
                 # WireGuard has checked the sender already.
                 yield f"ipv4/conf/{mesh.interface}/rp_filter", _LOOSE
-        links = self.layout.facts.links if 4 in self.layout.kept_in else ()
+        needs_mark = 4 in self.layout.kept_in and self._owners.get("ipv4/conf/all/src_valid_mark") != _ON
+        links = self.layout.facts.links if needs_mark else ()
         for name in filter(self._is_strict, (link.name for link in links)):
             # The filter stays strict. With this it sees the mark of the packets that bypass the exit.
             yield f"ipv4/conf/{name}/src_valid_mark", _ON

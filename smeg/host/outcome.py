@@ -14,26 +14,21 @@ from smeg.host.devices import blocked_problem, for_devices, no_names
 from smeg.host.diversions import rule_problems
 from smeg.host.forwarding import ForwardingPlan, forwards
 from smeg.host.layout import Layout
-from smeg.model.forwarding import MESH_ADDRESSES_OPEN, TABLES_NOT_HELD
 from smeg.model.host_plan import HostPlan, MeshOnHost, Sysctls
 from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.nftables_hint import nftables_hint
 from smeg.model.openings import Opening
-
-EXIT_OPEN = "exit-open"
-"""The code of the problem that traffic can bypass the exit."""
-EXIT_STAYS = "exit-stays"
-UNTRANSLATED = "exit-untranslated"
-"""The code of the problem that members get no answers from what this host offers."""
-NO_FORWARDING = "no-forwarding"
-NOT_SET_UP = "host-not-set-up"
-NO_PERMISSION = "no-permission"
-_IPV6_HINT = (
-    "set `forwarding: host` in the configuration, or run `sysctl net.ipv6.conf.all.forwarding=1` (first set "
-    "net.ipv6.conf.NAME.accept_ra=2 for the interface that gets its default route from a router)"
+from smeg.problems.host import (
+    EXIT_OPEN,
+    EXIT_STAYS,
+    EXIT_UNTRANSLATED,
+    HOST_NOT_SET_UP,
+    MESH_ADDRESSES_OPEN,
+    NO_FORWARDING,
+    TABLES_NOT_HELD,
 )
-_IPV4_HINT = "run `sysctl net.ipv4.ip_forward=1`; for a container, add `--sysctl net.ipv4.ip_forward=1`"
+from smeg.problems.kind import USUAL
+from smeg.problems.nftables import nft_remedy
 
 
 class Applied(Struct, frozen=True):
@@ -91,29 +86,25 @@ class Outcome(Struct, frozen=True, dict=True):
         """The problems for which a command about the use of an exit fails."""
         applied, error = self.applied, self.applied.table_error
         if applied.is_still_kept_in:
-            yield Problem(EXIT_STAYS, f"the rules of the exit stay: {error}", nftables_hint(error))
+            yield EXIT_STAYS.problem(f"the rules of the exit stay: {error}", nft_remedy(error))
         if self.layout.keeps_in and error:
             message = f"internet traffic can bypass the exit, because nftables did not accept rules: {error}"
-            yield Problem(EXIT_OPEN, message, nftables_hint(error))
+            yield EXIT_OPEN.problem(message, nft_remedy(error))
         if problem := applied.boot_problem:
-            yield Problem(
-                EXIT_OPEN, f"the next boot does not follow the exit's setting: {problem.message}", problem.hint
-            )
+            yield EXIT_OPEN.caused_by(problem, "the next boot does not follow the exit's setting")
         for problem in applied.routing_problems:
-            yield Problem(NOT_SET_UP, f"a route or an address is missing: {problem.message}", problem.hint)
+            yield HOST_NOT_SET_UP.caused_by(problem, "a route or an address is missing")
 
     def _table_problems(self) -> Iterator[Problem]:
         layout, error = self.layout, self.applied.table_error
         if error and self.plan.packet_path is not None:
             message = f"hosts on the local network can reach what listens on the mesh addresses of this host: {error}"
-            yield Problem(
-                MESH_ADDRESSES_OPEN, message, "install nftables, or have your firewall admit only smeg-* to them"
-            )
+            yield MESH_ADDRESSES_OPEN.problem(message, nft_remedy(error))
         if error and (layout.is_exit or layout.shares or layout.phones):
             yield _untranslated(error)
         if error := self.applied.holding_error:
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
-            yield Problem(TABLES_NOT_HELD, message, "tables that survive a reload need Linux 5.12 and libnftables")
+            yield TABLES_NOT_HELD.problem(message)
 
     def _not_forwarded(self, mesh: MeshOnHost, family: int) -> Problem | None:
         forwarding = ForwardingPlan(self.layout, is_filtered=not self.applied.table_error)
@@ -127,7 +118,7 @@ class Outcome(Struct, frozen=True, dict=True):
             "what is behind it and the mesh" if beyond else f"members that reach each other through {mesh.interface}"
         )
         message = f"this host does not forward IPv{family} packets between {between}"
-        return Problem(NO_FORWARDING, message, _IPV4_HINT if family == 4 else _IPV6_HINT)
+        return NO_FORWARDING.problem(message, "ipv4" if family == 4 else USUAL)
 
     # Devices.
 
@@ -188,4 +179,4 @@ class Outcome(Struct, frozen=True, dict=True):
 
 def _untranslated(error: str) -> Problem:
     message = "this host cannot translate the addresses of members, because nftables did not accept rules"
-    return Problem(UNTRANSLATED, f"{message}: {error}", nftables_hint(error))
+    return EXIT_UNTRANSLATED.problem(f"{message}: {error}", nft_remedy(error))

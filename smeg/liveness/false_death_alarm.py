@@ -12,8 +12,8 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.members import Members
+from smeg.problems.members import FALSELY_ACCUSED
 
-ALARM_CODE = "falsely-accused"
 FALSE_REPORTS = 20
 REPORT_WINDOW = 600.0
 """The alarm is raised for `FALSE_REPORTS` reports from one member within `REPORT_WINDOW` seconds."""
@@ -51,8 +51,4 @@ class FalseDeathAlarm:
             self.problem = None
             return
         message = f"{member.record.name} {node_id(member.key)[:12]} keeps telling the others that this node is dead"
-        hint = (
-            "they wait for this node's answer before they believe it again; check the network between the two, and if "
-            "its program may have been changed, have an admin evict it"
-        )
-        self.problem = Problem(ALARM_CODE, message, hint)
+        self.problem = FALSELY_ACCUSED.problem(message)

@@ -20,6 +20,7 @@ from smeg.errors import LocalError, Problem
 from smeg.local.record import OwnRecordWriter
 from smeg.model import exit_chains, ipv4, seniority, shares, withheld_offers
 from smeg.model.device_evictions import LABEL as EVICTED
+from smeg.problems.routes import TOO_MANY_OFFERS
 from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies as bodies_of_advertisements
 from smeg.routing.received_advertisements import AFTER_START
@@ -29,7 +30,6 @@ MIN_INTERVAL = 0.1
 AFTER_CONFLICT = 1.0
 """Seconds to wait after other members turned out to know newer annexes of this node. There may be a second daemon with
 a copy of the state, and the two must not race each other."""
-TOO_MANY = "too-many-offers"
 MAX_WITHDRAWN = 64
 """The most withdrawn labels that are kept. If there are more, the floor is raised above them."""
 MAX_WITH_BODY = MAX_ANNEXES - MAX_WITHDRAWN
@@ -137,7 +137,7 @@ class OwnAnnexes:
         problems = list(self._writer.problems) if self._writer is not None else []
         if self._left_out:
             message = f"this node has too many routes to advertise into the mesh: {self._left_out} are left out"
-            problems.append(Problem(TOO_MANY, message, "choose which to leave out with importRoutes or exportRoutes"))
+            problems.append(TOO_MANY_OFFERS.problem(message))
         return problems
 
 

@@ -20,9 +20,9 @@ from smeg.errors import Problem
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.membership.roster import Verdict
+from smeg.problems.members import TOKEN_OVERDRAWN
 from smeg.schedule import Schedule
 
-ALARM = "token-overdrawn"
 CHECK_INTERVAL = 600.0
 """Seconds between two checks. A node is confirmed if it was a member at both."""
 
@@ -69,9 +69,7 @@ class Confirming(Behaviour):
         names = ", ".join(f"{member.record.name} {node_id(member.key)[:12]}" for member in members[:5])
         more = f" and {len(members) - 5} more" if len(members) > 5 else ""
         message = f"a token of {self._directory.mesh_name} was used too often, so these get no traffic: {names}{more}"
-        evict = f"smeg-cli evict {self._directory.mesh_name} {node_id(members[0].key)[:12]}"
-        hint = f"remove each with `{evict}`, then invite those that belong to the mesh again"
-        return [Problem(ALARM, message, hint)]
+        return [TOKEN_OVERDRAWN.problem(message, mesh=self._directory.mesh_name, node=node_id(members[0].key)[:12])]
 
     def _confirm(self, nodes: set[NodeKey]) -> None:
         parts: defaultdict[int, set[NodeKey]] = defaultdict(set)

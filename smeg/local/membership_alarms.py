@@ -11,36 +11,38 @@ from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError, Problem
 from smeg.local.context import Behaviour, MeshContext
 from smeg.membership.roster import Verdict
+from smeg.problems.members import (
+    EVICTED,
+    MEMBERSHIP_ENDED,
+    MEMBERSHIP_ENDING,
+    MEMBERSHIP_EXPIRED,
+    MEMBERSHIP_ORPHANED,
+    MEMBERSHIP_QUARANTINED,
+    MEMBERSHIP_USURPING,
+)
 from smeg.schedule import Schedule
 
 WARNING_PERIOD = 30 * DAY
 """In seconds. The user is warned if the certificate ends within this time, because an admin should have renewed it."""
-ENDING = "membership-ending"
-"""The code of this warning."""
 CHECK_INTERVAL = 600.0
 """Seconds between two checks of the certificate."""
-_JOIN_AGAIN = "ask an admin for a new token, then `smeg-cli leave-mesh {mesh}` and `smeg-cli join-mesh`"
 _PROBLEMS = {
     Verdict.EXPIRED: (
-        "membership-expired",
+        MEMBERSHIP_EXPIRED,
         "this node's membership of {mesh} has ended: it had a limit, or no other member saw this node for a year",
-        _JOIN_AGAIN,
     ),
     Verdict.ORPHANED: (
-        "membership-orphaned",
+        MEMBERSHIP_ORPHANED,
         "this node is no longer in {mesh}: its token had expired, or the member that admitted it, or one with the same "
         "token, was evicted",
-        _JOIN_AGAIN,
     ),
     Verdict.USURPING: (
-        "membership-usurping",
+        MEMBERSHIP_USURPING,
         "another member of {mesh} has proven that it holds the keys of this node",
-        "if this host was copied from another, remove its stateDir, start smeg-node again, and join with a new token",
     ),
     Verdict.QUARANTINED: (
-        "membership-quarantined",
+        MEMBERSHIP_QUARANTINED,
         "the token that this node joined {mesh} with was used too often, so all its users must wait for an admin",
-        "ask an admin to evict the extra nodes",
     ),
 }
 
@@ -51,22 +53,25 @@ def problem_of(verdict: Verdict, mesh: str) -> Problem | None:
     texts = _PROBLEMS.get(verdict)
     if texts is None:
         return None
-    code, message, hint = texts
-    return Problem(code, message.format(mesh=mesh), hint.format(mesh=mesh))
+    kind, message = texts
+    return kind.problem(message.format(mesh=mesh), mesh=mesh)
+
+
+def _end_text(expires: int, wall: int) -> str:
+    return f"{'ended' if expires <= wall else 'ends'} on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}"
 
 
 def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, outdated: Collection[str]) -> Problem:
     """Times are in seconds since 1970. `outdated` are the names of members that run releases 1 and 2."""
-    end = f"{'ended' if expires <= wall else 'ends'} on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}"
+    end = _end_text(expires, wall)
     if time_limited:
-        return Problem(ENDING, f"this node's membership of {mesh} {end}", _JOIN_AGAIN.format(mesh=mesh))
+        return MEMBERSHIP_ENDING.problem(f"this node's membership of {mesh} {end}", "limited", mesh=mesh)
     message = f"no admin of {mesh} has renewed the certificate of this node, which {end}"
-    admins = f"start smeg-node on an admin: `smeg-cli admin list {mesh}` shows them"
     if not outdated:
-        return Problem(ENDING, f"{message}; members stay without, but nobody can join", admins)
+        return MEMBERSHIP_ENDING.problem(f"{message}; members stay without, but nobody can join", mesh=mesh)
     names = ", ".join(sorted(outdated)[:5]) + (f" and {len(outdated) - 5} more" if len(outdated) > 5 else "")
     message += f"; members stay without, but not for older versions, which run on {names}"
-    return Problem(ENDING, message, f"upgrade smeg-node on {names}, or {admins}")
+    return MEMBERSHIP_ENDING.problem(message, "outdated", names=names, mesh=mesh)
 
 
 class MembershipAlarms(Behaviour):
@@ -102,9 +107,8 @@ class MembershipAlarms(Behaviour):
             return None
         if self._verdict is Verdict.ENDED:
             message = f"this node was an ephemeral member of {self._name}, and was away for too long"
-            return Problem("membership-ended", message, "join again with a token; with `tokenFile` that is automatic")
-        hint = "ask an admin of the mesh for a new token if this was a mistake"
-        return Problem("evicted", f"an admin evicted this node from {self._name}", hint)
+            return MEMBERSHIP_ENDED.problem(message)
+        return EVICTED.problem(f"an admin evicted this node from {self._name}")
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Warn the user if the certificate is about to end. The warning is over as soon as it is renewed."""
@@ -126,9 +130,9 @@ class MembershipAlarms(Behaviour):
         last = max((admin.grant.expires for admin in self._context.directory.admins), default=None)
         if last is None or last - wall >= WARNING_PERIOD:
             return None
-        end = f"{'ended' if last <= wall else 'ends'} on {datetime.fromtimestamp(last, UTC):%Y-%m-%d}"
+        end = _end_text(last, wall)
         message = f"the certificate of the last admin of {self._name} {end}; members stay, but nobody can join then"
-        return Problem(ENDING, message, "only the root key can renew it: run `smeg-cli root use FILE` on an admin")
+        return MEMBERSHIP_ENDING.problem(message, "last_admin")
 
     def problems(self) -> list[Problem]:
         return [each for each in (problem_of(self._verdict, self._name), self._warning) if each is not None]

@@ -33,6 +33,7 @@ from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 from smeg.model.record_settings import MeshSettings
 from smeg.notation import single_spaced
+from smeg.problems.names import RECORD_FULL
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -99,7 +100,7 @@ class OwnProfile(Behaviour):
             if profile != context.publishing.writer.wanted.profile:
                 context.publishing.writer.set_profile(profile)
         except ValueError as error:
-            failure = Problem("record-full", str(error), "announce fewer services")
+            failure = RECORD_FULL.problem(str(error))
         except LocalError as error:
             failure = error.problem
         if failure is None:

@@ -26,13 +26,12 @@ from smeg.local.directory import MemberDirectory
 from smeg.local.record import OwnRecordWriter
 from smeg.local.saving import Change, Saving
 from smeg.membership.name_conflicts import NameConflictCheck
+from smeg.problems.members import SECOND_DAEMON
 from smeg.schedule import Schedule
 
 RECORD_INTERVAL = 1.0
 """The shortest time between two records, in seconds. A record that names a client's new relay does not wait."""
 
-SECOND_DAEMON = "second-daemon"
-"""The code of the alarm."""
 FIRST_PAUSE = 1.0
 """Seconds for which nothing is published after a conflict. The time doubles with each further conflict."""
 LONGEST_PAUSE = 32.0
@@ -178,8 +177,4 @@ class SecondDaemon:
         if self._last_conflict_at is None or not self.is_past_startup(self._last_conflict_at):
             return []
         message = f"another daemon publishes documents in {self._name} with the keys of this node"
-        hint = (
-            "if a copy of the state folder is in use elsewhere, stop smeg-node there and give it an empty stateDir;"
-            " if this host was restored from a backup, just wait"
-        )
-        return [Problem(SECOND_DAEMON, message, hint)]
+        return [SECOND_DAEMON.problem(message)]

@@ -19,9 +19,10 @@ from smeg.local.context import MeshContext
 from smeg.local.record import resigned_far_ahead
 from smeg.local.saving import Change
 from smeg.model.device_evictions import LABEL as EVICTED
-from smeg.model.restored import LABEL, REPLACED, body, restored_at
+from smeg.model.restored import LABEL, body, restored_at
 from smeg.model.static_clients import LABEL as STATIC
 from smeg.model.static_clients import published
+from smeg.problems.members import REPLACED
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -72,7 +73,7 @@ class Restored:
         if stored.stale or self._last_restored_at() <= stored.restored:
             return None
         message = f"another machine has taken the place of this one in {stored.name}: a backup was restored there"
-        return Problem(REPLACED, message, "to add this machine as another member, run `smeg-cli up CODE` here")
+        return REPLACED.problem(message)
 
     def _last_restored_at(self) -> int:
         """When the state of this node was restored last, as far as the members know."""

@@ -20,6 +20,7 @@ from smeg.local.spares import MAX_AS_SPARE, naming
 from smeg.model import device_sightings
 from smeg.model.device_sightings import MAX_TURN, NOT_SEEN, Sighting, sighting
 from smeg.model.static_clients import MAX_STATIC, StaticClient, holder
+from smeg.problems.members import DEVICE_CONTESTED, TOO_MANY_STATIC
 from smeg.schedule import Schedule
 
 GONE_AFTER_SECONDS = 600
@@ -126,7 +127,7 @@ class ServedDevices(Behaviour):
             if rivals and ((found := holder(context.mesh, claims)) is None or found[0] != directory.own):
                 name = directory.members[rivals[0]].record.name
                 message = f"members do not reach the device {client.name}, because {name} lists its key, too"
-                yield Problem("device-contested", message, f"remove the device on one of the two, or evict {name}")
+                yield DEVICE_CONTESTED.problem(message, name=name)
 
 
 def _is_news(before: Sighting, now: Sighting) -> bool:
@@ -136,4 +137,4 @@ def _is_news(before: Sighting, now: Sighting) -> bool:
 def _too_many(named: int) -> Iterator[Problem]:
     if named > MAX_AS_SPARE:
         message = f"{named} devices have this node as their spare, and it takes only {MAX_AS_SPARE}"
-        yield Problem("too-many-static", message, "add some of them again with another spare")
+        yield TOO_MANY_STATIC.problem(message)

@@ -9,6 +9,7 @@ from smeg.errors import Problem
 from smeg.local.directory import MemberDirectory
 from smeg.model import enforced_rules, ipv4, tags
 from smeg.model.standing import Rival, Standing
+from smeg.problems.members import IPV4_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
 
 MAX_NAMED = 5
 """Tags that a message names."""
@@ -19,11 +20,9 @@ def conflicts(directory: MemberDirectory, standings: Mapping[str, Standing]) -> 
     mesh, found = directory.mesh_name, []
     rules, network = standings.get(enforced_rules.SETTING), standings.get(ipv4.SETTING)
     if rules is not None and rules.lost:
-        hint = f"see them with `smeg-cli rules show {mesh} --lost`; then apply the rules that should count"
-        found.append(Problem("rules-conflict", _sentence(directory, rules, "the rules"), hint))
+        found.append(RULES_CONFLICT.problem(_sentence(directory, rules, "the rules"), mesh=mesh))
     if network is not None and network.lost:
-        hint = "set the network again, as it should be: `smeg-cli ipv4 --help`"
-        found.append(Problem("ipv4-conflict", _sentence(directory, network, "the IPv4 network"), hint))
+        found.append(IPV4_CONFLICT.problem(_sentence(directory, network, "the IPv4 network")))
     overruled = sorted(
         f"{tag} of {member.record.name}"
         for member, standing in tags.of_members(directory.members, standings)
@@ -32,7 +31,7 @@ def conflicts(directory: MemberDirectory, standings: Mapping[str, Standing]) -> 
     if overruled:
         named = ", ".join(overruled[:MAX_NAMED]) + (" and more" if len(overruled) > MAX_NAMED else "")
         message = f"in {mesh}, one admin gave a tag while another took it away, so it is gone: {named}"
-        found.append(Problem("tags-conflict", message, "run `smeg-cli grant` or `smeg-cli revoke` for it once more"))
+        found.append(TAGS_CONFLICT.problem(message))
     return found
 
 

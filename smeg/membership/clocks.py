@@ -10,13 +10,13 @@ from statistics import median_high, median_low
 
 from msgspec import Struct
 
-from smeg.clock import NTP_ADVICE, TOLERATED_SKEW, how_to_set, skew_text
+from smeg.clock import TOLERATED_SKEW, skew_text
 from smeg.documents.certificates import MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem, RemoteError
+from smeg.problems.daemon import CLOCK_DIFFERS
 from smeg.wire import PayloadKind, expect, pack
 
-CODE = "clock-differs"
 MAX_SAMPLES = 16
 """Members whose clocks are compared."""
 SAMPLE_LIFETIME_SECONDS = 3600.0
@@ -99,6 +99,6 @@ class Clocks:
     def _problem(self, ahead: int) -> Problem:
         if not self._has_several_samples:
             message = f"this host's clock is {skew_text(ahead)}, compared with that of another member"
-            return Problem(CODE, message, f"see which of the two is wrong, and set that one; {NTP_ADVICE}")
+            return CLOCK_DIFFERS.problem(message, "undecided")
         message = f"this host's clock is {skew_text(ahead)}, compared with those of most other members"
-        return Problem(CODE, message, how_to_set(ahead))
+        return CLOCK_DIFFERS.problem(message, correction=f"{-ahead:+d}")

@@ -38,13 +38,14 @@ from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, Lea
 from smeg.documents.signing import MAX_DOCUMENT
 from smeg.documents.token_facts import TokenFacts
 from smeg.documents.verifier import Verifier, check_mesh
-from smeg.errors import Problem, RemoteError
+from smeg.errors import RemoteError
 from smeg.membership.chain import Chain, InviteFlooded, MissingDocuments
 from smeg.membership.ledger_changes import LedgerChanges
 from smeg.membership.past import Past
 from smeg.membership.repair import Repair
 from smeg.membership.replica import Outcome, Replica
 from smeg.membership.roster import Roster
+from smeg.problems.members import DOUBLE_COUNTER
 
 RECORDS_RATE = 2.0
 """Records a second that are accepted from one author. An honest author writes at most one."""
@@ -61,8 +62,6 @@ MAX_AUTHORS = 1024
 """Authors whose rates are tracked."""
 RETRYABLE = frozenset({"missing-documents", "no-credential", "unknown-node"})
 """The error codes of documents that may be accepted once other documents have arrived."""
-DOUBLE_COUNTER = "double-counter"
-"""The code of the alarm about a node that has used one counter for two documents."""
 S = TypeVar("S", bound=Record | Remove | Annex)
 
 
@@ -331,8 +330,7 @@ class Ledger:
     def _report_double_counter(self, statement: Record | Annex, message: str, changes: LedgerChanges) -> None:
         if self._reported_counters.get(statement.node, 0) < statement.counter:
             self._reported_counters = self._reported_counters.set(statement.node, statement.counter)
-            hint = "two daemons may be running with the same state; stop one, and evict the node if this continues"
-            changes.alarms.append(Problem(DOUBLE_COUNTER, message, hint))
+            changes.alarms.append(DOUBLE_COUNTER.problem(message))
 
     # Removes: leaves, evictions, and the other documents of admins.
 

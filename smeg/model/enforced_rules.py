@@ -13,8 +13,9 @@ from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.model.nftables_hint import nftables_hint
 from smeg.model.tracked_map import changed_keys
+from smeg.problems.host import RULES_CLOSED, RULES_OPEN, RULES_OUTDATED
+from smeg.problems.nftables import nft_remedy
 
 SETTING = "rules"
 """The name of the setting with the rules that admins have signed: see `smeg.documents.signed_settings`."""
@@ -36,12 +37,12 @@ class Instead(Enum):
 
 
 _INSTEAD_OF_RULES = {
-    Instead.OPEN: ("rules-open", "lets in everybody"),
-    Instead.CLOSED: ("rules-closed", "lets in nobody"),
-    Instead.EARLIER_RULES: ("rules-outdated", "still lets in those whom earlier rules allowed, and nobody else"),
-    Instead.UNKNOWN: ("rules-open", "may let in everybody"),
+    Instead.OPEN: (RULES_OPEN, "lets in everybody"),
+    Instead.CLOSED: (RULES_CLOSED, "lets in nobody"),
+    Instead.EARLIER_RULES: (RULES_OUTDATED, "still lets in those whom earlier rules allowed, and nobody else"),
+    Instead.UNKNOWN: (RULES_OPEN, "may let in everybody"),
 }
-"""The code and the words for what a host does while it cannot load the rules."""
+"""The kind of problem and the words for what a host does while it cannot load the rules."""
 
 
 def not_enforced(version: int, error: str, instead: Instead) -> list[Problem]:
@@ -49,9 +50,9 @@ def not_enforced(version: int, error: str, instead: Instead) -> list[Problem]:
     that a host lets in everybody."""
     if not error or (not version and instead in (Instead.OPEN, Instead.UNKNOWN)):
         return []
-    code, state = _INSTEAD_OF_RULES[instead]
+    kind, state = _INSTEAD_OF_RULES[instead]
     failed = "enforce the rules of the mesh" if version else "change its table of nftables"
-    return [Problem(code, f"this host {state}, because it cannot {failed}: {error}", nftables_hint(error))]
+    return [kind.problem(f"this host {state}, because it cannot {failed}: {error}", nft_remedy(error))]
 
 
 def body(version: int, problem: str) -> bytes:

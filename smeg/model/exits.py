@@ -14,10 +14,6 @@ ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
 NO_ANSWER = "exit-no-answer"
 """The code of the problem that an exit does not work."""
-NO_DEVICE_DNS = "device-dns-unusable"
-"""The code of the problem that a peer cannot answer the DNS queries of its devices."""
-TURNED_OFF = "exit-turned-off"
-"""The code of the note that `exit off` has overridden the configuration."""
 WHICHEVER = "*"
 """Stands for the value of `exitUse` that the next daemon finds. A command cannot see that daemon's environment."""
 

@@ -4,13 +4,6 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-MESH_ADDRESSES_OPEN = "mesh-addresses-open"
-"""The code of the note that hosts outside the meshes can reach this host's mesh addresses."""
-SLOW_RELAY = "slow-relay"
-"""The code of the note that the daemon passes on the packets of other members, because the kernel does not."""
-TABLES_NOT_HELD = "tables-not-held"
-"""The code of the note that another program can remove the tables of nftables for a moment."""
-
 
 class Mode(StrEnum):
     """How much of IPv6 forwarding smegmesh may turn on, beside what `exit offer` and `share` need."""

@@ -6,9 +6,6 @@ from ipaddress import IPv4Network, IPv6Network
 
 from msgspec import Struct
 
-PACKET_FILTER = "packet-filter"
-"""The code of the problem that a firewall drops such packets."""
-
 
 class Opening(Struct, frozen=True):
     """The packets of one family, 4 or 6, that pass through the interface of one mesh."""

@@ -9,8 +9,6 @@ from __future__ import annotations
 from smeg.documents.annex_readers import reads_bytes
 
 LABEL = "restored"
-REPLACED = "replaced"
-"""The code of the problem that ends the membership of the other machine."""
 
 
 def body(at: int) -> bytes:

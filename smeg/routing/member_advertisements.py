@@ -22,6 +22,7 @@ from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
 from smeg.model.advertised_routes import Advertisement, check_allowed, check_signed
 from smeg.model.load_sharing import DEFAULT
+from smeg.problems.routes import ROUTE_REFUSED
 from smeg.routing.advertisement_labels import advertised_prefix, certificates, is_certificate, read_advertisement
 from smeg.routing.foreign_members import ForeignMembers
 
@@ -186,8 +187,7 @@ class MemberAdvertisements:
         others = f", and {len(more)} others" if more else ""
         author = f"{member.record.name} ({node_id(self._node)[:8]})"
         what = f"{author} advertises {advertised_prefix(first)}, which this node rejects"
-        hint = "an admin can allow it with `smeg-cli grant`, or evict that node"
-        return Problem("route-refused", f"{what}: {self._refused[first]}{others}", hint)
+        return ROUTE_REFUSED.problem(f"{what}: {self._refused[first]}{others}")
 
 
 def _check_prefix(advertisement: Advertisement, overlays: Iterable[IPv6Network]) -> None:

@@ -11,12 +11,11 @@ from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.errors import Problem
 from smeg.model.enforced_rules import Instead, not_enforced
-from smeg.model.forwarding import SLOW_RELAY
 from smeg.tunnels.relaying import Flow
 from tests.tunnels.test_relaying import ALICE, BOB, KEYS, ONE, B, data
 from tests.tunnels.test_shared_port import Bench
 
-SLOW = Problem(SLOW_RELAY, "this host relays slowly")
+SLOW = Problem("slow-relay", "this host relays slowly")
 
 
 @pytest.fixture
@@ -68,6 +67,6 @@ def test_a_relay_whose_kernel_refuses_has_a_note_while_it_relays(world: World) -
     bench.passed(1.0, (B, data(ONE)))
     status = status_with(world, bench.relay.problems)
     assert status["healthy"]
-    assert SLOW_RELAY in [note["code"] for note in status["notes"]]
+    assert "slow-relay" in [note["code"] for note in status["notes"]]
     bench.relay.end_sessions(KEYS[ALICE], KEYS[BOB])
     assert bench.relay.problems == ()

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.host.devices import BLOCKED
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import WHOLE_HOST
-from smeg.model.exits import NO_DEVICE_DNS, ExitSwitch
+from smeg.model.exits import ExitSwitch
 from smeg.model.forwarding import Mode
 from smeg.model.load_sharing import DEFAULT
 from smeg.replacing import replace
@@ -20,14 +19,14 @@ SERVING = replace(HOME, devices=DEVICE, exit_devices=DEVICE, forwards_between_me
 @pytest.mark.parametrize(
     ("switch", "has_exit", "way"),
     [
-        (ExitSwitch(), False, BLOCKED),
+        (ExitSwitch(), False, "device-exit-blocked"),
         (ExitSwitch(offer=True), False, "direct"),
         (ExitSwitch(use=True, local_names=True), True, HOME.interface),
-        (ExitSwitch(use=True), False, BLOCKED),
-        (ExitSwitch(use=True, or_direct=True), False, BLOCKED),
-        (ExitSwitch(use=True, paused_until=1), False, BLOCKED),
+        (ExitSwitch(use=True), False, "device-exit-blocked"),
+        (ExitSwitch(use=True, or_direct=True), False, "device-exit-blocked"),
+        (ExitSwitch(use=True, paused_until=1), False, "device-exit-blocked"),
         (ExitSwitch(use=True, offer=True, or_direct=True), True, HOME.interface),
-        (ExitSwitch(use=True, offer=True), False, BLOCKED),
+        (ExitSwitch(use=True, offer=True), False, "device-exit-blocked"),
         (ExitSwitch(use=True, offer=True, or_direct=True), False, "direct"),
         (ExitSwitch(use=True, offer=True, paused_until=1), False, "direct"),
     ],
@@ -59,8 +58,8 @@ def test_a_spare_does_not_lend_the_exit_of_another_mesh() -> None:
 def test_without_nftables_devices_find_no_names() -> None:
     for mesh in (HOME, SERVING):
         found = outcome(Case(meshes=(mesh,)), table_error=NO_NFT)
-        assert found.for_devices[0].problem.code == NO_DEVICE_DNS
-        assert (NO_DEVICE_DNS in judged(found)[2]) == (mesh is SERVING)
+        assert found.for_devices[0].problem.code == "device-dns-unusable"
+        assert ("device-dns-unusable" in judged(found)[2]) == (mesh is SERVING)
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from smeg import messages as m
 from smeg.documents.records import OwnRecord
-from smeg.local.membership_alarms import ENDING, MembershipAlarms, expiry_warning
+from smeg.local.membership_alarms import MembershipAlarms, expiry_warning
 from smeg.local.record import OwnRecordWriter
 from smeg.schedule import Schedule
 from tests.builders import DAY, WALL, MadeMesh, NodeLedger
@@ -43,8 +43,8 @@ def test_the_warning_ends_with_a_renewal_or_with_the_membership() -> None:
         return [problem.code for problem in alarms.problems()]
 
     assert reported(31) == []
-    assert reported(29) == [ENDING]
-    assert reported(28) == [ENDING]
+    assert reported(29) == ["membership-ending"]
+    assert reported(28) == ["membership-ending"]
     assert reported(300) == []
-    assert reported(1) == [ENDING]
+    assert reported(1) == ["membership-ending"]
     assert reported(0, "expired") == ["membership-expired"]

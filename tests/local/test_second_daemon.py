@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
-from smeg.local.publishing import ALARM_LASTS, LONGEST_PAUSE, SECOND_DAEMON, STARTUP_GRACE, SecondDaemon
+from smeg.local.publishing import ALARM_LASTS, LONGEST_PAUSE, STARTUP_GRACE, SecondDaemon
 from smeg.local.record import OwnRecordWriter
 from smeg.schedule import Schedule
 from tests.builders import QUICK, MadeMesh, NodeLedger
@@ -33,21 +33,21 @@ def test_a_conflict_is_reported_when_the_daemon_has_run_for_a_while() -> None:
         assert codes(second, at) == [], "a restored node finds its own earlier documents"
     assert codes(second, STARTUP_GRACE + 1.0) == [], "time alone makes it no worse"
     second.note_conflict(STARTUP_GRACE + 2.0)
-    assert codes(second, STARTUP_GRACE + 2.0) == [SECOND_DAEMON]
+    assert codes(second, STARTUP_GRACE + 2.0) == ["second-daemon"]
 
 
 def test_the_alarm_ends_without_conflicts_and_may_come_again() -> None:
     second = SecondDaemon("demo")
     second.begin(0.0)
     second.note_conflict(STARTUP_GRACE)
-    assert codes(second, STARTUP_GRACE) == [SECOND_DAEMON]
+    assert codes(second, STARTUP_GRACE) == ["second-daemon"]
     schedule, at = Schedule(STARTUP_GRACE), STARTUP_GRACE + ALARM_LASTS
     second.act(schedule)
     assert schedule.deadline == at
-    assert codes(second, at - 1.0) == [SECOND_DAEMON]
+    assert codes(second, at - 1.0) == ["second-daemon"]
     assert codes(second, at) == []
     second.note_conflict(at + 1.0)
-    assert codes(second, at + 1.0) == [SECOND_DAEMON]
+    assert codes(second, at + 1.0) == ["second-daemon"]
 
 
 @QUICK

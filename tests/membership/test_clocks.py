@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
-from smeg.membership.clocks import CODE, TOLERATED_SKEW, Clocks, time_payload
+from smeg.membership.clocks import TOLERATED_SKEW, Clocks, time_payload
 from smeg.wire import unpack
 from tests.builders import QUICK, WALL
 from tests.local.worlds import UntracedWorld, codes
@@ -30,8 +30,8 @@ def test_a_clock_that_is_a_day_off_raises_an_alarm_there_and_changes_nothing_els
     *others, wrong = world.hosts
     for error in (24 * 3600.0, -24 * 3600.0):
         wrong.runtime.wall_error = error
-        assert world.run(60.0, lambda: CODE in codes(wrong))
-        assert not any(CODE in codes(host) for host in others)
+        assert world.run(60.0, lambda: "clock-differs" in codes(wrong))
+        assert not any("clock-differs" in codes(host) for host in others)
         assert all(set(host.members("demo").values()) == {"alive"} for host in world.hosts)
         wrong.runtime.wall_error = 0.0
-        assert world.run(120.0, lambda: CODE not in codes(wrong))
+        assert world.run(120.0, lambda: "clock-differs" not in codes(wrong))

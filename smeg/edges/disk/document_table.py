@@ -19,12 +19,13 @@ from smeg.documents.signing import document_hash
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, beside, sync_folder, system_calls
 from smeg.edges.disk.schema import STEPS, copy, refuse_newer, upgrade
 from smeg.errors import LocalError, Problem
+from smeg.problems.daemon import DATABASE_DAMAGED, STORE_FAILED
+from smeg.problems.kind import USUAL
 
 DATABASE = "state.db"
 """The name of the database in a state folder."""
 MAX_DAMAGED = 5
 """Damaged databases that are kept."""
-RELEARN_HINT = "you need not do anything: the keys are intact, and other members send the documents again"
 
 _DAMAGED_DATABASE = re.compile(r"state\.db\.damaged-(\d+)")
 _DAMAGE = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT, sqlite3.SQLITE_MISMATCH})
@@ -92,7 +93,7 @@ class DocumentTable:
             return {}
         if broken:
             message = f"{len(broken)} documents in {self._path} were damaged and have been dropped"
-            self._problems.append(Problem("database-damaged", message, f"check the disk; {RELEARN_HINT}"))
+            self._problems.append(DATABASE_DAMAGED.problem(message, "disk"))
             with suppress(LocalError), self._transaction() as database:
                 database.executemany("DELETE FROM documents WHERE rowid = ?", broken)
         return {owner: tuple(documents) for owner, documents in by_mesh.items()}
@@ -179,9 +180,7 @@ class DocumentTable:
         if version > len(self._steps):
             raise refuse_newer(self._path, version, len(self._steps))
         if connection.execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
-            raise LocalError(
-                "store-failed", f"cannot create a write-ahead log next to {self._path}", "use a local file system"
-            )
+            raise STORE_FAILED.error(f"cannot create a write-ahead log next to {self._path}", "remote")
         connection.execute("PRAGMA synchronous = FULL")
         connection.execute(f"PRAGMA cache_size = -{_CACHE_SIZE}")
         with suppress(sqlite3.OperationalError):
@@ -228,13 +227,11 @@ class DocumentTable:
             with system_calls(f"move the damaged {self._path} aside"):
                 aside = self._move_aside()
             message = f"the database {self._path} is damaged ({error}); it was renamed to {aside.name}"
-            failure = LocalError("database-damaged", message, RELEARN_HINT)
+            failure = DATABASE_DAMAGED.error(message)
             self._problems.append(failure.problem)
             return failure
-        hint = "check the disk and its file system, then try again"
-        if code & 0xFF == sqlite3.SQLITE_FULL:
-            hint = "free some space there, then try again"
-        return LocalError("store-failed", f"cannot use the database {self._path}: {error}", hint)
+        remedy = "full" if code & 0xFF == sqlite3.SQLITE_FULL else USUAL
+        return STORE_FAILED.error(f"cannot use the database {self._path}: {error}", remedy)
 
     def _move_aside(self) -> Path:
         matches = (_DAMAGED_DATABASE.fullmatch(name) for name in os.listdir(self._path.parent))

@@ -22,6 +22,8 @@ from pathlib import Path
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text
 from smeg.edges.disk.volumes import close_to_pod
 from smeg.errors import LocalError
+from smeg.problems.daemon import KEY_FILE_DAMAGED, STORE_FAILED
+from smeg.problems.kind import USUAL
 
 KEY_LINE_BYTES = 45
 """44 characters of base64 for 32 bytes, and the newline."""
@@ -37,12 +39,12 @@ def store_failed(action: str, error: OSError) -> LocalError:
     """The `LocalError` (`store-failed`) for a system call that failed during `action`, such as "write FILE"."""
     match error.errno:
         case errno.ENOSPC | errno.EDQUOT | errno.EFBIG:
-            hint = "free some space there, then try again"
+            remedy = "full"
         case errno.EACCES | errno.EPERM | errno.EROFS:
-            hint = "make it accessible to the user that runs the daemon, then try again"
+            remedy = "forbidden"
         case _:
-            hint = "check the disk and its file system, then try again"
-    return LocalError("store-failed", f"cannot {action}: {error.strerror or type(error).__name__}", hint)
+            remedy = USUAL
+    return STORE_FAILED.error(f"cannot {action}: {error.strerror or type(error).__name__}", remedy)
 
 
 @contextmanager
@@ -77,7 +79,7 @@ def private_folder(path: Path) -> None:
     except OSError as error:
         raise store_failed(f"create the folder {path}", error) from error
     if not stat.S_ISDIR(status.st_mode):
-        raise LocalError("store-failed", f"{path} is not a folder", "choose another folder, or move that file away")
+        raise STORE_FAILED.error(f"{path} is not a folder", "no_folder")
     if path.is_symlink() and path.lstat().st_uid not in (0, os.geteuid()):
         raise LocalError("folder-exposed", f"{path} is a link that another user has made", "remove it")
     if status.st_uid not in (0, os.geteuid()):
@@ -194,7 +196,7 @@ def _parse(path: Path, line: bytes) -> Secret:
         key = b""
     if not key or (wireguard_text(key) + "\n").encode() != line:
         message = f"the key file {path} is not one line of base64 with 32 bytes"
-        raise LocalError("key-file-damaged", message, "restore it from a backup")
+        raise KEY_FILE_DAMAGED.error(message)
     return Secret(key)
 
 

@@ -24,6 +24,7 @@ from smeg.errors import LocalError
 from smeg.model.device import MAX_INTERFACE_NAME
 from smeg.model.static_clients import StaticClient, read_clients
 from smeg.model.stored import StoredMesh
+from smeg.problems.daemon import MESH_NEWER
 
 FORMAT = 1
 """The `format` field of `mesh.json`."""
@@ -132,7 +133,7 @@ def parse(data: bytes, mesh: str) -> Description:
     match value:
         case {"format": int(version)} if version > FORMAT:
             message = f"mesh.json of mesh {mesh} has format {version}; this program knows {FORMAT}"
-            raise LocalError("mesh-newer", message, "use the newer program, or another state folder")
+            raise MESH_NEWER.error(message)
         case {
             "format": 1,
             "id": str(id_),

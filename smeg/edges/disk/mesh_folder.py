@@ -27,6 +27,7 @@ from smeg.edges.disk.mesh_description import MAX_DESCRIPTION, PUBLIC_KEY_OF, TEM
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.new_keys import KeptKey, PlannedKey
 from smeg.model.stored import StoredMesh
+from smeg.problems.daemon import MESH_DAMAGED
 
 BACKED_UP = "backed-up"
 """An empty marker file: a backup has the keys, too."""
@@ -155,8 +156,7 @@ class MeshFolder:
             return None
         aside = self._rename("damaged")
         message = f"the mesh in {self.path} was not loaded ({reason}); its folder was renamed to {aside.name}"
-        hint = "restore mesh.json and the name, or join again; its keys are still there"
-        return Problem("mesh-damaged", message, hint)
+        return MESH_DAMAGED.problem(message)
 
     def retire(self) -> Path | None:
         """End the mesh on this node. Its folder is removed or, if it holds a root or admin key, renamed. A renamed

@@ -8,7 +8,7 @@ from pathlib import Path
 import orjson
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, system_calls, write_file
-from smeg.errors import LocalError
+from smeg.problems.daemon import STORE_FAILED
 
 FILE = "short-names.json"
 SECOND_FILE = "short-names-dns.json"
@@ -27,7 +27,7 @@ def read_meanings(path: Path) -> dict[str, str]:
     match fields:
         case {"names": dict(names)} if all(isinstance(meaning, str) for meaning in names.values()):
             return names
-    raise LocalError("store-failed", f"{path} is damaged", "smeg-node writes it again")
+    raise STORE_FAILED.error(f"{path} is damaged", "rewritten")
 
 
 def write_meanings(path: Path, meanings: Mapping[str, str]) -> None:

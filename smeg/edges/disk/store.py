@@ -25,7 +25,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret, new_secret
 from smeg.documents.signing import MAX_REMOVE
 from smeg.edges.disk.backup import MESHES, finish_restore, write_archive
-from smeg.edges.disk.document_table import DATABASE, RELEARN_HINT, DocumentTable
+from smeg.edges.disk.document_table import DATABASE, DocumentTable
 from smeg.edges.disk.endings import add_ending, forget_endings, read_endings
 from smeg.edges.disk.keyfiles import (
     PRIVATE_FILE,
@@ -43,8 +43,9 @@ from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MeshFolder
 from smeg.errors import LocalError, Problem
 from smeg.messages import Loaded
-from smeg.model.restored import REPLACED
 from smeg.model.stored import Ended, StoredMesh
+from smeg.problems.daemon import DATABASE_DAMAGED, MESH_DAMAGED, STORE_FAILED
+from smeg.problems.members import REPLACED
 from smeg.replacing import replace
 
 _MESH_ID = re.compile(r"[a-z2-7]{1,63}")
@@ -102,7 +103,7 @@ class Store:
             is_new_database = self._documents.open()
             if is_new_database and has_meshes:
                 message = f"the database {self._folder / DATABASE} was missing or empty, so a new one was created"
-                problems.append(Problem("database-damaged", message, RELEARN_HINT))
+                problems.append(DATABASE_DAMAGED.problem(message))
             meshes, not_loaded = self._load_meshes(problems)
         with suppress(LocalError):
             # On a full disk, a node without meshes gets new keys at each start. That does no harm.
@@ -126,8 +127,7 @@ class Store:
             try:
                 stored = folder.read([])
             except ValueError as error:
-                hint = "restart smeg-node, which then sets the damaged folder aside"
-                raise LocalError("mesh-damaged", f"{folder.path} is damaged: {error}", hint) from error
+                raise MESH_DAMAGED.error(f"{folder.path} is damaged: {error}", "restart") from error
         return replace(stored, documents=self._documents.read(mesh).get(mesh, ()))
 
     def take_problems(self) -> tuple[Problem, ...]:
@@ -241,7 +241,7 @@ class Store:
 
     def _check_open(self) -> None:
         if self._closed:
-            raise LocalError("store-failed", f"the store in {self._folder} is closed", "restart the daemon")
+            raise STORE_FAILED.error(f"the store in {self._folder} is closed", "closed")
 
     def _folder_of(self, mesh: str) -> MeshFolder:
         if not _MESH_ID.fullmatch(mesh):
@@ -259,7 +259,7 @@ class Store:
     def _is_replaced(self) -> bool:
         """Whether a machine that was restored from a backup has replaced this one, and no mesh is left here."""
         meshes = any(_MESH_ID.fullmatch(path.parent.name) for path in self._meshes.glob("*/mesh.json"))
-        return not meshes and any(ended.problem.code == REPLACED for ended in read_endings(self._folder))
+        return not meshes and any(ended.problem.code == REPLACED.code for ended in read_endings(self._folder))
 
     def _may_be_from_image(self) -> bool:
         """Whether no mesh needs the keys, and other machines may have the same ones."""

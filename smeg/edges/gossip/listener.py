@@ -21,6 +21,16 @@ from smeg.edges.gossip.connections import Connections
 from smeg.edges.gossip.routers import Limits, make_server, monitor_events, open_monitor
 from smeg.edges.system.own_process import OPEN_FILES
 from smeg.errors import LocalError, Problem
+from smeg.problems.daemon import (
+    ACCEPT_FAILED,
+    ADDRESS_NOT_HERE,
+    CANNOT_LISTEN,
+    CONNECTIONS_FULL,
+    PORT_FORBIDDEN,
+    SILENT_CONNECTIONS,
+)
+from smeg.problems.interfaces import PORT_IN_USE
+from smeg.problems.kind import USUAL
 from smeg.schedule import Schedule
 
 ANY = "*"
@@ -28,12 +38,8 @@ SEGMENT = 1220
 """Bytes of TCP data in one packet, in both directions. Such packets fit through every link that carries IPv6. Some
 links silently drop larger ones, and then a connection would stall until each side thinks that the other is
 dead."""
-SILENT_FLOOD = "silent-connections"
-"""The code of the problem that one address holds too many silent connections."""
 SILENT_FLOOD_SHOWN_FOR = 60.0
 """Seconds for which this problem and the next one last after the last such connection was cut."""
-CONNECTIONS_FULL = "connections-full"
-"""The code of the problem that there is no room for another connection."""
 _MONITORED_EVENTS = (
     zmq.EVENT_LISTENING
     | zmq.EVENT_ACCEPTED
@@ -117,7 +123,7 @@ class Listener:
             with contextlib.suppress(zmq.ZMQError):
                 self.socket.unbind(self._bound)
             message = f"cannot accept connections on port {self.port}: {zmq.strerror(error_number)}"
-            self._pause(Problem("accept-failed", message, "raise the limit on open files; smeg-node keeps trying"), now)
+            self._pause(ACCEPT_FAILED.problem(message), now)
 
     def _pause(self, problem: Problem, now: float) -> None:
         self._paused_until = now + self._limits.accept_pause
@@ -148,8 +154,7 @@ class Listener:
         if self._flood is None and schedule.now < ends_at:
             source = self.connections.flooded_by
             message = f"{source} holds many connections to port {self.port} and says nothing on them"
-            hint = "the oldest are closed, and others still get in; if you do not know that host, block it"
-            self._flood = Problem(SILENT_FLOOD, message, hint)
+            self._flood = SILENT_CONNECTIONS.problem(message)
         if self._flood is not None and schedule.is_due(ends_at):
             self._flood = None
 
@@ -157,10 +162,8 @@ class Listener:
         ends_at, room = self.connections.full_at + SILENT_FLOOD_SHOWN_FOR, self._limits.max_inbound
         if self._full is None and schedule.now < ends_at:
             message = f"nodes are turned away at port {self.port}, because there is room for only {room} connections"
-            hint = "add peers to the mesh, so that each has fewer clients"
-            if room < Limits().max_inbound:
-                hint = f"raise the hard limit of open files for smeg-node to {OPEN_FILES}, and restart it"
-            self._full = Problem(CONNECTIONS_FULL, message, hint)
+            remedy = "files" if room < Limits().max_inbound else USUAL
+            self._full = CONNECTIONS_FULL.problem(message, remedy, limit=OPEN_FILES)
         if self._full is not None and schedule.is_due(ends_at):
             self._full = None
 
@@ -175,33 +178,17 @@ def _literal(address: str) -> str:
     try:
         parsed = ip_address(address)
     except ValueError as error:
-        raise LocalError(
-            "cannot-listen", f"{address!r} is not an address", "use an IPv4 or IPv6 address, or * for all"
-        ) from error
+        raise CANNOT_LISTEN.error(f"{address!r} is not an address", "address") from error
     return str(IPv4Address(parsed)) if parsed.version == 4 else str(parsed)
 
 
 def _explained(error: zmq.ZMQError, address: str, port: int) -> LocalError:
     match error.errno:
         case errno.EADDRINUSE:
-            return LocalError(
-                "port-in-use",
-                f"another program uses port {port} at {address}",
-                f"stop it (`ss -ltnp sport = :{port}` shows which one), or choose another gossipPort",
-            )
+            return PORT_IN_USE.error(f"another program uses port {port} at {address}", "gossip", port=port)
         case errno.EADDRNOTAVAIL | errno.ENODEV:
-            return LocalError(
-                "address-not-here",
-                f"{address} is not an address of this machine",
-                "use an address of this machine, or * for all",
-            )
+            return ADDRESS_NOT_HERE.error(f"{address} is not an address of this machine")
         case errno.EACCES:
-            return LocalError(
-                "port-forbidden",
-                f"this user is not allowed to use port {port} at {address}",
-                "choose a port above 1023",
-            )
+            return PORT_FORBIDDEN.error(f"this user is not allowed to use port {port} at {address}")
         case _:
-            return LocalError(
-                "cannot-listen", f"cannot listen on port {port} at {address}: {error}", "check address and port"
-            )
+            return CANNOT_LISTEN.error(f"cannot listen on port {port} at {address}: {error}")

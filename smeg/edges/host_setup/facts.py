@@ -13,11 +13,11 @@ from smeg.edges.system.interfaces import MESH_PREFIX, is_container_bridge, is_tu
 from smeg.edges.system.nameservers import nameservers
 from smeg.edges.system.sysctls import first_ephemeral_port
 from smeg.edges.wireguard.rtnetlink import DefaultHop, RouteSocket
-from smeg.errors import LocalError
 from smeg.host.diversions import vpn_in_the_way
 from smeg.host.nft_text import can_be_named
 from smeg.model.host_plan import HostFacts, HostLink
 from smeg.model.kernel_routing import DEAD_END, LOCAL_TABLE, MAIN_TABLE, Diversion, OtherRules, RoutingRule
+from smeg.problems.host import EXIT_DIVERTED
 
 
 def read_facts(ip: RouteSocket) -> HostFacts:
@@ -69,4 +69,4 @@ def check_no_other_vpn() -> None:
     with closing(RouteSocket()) as ip:
         problem = vpn_in_the_way(read_facts(ip), (4, 6))
     if problem is not None:
-        raise LocalError(problem.code, problem.message, "nothing was changed; turn that VPN off first")
+        raise EXIT_DIVERTED.error(problem.message, "refused")

@@ -23,9 +23,10 @@ from smeg.edges.system.nftables import replacement
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.host.nft_text import contents
-from smeg.host.outcome import EXIT_STAYS, Applied
+from smeg.host.outcome import Applied
 from smeg.host.packet_path import TABLE
 from smeg.model.host_plan import Filter, HostFacts, HostPlan
+from smeg.problems.host import EXIT_STAYS
 from smeg.replacing import replace
 
 BOOT_FILE = "exit.nft"
@@ -114,7 +115,7 @@ def stop_keeping_in(folder: Path) -> None:
         with closing(tables.Tables()) as own:
             error = own.ensure_packet_path(None, ())
     if error and tables.keeps_in():
-        raise LocalError(EXIT_STAYS, f"the rules of the exit stay: {error}", "run this as root")
+        raise EXIT_STAYS.error(f"the rules of the exit stay: {error}", "root")
     remove_file(folder / BOOT_FILE)
     with closing(RouteSocket()) as ip:
         HostRouting(ip).remove_exit()

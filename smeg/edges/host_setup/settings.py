@@ -21,8 +21,9 @@ from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError, Problem
 from smeg.host.layout import WHOLE_HOST
-from smeg.host.outcome import NO_PERMISSION
 from smeg.model.host_plan import Sysctls
+from smeg.problems.daemon import STORE_FAILED
+from smeg.problems.interfaces import NO_PERMISSION
 
 FILE = "sysctls.json"
 _NET = Path("/proc/sys/net")
@@ -128,8 +129,8 @@ class KernelSettings:
             return  # The interface has just been removed.
         except OSError as error:
             message = f"cannot write {path}: {error.strerror}"
-            hint = _container_hint(name, value) if error.errno == errno.EROFS else "run smeg-node as root"
-            raise LocalError(NO_PERMISSION, message, hint) from error
+            remedy = "read_only" if error.errno == errno.EROFS else "root"
+            raise NO_PERMISSION.error(message, remedy, setting=_for_container(name, value)) from error
         self._changed(name, present, value, is_repair)
 
     def _forget(self, names: Iterable[str]) -> None:
@@ -179,12 +180,12 @@ class KernelSettings:
         return {}, False
 
 
-def _container_hint(name: str, value: str) -> str:
+def _for_container(name: str, value: str) -> str:
     """A container gets its settings before it has a mesh interface, so the hint is for all interfaces."""
     family, _, _, setting = name.split("/")
     if setting.endswith("forwarding"):
         setting, value = "forwarding", _ON
-    return f"make /proc/sys writable; or for a container, add `--sysctl net.{family}.conf.all.{setting}={value}`"
+    return f"net.{family}.conf.all.{setting}={value}"
 
 
 def remove_file(file: Path) -> None:
@@ -192,4 +193,4 @@ def remove_file(file: Path) -> None:
     try:
         file.unlink(missing_ok=True)
     except OSError as error:
-        raise LocalError("store-failed", f"cannot remove {file}: {error.strerror}", "remove it by hand") from error
+        raise STORE_FAILED.error(f"cannot remove {file}: {error.strerror}", "remove") from error

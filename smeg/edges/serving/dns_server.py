@@ -12,7 +12,7 @@ import socket
 from collections.abc import Callable
 
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, family_of, source_address
-from smeg.errors import LocalError
+from smeg.problems.names import DNS_UNUSABLE
 
 MAX_CONNECTIONS = 64
 """TCP connections. One more ends the one that has been quiet for the longest."""
@@ -43,8 +43,7 @@ class DnsServer(TcpServer):
                 self._udp.close()
                 if not attempts_left:
                     message = f"cannot serve names at {address} port {port}: {error.strerror}"
-                    hint = "choose another dnsPort or dnsAddress; ports below 1024 need the capability NET_BIND_SERVICE"
-                    raise LocalError("dns-unusable", message, hint) from error
+                    raise DNS_UNUSABLE.error(message) from error
         self._epoll.register(self._udp, select.EPOLLIN)
 
     def serve(self, answer: Answer, is_allowed: Callable[[Address], bool], now: float) -> None:

@@ -13,7 +13,7 @@ from ipaddress import ip_address
 
 from smeg.answers.exposition import CONTENT_TYPE
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer
-from smeg.errors import LocalError
+from smeg.problems.daemon import METRICS_UNUSABLE
 
 MAX_CONNECTIONS = 16
 """One more connection ends the oldest."""
@@ -32,7 +32,7 @@ class MetricsServer(TcpServer):
             super().__init__(address, port, MAX_CONNECTIONS, CONNECTION_TIMEOUT)
         except OSError as error:
             message = f"cannot serve metrics at {address} port {port}: {error.strerror}"
-            raise LocalError("metrics-unusable", message, "choose another metricsListen") from error
+            raise METRICS_UNUSABLE.error(message) from error
         self._loopback = address.is_loopback
 
     def serve(self, now: float) -> bool:

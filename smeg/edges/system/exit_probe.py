@@ -29,6 +29,7 @@ from smeg.errors import LocalError, Problem
 from smeg.model.device import EXIT_MARK
 from smeg.model.exits import ANY_DNS_SERVER, NO_ANSWER
 from smeg.names.exit_queries import NO_RESOLVER, answering_exit, query_for_exit
+from smeg.problems.host import EXIT_DIVERTED
 
 ANSWER_TIMEOUT = 2.0
 """Seconds to wait for one answer."""
@@ -106,8 +107,7 @@ class ExitProbe:
                 f"no names are found: a routing rule of another program sends the queries for this host's DNS server "
                 f"{server} to {way.interface} instead of the exit, and they get no answer"
             )
-            hint = f"tell the program behind {way.interface} not to set the DNS server; `ip rule` shows its rules"
-            raise LocalError("exit-diverted", message, hint)
+            raise EXIT_DIVERTED.error(message, "dns", interface=way.interface)
 
     def _ask(
         self, target: _Target, query: dns.message.Message, seconds: float, repeat_every: float = REPEAT_EVERY
@@ -140,8 +140,7 @@ def _through_mesh(address: Address) -> _Target:
         raise LocalError(NO_ANSWER, f"this host has no route to the exit for {family}", _SEE_STATUS)
     if not way.in_mesh:
         message = f"the routing rules of this host send {family} to {way.interface} instead of the exit"
-        hint = f"`ip -{address.version} rule` shows them; if another VPN carries the internet traffic, turn that off"
-        raise LocalError("exit-diverted", message, hint)
+        raise EXIT_DIVERTED.error(message, "rules", family=address.version)
     return _Target(address, way.interface)
 
 

@@ -30,7 +30,8 @@ from smeg.edges.system.firewall_rules import (
 from smeg.edges.system.host_watch import filter_generation
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.errors import Problem
-from smeg.model.openings import PACKET_FILTER, Opening
+from smeg.model.openings import Opening
+from smeg.problems.host import PACKET_FILTER
 
 MAX_ROUNDS = 4
 """How often the firewalls are changed in one call of `ensure`, if other programs change them at the same time."""
@@ -161,7 +162,7 @@ class Firewalls:
         if errors := "; ".join(dict.fromkeys(error for chain, _ in closed if (error := self._error(chain)))):
             message += f": {errors}"
         typed = " && ".join(dict.fromkeys(command for _, commands in closed for command in commands))
-        return Problem(PACKET_FILTER, message, f"let them pass with `{typed}`")
+        return PACKET_FILTER.problem(message, commands=typed)
 
     def _commands_for_user(self, chain: FilterChain, opening: Opening) -> list[str]:
         if chain.manager != "firewalld":

@@ -10,6 +10,7 @@ from pathlib import Path
 from smeg.edges.system.command_sequence import PATH, CommandSequence
 from smeg.errors import LocalError, Problem
 from smeg.model.hooks import Command, Hook
+from smeg.problems.interfaces import HOOK_FAILED
 
 
 class HookRun(CommandSequence):
@@ -26,7 +27,7 @@ class HookRun(CommandSequence):
     def problem(self) -> Problem | None:
         if not self.error:
             return None
-        return Problem("hook-failed", f"{self.hook}: {self.error}", f"check the command in the setting {self.hook}")
+        return HOOK_FAILED.problem(f"{self.hook}: {self.error}", hook=self.hook)
 
 
 def check_trusted(path: Path) -> None:

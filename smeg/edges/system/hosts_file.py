@@ -17,6 +17,8 @@ from signal import SIGURG
 
 from smeg.errors import LocalError
 from smeg.names.hosts_file import HostEntry, MeshZones, short_names_in, with_names
+from smeg.problems.kind import USUAL
+from smeg.problems.names import HOSTS_UNWRITTEN
 
 _MAX_BYTES = 64 * 1024 * 1024
 _REPLACED = "another program replaced the file"
@@ -74,7 +76,7 @@ class HostsFile:
         except OSError as error:
             # The systemd unit makes /etc read-only except for this file. A file that replaces it is read-only, too.
             why = f"{_REPLACED}, or it is read-only" if error.errno == EROFS else error.strerror or str(error)
-            raise _failed(self._path, why) from error
+            raise _failed(self._path, why, is_full=error.errno == ENOSPC) from error
         return True
 
 
@@ -123,7 +125,6 @@ def _write(file: int, content: bytes, start: int) -> None:
         start += written
 
 
-def _failed(path: str, why: str) -> LocalError:
-    create = "" if os.path.exists(path) else "create the file, then "
-    hint = f"{create}run `smeg-cli service restart`; or remove hostsFile from the configuration"
-    return LocalError("hosts-unwritten", f"cannot write the names of members to {path}: {why}", hint)
+def _failed(path: str, why: str, is_full: bool = False) -> LocalError:
+    remedy = "full" if is_full else USUAL if os.path.exists(path) else "missing"
+    return HOSTS_UNWRITTEN.error(f"cannot write the names of members to {path}: {why}", remedy)

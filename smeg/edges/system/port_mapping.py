@@ -14,6 +14,7 @@ from smeg.edges.system.port_control import PortControl
 from smeg.edges.system.router import Opened, OwnPort, PortOpener, clock, default_router, own_address
 from smeg.edges.system.upnp import Upnp
 from smeg.errors import LocalError, RemoteError
+from smeg.problems.host import NO_PORT_MAPPING
 from smeg.public_addresses import is_public
 
 LEASE = 7200
@@ -23,8 +24,6 @@ CHECK_INTERVAL = 30.0
 MIN_CHECK_INTERVAL = 4.0
 MAX_SILENCE = 120.0
 """Seconds for which the mappings of a router that does not answer are assumed to be still there."""
-_CODE = "no-port-mapping"
-_HINT = "turn on PCP or UPnP in the router; or forward both ports there, set publicEndpoint, and leave portMapping out"
 
 
 class PortMappings:
@@ -73,11 +72,11 @@ class PortMappings:
         """Start over if this host is behind another router, or has another address in its network."""
         router = default_router()
         if router is None:
-            raise LocalError(_CODE, "this host has no default route by IPv4, and so no router to ask for ports", _HINT)
+            raise NO_PORT_MAPPING.error("this host has no default route by IPv4, and so no router to ask for ports")
         try:
             network = router, own_address(router)
         except OSError as error:
-            raise LocalError(_CODE, f"this host cannot reach its router {router}: {error.strerror}", _HINT) from error
+            raise NO_PORT_MAPPING.error(f"this host cannot reach its router {router}: {error.strerror}") from error
         if network != self._network:
             self._network = network
             self._openers = [PortControl(router, self._nonce), NatPmp(router), Upnp(router)]
@@ -123,8 +122,8 @@ class PortMappings:
             opener.has_lost_mappings()
             return
         if refusal is not None:
-            raise LocalError(_CODE, refusal.problem.message, _HINT)
-        raise LocalError(_CODE, "the router does not answer by PCP, NAT-PMP or UPnP", _HINT)
+            raise NO_PORT_MAPPING.error(refusal.problem.message)
+        raise NO_PORT_MAPPING.error("the router does not answer by PCP, NAT-PMP or UPnP")
 
     def _opened_by(
         self, opener: PortOpener, wanted: Collection[OwnPort], optional: Collection[OwnPort]
@@ -139,7 +138,7 @@ class PortMappings:
             if not is_public(opened.endpoint.host):
                 opener.close(port, opened.endpoint.port)
                 message = f"the router has no public address itself, but {opened.endpoint.host}"
-                raise LocalError(_CODE, message, "leave portMapping out")
+                raise NO_PORT_MAPPING.error(message, "useless")
             mappings[port] = opened
         external = {number: opened.endpoint.port for (_, number), opened in mappings.items()}
         for port in set(optional) - mappings.keys():

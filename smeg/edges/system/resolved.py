@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from smeg.edges.system.command_sequence import CommandSequence
 from smeg.errors import Problem
+from smeg.problems.names import RESOLVED_UNTOLD
 from smeg.schedule import Schedule
 
 SOCKET = Path("/run/systemd/resolve/io.systemd.Resolve")
@@ -147,8 +148,7 @@ def _commands(link: _Link, server: str) -> list[list[str]]:
 
 def _failure(interface: str, error: str) -> Problem:
     message = f"cannot make systemd-resolved ask this node for names ({interface}): {error}"
-    hint = "`smeg-cli manual dns` explains how to set it up by hand; or set dnsResolved to false"
-    return Problem("resolved-untold", message, hint)
+    return RESOLVED_UNTOLD.problem(message)
 
 
 def _generation(interface: str, path: Path) -> Generation | None:

@@ -11,6 +11,7 @@ from smeg.edges.wireguard.kernel import KernelBackend
 from smeg.edges.wireguard.userspace import UserspaceBackend
 from smeg.errors import LocalError
 from smeg.model.device import Backend, InterfaceSpec
+from smeg.problems.interfaces import NO_BACKEND
 
 KINDS = ("auto", "kernel", "userspace", "dry-run")
 
@@ -58,8 +59,4 @@ def _first_that_works(program: str, spec: InterfaceSpec) -> Backend:
     if all(refusal.problem.code == "no-permission" for refusal in refusals):
         raise refusals[0]
     kernel, userspace = (refusal.problem.message for refusal in refusals)
-    raise LocalError(
-        "no-backend",
-        f"no WireGuard for {spec.name}. Kernel: {kernel}. Userspace: {userspace}",
-        "use a kernel with the wireguard module, or install wireguard-go, which needs /dev/net/tun",
-    )
+    raise NO_BACKEND.error(f"no WireGuard for {spec.name}. Kernel: {kernel}. Userspace: {userspace}")

@@ -9,11 +9,18 @@ from contextlib import contextmanager
 
 from smeg.errors import LocalError
 from smeg.model.device import MAX_INTERFACE_NAME
+from smeg.problems.interfaces import (
+    DEVICE_FAILED,
+    DEVICE_GONE,
+    INTERFACE_TAKEN,
+    IPV6_DISABLED,
+    NO_PERMISSION,
+    PORT_IN_USE,
+)
 
 MIN_MTU = 1280
 """In bytes. With a smaller MTU, Linux disables IPv6 on an interface (RFC 8200, section 5)."""
 MAX_MTU = 65535
-_PORT_HINT = "`ss -lunp` shows which program uses it"
 GONE = (errno.ENODEV, errno.ENXIO)
 """These errors mean that the interface does not exist any more."""
 
@@ -48,33 +55,31 @@ def failure(number: int, what: str, where: str, codes: dict[int, str] | None = N
     if number in GONE:
         return device_gone(where)
     if number == errno.EADDRINUSE:
-        return LocalError("port-in-use", message, _PORT_HINT)
-    return LocalError("device-failed", message)
+        return PORT_IN_USE.error(message)
+    return DEVICE_FAILED.error(message)
 
 
 def no_permission(message: str) -> LocalError:
-    return LocalError("no-permission", message, "run as root or with the capability CAP_NET_ADMIN")
+    return NO_PERMISSION.error(message)
 
 
 def device_gone(name: str) -> LocalError:
-    return LocalError("device-gone", f"the interface {name} is gone: another program removed it", "open it again")
+    return DEVICE_GONE.error(f"the interface {name} is gone")
 
 
 def interface_taken(name: str, why: str) -> LocalError:
-    hint = f"choose another interface name, or remove that one: `ip link delete {name}`"
-    return LocalError(
-        "interface-taken", f"an interface {name} already exists, but does not belong to smeg-node: {why}", hint
+    return INTERFACE_TAKEN.error(
+        f"an interface {name} already exists, but does not belong to smeg-node: {why}", interface=name
     )
 
 
 def port_in_use(name: str, port: int) -> LocalError:
     message = f"UDP port {port} is in use, so {name} cannot listen on it"
-    return LocalError("port-in-use", message, _PORT_HINT)
+    return PORT_IN_USE.error(message)
 
 
 def ipv6_disabled(name: str) -> LocalError:
-    hint = f"enable it: `sysctl net.ipv6.conf.{name}.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0`"
-    return LocalError("ipv6-disabled", f"IPv6 is disabled on the interface {name}, but the mesh needs it", hint)
+    return IPV6_DISABLED.error(f"IPv6 is disabled on the interface {name}, but the mesh needs it", interface=name)
 
 
 def check_name(name: str) -> None:

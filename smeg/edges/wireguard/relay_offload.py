@@ -25,12 +25,13 @@ from smeg.edges.wireguard.relay_rules import NOTHING, Contents, Route
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.messages.paths import LOCALHOST
-from smeg.model.forwarding import SLOW_RELAY
-from smeg.model.nftables_hint import nftables_hint
+from smeg.problems.host import SLOW_RELAY
+from smeg.problems.nftables import nft_remedy
 from smeg.tunnels.relaying import Flow
 
 _SESSION_IN_KEYS = (1, 0, 6)
 """The oldest nftables that is known to take raw bytes of a packet as part of a key. Some older ones crash on that."""
+_SLOW = "this host relays slowly, in smeg-node instead of the kernel"
 _LOOPBACK = 1
 """The index of the link `lo`."""
 
@@ -62,7 +63,7 @@ class RelayOffload:
             with closing(RouteSocket()) as ip:
                 routes, links = _routes(flows, ip)
         except LocalError as error:
-            self.problem = _slow(error.problem.message, error.problem.hint) if flows else None
+            self.problem = SLOW_RELAY.caused_by(error.problem, _SLOW) if flows else None
             routes, links = {}, set()
         if not routes:
             self.close()
@@ -70,7 +71,7 @@ class RelayOffload:
         joining = {link: link.index != _LOOPBACK and joins_packets(link.name, self._wants_joined) for link in links}
         wanted = relay_rules.contents(self._port, routes, joining)
         if refusal := self._write(relay_rules.by_sender(wanted) if self._nft_is_old else wanted):
-            self.problem = _slow(refusal, nftables_hint(refusal))
+            self.problem = SLOW_RELAY.problem(f"{_SLOW}: {refusal}", nft_remedy(refusal))
             self._written = None
             self.close()
             return frozenset()
@@ -115,10 +116,6 @@ class RelayOffload:
         if self._written != NOTHING:
             run(["nft", "-f", "-"], self._removal)
             self._written = NOTHING
-
-
-def _slow(why: str, hint: str) -> Problem:
-    return Problem(SLOW_RELAY, f"this host relays slowly, in smeg-node instead of the kernel: {why}", hint)
 
 
 def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route], set[Link]]:

@@ -37,9 +37,9 @@ from smeg.edges.wireguard.route_messages import (
     route_message,
     rule_message,
 )
-from smeg.errors import LocalError
 from smeg.model.device import DIRECT_MARK
 from smeg.model.kernel_routing import KernelRoute, RoutingRule
+from smeg.problems.interfaces import NO_POLICY_ROUTING
 
 _UNICAST = rtnl.rt_type["unicast"]
 
@@ -243,7 +243,7 @@ class RouteSocket:
         if family not in self._with_policy_routing and self.rules(family) is None:
             problem = f"this kernel has no policy routing, which IPv{family} routes out of a mesh need"
             option = "CONFIG_IP_MULTIPLE_TABLES" if family == 4 else "CONFIG_IPV6_MULTIPLE_TABLES"
-            raise LocalError("no-policy-routing", problem, f"use a kernel with {option}")
+            raise NO_POLICY_ROUTING.error(problem, option=option)
         self._with_policy_routing.add(family)
 
     def add_rule(self, rule: RoutingRule) -> None:

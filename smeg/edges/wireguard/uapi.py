@@ -26,6 +26,7 @@ from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.errors import LocalError
 from smeg.model import ipv4
 from smeg.model.device import PeerStats, RemovePeer, SetPeer, WgPeer
+from smeg.problems.interfaces import UAPI_GARBLED
 
 SOCKET_FOLDER = Path("/var/run/wireguard")
 MAX_ANSWER = 64 << 20
@@ -191,7 +192,7 @@ class UapiSocket:
                     connection.settimeout(max(deadline - monotonic(), 0.001))
                     chunk = connection.recv(1 << 20)
                     if not chunk or len(answer) + len(chunk) > MAX_ANSWER:
-                        raise LocalError("uapi-garbled", f"the control socket of {self._name} broke off its answer")
+                        raise UAPI_GARBLED.error(f"the control socket of {self._name} broke off its answer")
                     answer += chunk
             except TimeoutError as error:
                 problem = failure(errno.ETIMEDOUT, "use the control socket", self._name).problem
@@ -209,7 +210,7 @@ def _garbled() -> Iterator[None]:
         yield
     except ValueError as error:
         reason = "not text" if isinstance(error, UnicodeDecodeError) else str(error)
-        raise LocalError("uapi-garbled", f"a userspace WireGuard device gave a malformed answer: {reason}") from None
+        raise UAPI_GARBLED.error(f"a userspace WireGuard device gave a malformed answer: {reason}") from None
 
 
 def _status(line: str) -> int:

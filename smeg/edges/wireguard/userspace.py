@@ -39,6 +39,7 @@ from smeg.model.device import (
     RemovePeer,
     SetPeer,
 )
+from smeg.problems.interfaces import DEVICE_GONE, NO_BACKEND
 from smeg.replacing import replace
 
 START_SECONDS = 10.0
@@ -134,7 +135,7 @@ class UserspaceBackend(HostBackend):
                 self._timeouts = 0
                 return parse_get(answer, time.time())
         message = f"{self._program} for {self._opened().spec.name} has stopped answering"
-        raise LocalError("device-gone", message, "smeg-node ends that process, and starts a new one")
+        raise DEVICE_GONE.error(message, "hung")
 
     def _set(self, what: str, request: bytes) -> None:
         if number := self._uapi().set(request):
@@ -149,8 +150,10 @@ class UserspaceBackend(HostBackend):
             if ended or time.monotonic() > deadline:
                 output = _error_output(chosen(self._program), name) if ended else ""
                 why = "stopped immediately" if ended else f"was not ready within {START_SECONDS:g} s"
-                hint = "check that /dev/net/tun exists and the tun module is loaded"
-                raise LocalError("no-backend", f"{self._program} -f {name} {why}{output and ': ' + output}", hint)
+                message = f"{self._program} -f {name} {why}{output and ': ' + output}"
+                if not os.path.exists("/dev/net/tun"):
+                    raise NO_BACKEND.error(f"there is no /dev/net/tun, and {message}", "tun")
+                raise NO_BACKEND.error(message, "start", program=self._program)
             time.sleep(PAUSE_SECONDS)
 
     def _configure(self, listen_port: int, mtu: int) -> None:
@@ -212,7 +215,7 @@ def _launch(program: str, name: str) -> subprocess.Popen[bytes]:
         )
     except OSError as error:
         message = f"cannot start {program}: {os.strerror(error.errno or errno.ENOENT)}"
-        raise LocalError("no-backend", message, "install wireguard-go or boringtun, or set wireguardProgram") from error
+        raise NO_BACKEND.error(message, "program") from error
 
 
 def _environment() -> dict[str, str]:

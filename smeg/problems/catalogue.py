@@ -1,0 +1,46 @@
+"""All kinds of problems, and the order in which `status` shows problems."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from smeg.errors import Problem
+from smeg.problems import daemon, exits, host, interfaces, members, names, routes, tunnels
+from smeg.problems.kind import Gravity, ProblemKind
+
+_SUBJECTS = {
+    "The interface": interfaces,
+    "The host": host,
+    "The daemon": daemon,
+    "Membership": members,
+    "Tunnels": tunnels,
+    "Routes and shared networks": routes,
+    "Exits": exits,
+    "Names": names,
+}
+"""Each subject relies on those before it, so the problems of an earlier subject are the likelier causes."""
+BY_SUBJECT = {
+    title: [each for each in vars(module).values() if isinstance(each, ProblemKind)]
+    for title, module in _SUBJECTS.items()
+}
+KINDS = {kind.code: kind for kinds in BY_SUBJECT.values() for kind in kinds}
+_RANKS = {code: rank for rank, code in enumerate(KINDS)}
+_UNEXPECTED = ProblemKind("", Gravity.PROBLEM, "An error in the routine work of the daemon can have any code.", "")
+
+
+def problems_and_notes(found: Iterable[Problem]) -> tuple[list[Problem], list[Problem]]:
+    """Causes come first. Their consequences and all repetitions are left out."""
+    in_order = sorted(found, key=lambda problem: _RANKS.get(problem.code, -1))
+    kinds = {problem: KINDS.get(problem.code, _UNEXPECTED) for problem in in_order}
+    present = set(kinds.values())
+    explained = {code for kind in present for code in kind.explains}
+    problems, notes = [], []
+    for problem, kind in kinds.items():
+        if kind.code in explained:
+            continue
+        gravities = {kind.gravity, *(each.gravity for each in present if each.code in kind.explains)}
+        if Gravity.PROBLEM in gravities:
+            problems.append(problem)
+        elif Gravity.NOTE in gravities:
+            notes.append(problem)
+    return problems, notes

@@ -1,0 +1,102 @@
+"""The problems with the daemon's state folder, configuration, ports and actors."""
+
+from __future__ import annotations
+
+from smeg.problems.kind import Gravity, ProblemKind
+
+RELEARN_HINT = "you need not do anything: the keys are intact, and other members send the documents again"
+
+STORE_FAILED = ProblemKind(
+    "store-failed",
+    Gravity.PROBLEM,
+    "A file of the state folder cannot be read or written.",
+    "check the disk and its file system, then try again",
+    full="free some space there, then try again",
+    forbidden="make it accessible to the user that runs the daemon, then try again",
+    remote="use a local file system",
+    no_folder="choose another folder, or move that file away",
+    remove="remove it by hand",
+    rewritten="smeg-node writes it again",
+    closed="restart the daemon",
+)
+DATABASE_DAMAGED = ProblemKind(
+    "database-damaged",
+    Gravity.PROBLEM,
+    "Documents in the database were lost. This is shown for a day.",
+    RELEARN_HINT,
+    disk="check the disk; the keys are intact, and other members send the documents again",
+)
+MESH_DAMAGED = ProblemKind(
+    "mesh-damaged",
+    Gravity.PROBLEM,
+    "The folder of a mesh could not be loaded.",
+    "restore mesh.json and the name, or join again; its keys are still there",
+    restart="restart smeg-node, which then sets the damaged folder aside",
+)
+MESH_NEWER = ProblemKind(
+    "mesh-newer",
+    Gravity.PROBLEM,
+    "A later release has written the folder of a mesh.",
+    "use the newer program, or another state folder",
+)
+KEY_FILE_DAMAGED = ProblemKind(
+    "key-file-damaged", Gravity.PROBLEM, "A key of a mesh cannot be read.", "restore it from a backup"
+)
+RELOAD_FAILED = ProblemKind(
+    "reload-failed",
+    Gravity.PROBLEM,
+    "The configuration has a mistake, so the former settings still apply.",
+    "{advice}, then run `smeg-cli reload`; until then the old settings apply",
+)
+CANNOT_LISTEN = ProblemKind(
+    "cannot-listen",
+    Gravity.PROBLEM,
+    "The gossip port cannot be opened.",
+    "check address and port",
+    address="use an IPv4 or IPv6 address, or * for all",
+)
+ADDRESS_NOT_HERE = ProblemKind(
+    "address-not-here",
+    Gravity.PROBLEM,
+    "The address for gossip is not an address of the host.",
+    "use an address of this machine, or * for all",
+)
+PORT_FORBIDDEN = ProblemKind(
+    "port-forbidden", Gravity.PROBLEM, "The daemon's user may not open the gossip port.", "choose a port above 1023"
+)
+ACCEPT_FAILED = ProblemKind(
+    "accept-failed",
+    Gravity.PROBLEM,
+    "The kernel has no resources for further gossip connections.",
+    "raise the limit on open files; smeg-node keeps trying",
+)
+CONNECTIONS_FULL = ProblemKind(
+    "connections-full",
+    Gravity.PROBLEM,
+    "More nodes want to connect than there is room for.",
+    "add peers to the mesh, so that each has fewer clients",
+    files="raise the hard limit of open files for smeg-node to {limit}, and restart it",
+)
+SILENT_CONNECTIONS = ProblemKind(
+    "silent-connections",
+    Gravity.PROBLEM,
+    "A host holds many connections to the gossip port without using them.",
+    "the oldest are closed, and others still get in; if you do not know that host, block it",
+)
+METRICS_UNUSABLE = ProblemKind(
+    "metrics-unusable", Gravity.PROBLEM, "The port for metrics cannot be opened.", "choose another metricsListen"
+)
+ACTOR_DOWN = ProblemKind(
+    "actor-down",
+    Gravity.PROBLEM,
+    "A part of the daemon has failed, and waits for its restart.",
+    "smeg-node restarts it automatically",
+)
+CLOCK_DIFFERS = ProblemKind(
+    "clock-differs",
+    Gravity.PROBLEM,
+    "The host's clock differs from the clocks of other members.",
+    "set it with `sudo date -s '{correction} seconds'`; a service such as chrony or systemd-timesyncd keeps it right",
+    undecided="see which of the two is wrong, and set that one; a service such as chrony or systemd-timesyncd keeps "
+    "it right",
+)

@@ -1,0 +1,52 @@
+"""The problems with offering and using exits."""
+
+from __future__ import annotations
+
+from smeg.problems.kind import Gravity, ProblemKind
+
+EXIT_DNS_UNUSABLE = ProblemKind(
+    "exit-dns-unusable",
+    Gravity.PROBLEM,
+    "The exit cannot open the port for its users' DNS queries.",
+    "`ss -lntup 'sport = {port}'` shows which program has that port",
+)
+EXIT_LOOP = ProblemKind(
+    "exit-loop",
+    Gravity.PROBLEM,
+    "The exits that this exit is set to use would lead back to it.",
+    "on one of these exits, choose another one with `smeg-cli exit use NODE`, or run `smeg-cli exit off`",
+)
+EXIT_GONE = ProblemKind(
+    "exit-gone",
+    Gravity.PROBLEM,
+    "Internet traffic is blocked, because there is no exit.",
+    "it goes on when an exit is back; to go on without one, run `smeg-cli exit off`",
+)
+DEVICE_EXIT_BLOCKED = ProblemKind(
+    "device-exit-blocked",
+    Gravity.PROBLEM,
+    "Devices with `--exit` do not reach the internet through the node.",
+    "run `smeg-cli exit offer` or `smeg-cli exit use`",
+    spare="run `smeg-cli exit offer`",
+    gone="they go on when an exit is back",
+    paused="they go on when the pause is over",
+)
+EXIT_IPV6_ONLY = ProblemKind(
+    "exit-ipv6-only",
+    Gravity.NOTE,
+    "Only IPv6 takes the exit.",
+    "to protect IPv4, too, run `smeg-cli exit offer` on the exit and `smeg-cli exit use` here",
+    on_exit="run `smeg-cli exit offer` to carry IPv4, too",
+)
+EXIT_PAUSED = ProblemKind(
+    "exit-paused",
+    Gravity.NOTE,
+    "Internet traffic leaves directly until a pause ends.",
+    "to end the pause now, run `smeg-cli exit use` as you did before",
+)
+EXIT_TURNED_OFF = ProblemKind(
+    "exit-turned-off",
+    Gravity.NOTE,
+    "`smeg-cli exit off` has overridden the configuration.",
+    "to use the exit again, run `{command}`",
+)

@@ -1,0 +1,129 @@
+"""The problems with the host's routing, firewalls and tables of nftables."""
+
+from __future__ import annotations
+
+from smeg.problems import exits, tunnels
+from smeg.problems.kind import Gravity, ProblemKind
+from smeg.problems.nftables import NFT_REMEDIES
+
+MAIN_RULE_MISSING = ProblemKind(
+    "main-rule-missing",
+    Gravity.PROBLEM,
+    "No routing rule leads to the main table, as after `ip rule flush`.",
+    "add it again with `{commands}`",
+    explains=(*tunnels.SILENCE, exits.EXIT_GONE),
+)
+EXIT_DIVERTED = ProblemKind(
+    "exit-diverted",
+    Gravity.PROBLEM,
+    "The routing of another program, mostly a VPN, keeps traffic from the exit.",
+    "turn {interface} off, or run `smeg-cli exit off`",
+    refused="nothing was changed; turn that VPN off first",
+    dns="tell the program behind {interface} not to set the DNS server; `ip rule` shows its rules",
+    rules="`ip -{family} rule` shows them; if another VPN carries the internet traffic, turn that off",
+    explains=(*tunnels.SILENCE, exits.EXIT_GONE),
+)
+SHARES_DIVERTED = ProblemKind(
+    "shares-diverted",
+    Gravity.PROBLEM,
+    "The rule of another VPN takes the packets for shared networks, and smeg-node cannot put its own rules before it.",
+    "give that rule a fixed priority above 100, or turn {interface} off",
+)
+HOST_NOT_SET_UP = ProblemKind(
+    "host-not-set-up",
+    Gravity.PROBLEM,
+    "The kernel has refused an address, a route or a routing rule.",
+    "smeg-node tries again; `dmesg` may have the reason",
+    pending="see `smeg-cli status`",
+)
+EXIT_OPEN = ProblemKind(
+    "exit-open",
+    Gravity.PROBLEM,
+    "Internet traffic can bypass the exit, now or at the next boot.",
+    explains=(),
+    **NFT_REMEDIES,
+)
+EXIT_STAYS = ProblemKind(
+    "exit-stays",
+    Gravity.PROBLEM,
+    "The rules that keep traffic inside the exit could not be removed.",
+    root="run this as root",
+    explains=(),
+    **NFT_REMEDIES,
+)
+EXIT_UNTRANSLATED = ProblemKind(
+    "exit-untranslated",
+    Gravity.PROBLEM,
+    "The table that shares, exits and the IPv4 of devices need could not be loaded.",
+    explains=(),
+    **NFT_REMEDIES,
+)
+RULES_OPEN = ProblemKind(
+    "rules-open",
+    Gravity.PROBLEM,
+    "The rules of the mesh could not be loaded, and the host may let in every member.",
+    explains=(),
+    **NFT_REMEDIES,
+)
+RULES_CLOSED = ProblemKind(
+    "rules-closed",
+    Gravity.PROBLEM,
+    "The rules of the mesh could not be loaded, and the host lets in no member.",
+    explains=(),
+    **NFT_REMEDIES,
+)
+RULES_OUTDATED = ProblemKind(
+    "rules-outdated",
+    Gravity.PROBLEM,
+    "The rules of the mesh could not be loaded, and earlier rules are in force.",
+    explains=(),
+    **NFT_REMEDIES,
+)
+NO_FORWARDING = ProblemKind(
+    "no-forwarding",
+    Gravity.PROBLEM,
+    "The host has to forward packets, but forwarding is off.",
+    "set `forwarding: host` in the configuration, or run `sysctl net.ipv6.conf.all.forwarding=1` (first set "
+    "net.ipv6.conf.NAME.accept_ra=2 for the interface that gets its default route from a router)",
+    ipv4="run `sysctl net.ipv4.ip_forward=1`; for a container, add `--sysctl net.ipv4.ip_forward=1`",
+)
+PACKET_FILTER = ProblemKind(
+    "packet-filter",
+    Gravity.PROBLEM,
+    "Another firewall is closed for packets of members, and smeg-node may not or cannot open it.",
+    "let them pass with `{commands}`",
+)
+FORWARDING_DROPPED = ProblemKind(
+    "forwarding-dropped",
+    Gravity.PROBLEM,
+    "Counters show that another firewall drops the packets that the host forwards for members.",
+    "find its forward chain with `nft list ruleset`, `iptables-legacy -S` or `ip6tables-legacy -S` on the host, and "
+    "accept packets from and to the interfaces smeg-* there",
+)
+MESH_ADDRESSES_OPEN = ProblemKind(
+    "mesh-addresses-open",
+    Gravity.NOTE,
+    "No table keeps the local network from the host's addresses in the meshes.",
+    explains=(),
+    **NFT_REMEDIES,
+)
+TABLES_NOT_HELD = ProblemKind(
+    "tables-not-held",
+    Gravity.NOTE,
+    "A reload of the firewall removes the tables of smegmesh for a moment.",
+    "tables that survive a reload need Linux 5.12 and libnftables",
+)
+SLOW_RELAY = ProblemKind(
+    "slow-relay",
+    Gravity.NOTE,
+    "The daemon relays packets itself, because the kernel could not be set up for that.",
+    explains=(),
+    **NFT_REMEDIES,
+)
+NO_PORT_MAPPING = ProblemKind(
+    "no-port-mapping",
+    Gravity.PROBLEM,
+    "`portMapping` is on, but the router has opened no usable port.",
+    "turn on PCP or UPnP in the router; or forward both ports there, set publicEndpoint, and leave portMapping out",
+    useless="leave portMapping out",
+)

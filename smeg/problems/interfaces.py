@@ -1,0 +1,73 @@
+"""The problems with a WireGuard interface."""
+
+from __future__ import annotations
+
+from smeg.problems.kind import Gravity, ProblemKind
+
+NO_BACKEND = ProblemKind(
+    "no-backend",
+    Gravity.PROBLEM,
+    "Neither the kernel nor a program provides WireGuard.",
+    "use a kernel with the wireguard module, or install wireguard-go, which needs /dev/net/tun",
+    program="install wireguard-go or boringtun, or set wireguardProgram",
+    tun="run `modprobe tun`; or for a container, add `--device /dev/net/tun`",
+    start="run `sudo {program} -f test0` to see why the program does not start",
+)
+NO_PERMISSION = ProblemKind(
+    "no-permission",
+    Gravity.PROBLEM,
+    "The daemon may not change an interface or a setting of the kernel.",
+    "run as root or with the capability CAP_NET_ADMIN",
+    root="run smeg-node as root",
+    read_only="make /proc/sys writable; or for a container, add `--sysctl {setting}`",
+)
+IPV6_DISABLED = ProblemKind(
+    "ipv6-disabled",
+    Gravity.PROBLEM,
+    "IPv6 is turned off on the interface, but every mesh needs it.",
+    "enable it: `sysctl net.ipv6.conf.{interface}.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0`",
+)
+INTERFACE_TAKEN = ProblemKind(
+    "interface-taken",
+    Gravity.PROBLEM,
+    "Another program's interface has the name of the mesh's interface.",
+    "choose another interface name, or remove that one: `ip link delete {interface}`",
+)
+PORT_IN_USE = ProblemKind(
+    "port-in-use",
+    Gravity.PROBLEM,
+    "Another program has the port of WireGuard or of gossip.",
+    "`ss -lunp` shows which program uses it",
+    gossip="stop it (`ss -ltnp sport = :{port}` shows which one), or choose another gossipPort",
+)
+PORT_TAKEN = ProblemKind(
+    "port-taken",
+    Gravity.NOTE,
+    "The interface uses another UDP port than the configured one.",
+    "open UDP port {port} in your firewall; or end that program (`ss -lunp` shows it) and restart smeg-node",
+)
+DEVICE_GONE = ProblemKind(
+    "device-gone",
+    Gravity.PROBLEM,
+    "The interface has disappeared, or wireguard-go no longer answers.",
+    "smeg-node creates it again",
+    hung="smeg-node ends that process, and starts a new one",
+)
+DEVICE_FAILED = ProblemKind(
+    "device-failed",
+    Gravity.PROBLEM,
+    "The kernel has refused a change, or has not answered a question.",
+    "smeg-node tries again; `dmesg` may have the reason",
+)
+UAPI_GARBLED = ProblemKind(
+    "uapi-garbled",
+    Gravity.PROBLEM,
+    "The WireGuard program has given an answer that cannot be read.",
+    "smeg-node tries again; if this lasts, install another version of the WireGuard program",
+)
+NO_POLICY_ROUTING = ProblemKind(
+    "no-policy-routing", Gravity.PROBLEM, "The kernel has only one routing table.", "use a kernel with {option}"
+)
+HOOK_FAILED = ProblemKind(
+    "hook-failed", Gravity.PROBLEM, "A hook has failed when it ran last.", "check the command in the setting {hook}"
+)

@@ -1,0 +1,152 @@
+"""The problems with membership, admins and their settings."""
+
+from __future__ import annotations
+
+from smeg.problems.kind import Gravity, ProblemKind
+
+_JOIN_AGAIN = "ask an admin for a new token, then `smeg-cli leave-mesh {mesh}` and `smeg-cli join-mesh`"
+
+NOT_JOINED = ProblemKind(
+    "not-joined",
+    Gravity.PROBLEM,
+    "The node has a configured token, and has not joined with it yet.",
+    "wait a moment",
+    failed="{advice}; smeg-node keeps trying",
+)
+EVICTED = ProblemKind(
+    "evicted",
+    Gravity.PROBLEM,
+    "An admin has removed the node from a mesh.",
+    "ask an admin of the mesh for a new token if this was a mistake",
+)
+STAYS_OUT = ProblemKind(
+    "stays-out",
+    Gravity.PROBLEM,
+    "The node has left the mesh of its configured token, or was evicted.",
+    "to return, run `smeg-cli join-mesh` with a token; or remove the setting",
+)
+REPLACED = ProblemKind(
+    "replaced",
+    Gravity.PROBLEM,
+    "A backup of the node was restored on another machine.",
+    "to add this machine as another member, run `smeg-cli up CODE` here",
+)
+MEMBERSHIP_ENDED = ProblemKind(
+    "membership-ended",
+    Gravity.PROBLEM,
+    "An ephemeral member was away for too long.",
+    "join again with a token; with `tokenFile` that is automatic",
+)
+MEMBERSHIP_EXPIRED = ProblemKind(
+    "membership-expired", Gravity.PROBLEM, "The node's certificate has ended.", _JOIN_AGAIN
+)
+MEMBERSHIP_ORPHANED = ProblemKind(
+    "membership-orphaned", Gravity.PROBLEM, "The node's admission no longer counts.", _JOIN_AGAIN
+)
+MEMBERSHIP_USURPING = ProblemKind(
+    "membership-usurping",
+    Gravity.PROBLEM,
+    "Another member has the keys of the node.",
+    "if this host was copied from another, remove its stateDir, start smeg-node again, and join with a new token",
+)
+MEMBERSHIP_QUARANTINED = ProblemKind(
+    "membership-quarantined",
+    Gravity.PROBLEM,
+    "The node's token was used too often, so the node gets no traffic.",
+    "ask an admin to evict the extra nodes",
+)
+MEMBERSHIP_ENDING = ProblemKind(
+    "membership-ending",
+    Gravity.PROBLEM,
+    "The certificate of the node, or of the last admin, ends within 30 days.",
+    "start smeg-node on an admin: `smeg-cli admin list {mesh}` shows them",
+    limited=_JOIN_AGAIN,
+    outdated="upgrade smeg-node on {names}, or start smeg-node on an admin: `smeg-cli admin list {mesh}` shows them",
+    last_admin="only the root key can renew it: run `smeg-cli root use FILE` on an admin",
+)
+TOKEN_OVERDRAWN = ProblemKind(
+    "token-overdrawn",
+    Gravity.PROBLEM,
+    "A token was used too often. Only admins show this.",
+    "remove each with `smeg-cli evict {mesh} {node}`, then invite those that belong to the mesh again",
+)
+SECOND_DAEMON = ProblemKind(
+    "second-daemon",
+    Gravity.PROBLEM,
+    "Another daemon signs documents with the keys of the node.",
+    "if a copy of the state folder is in use elsewhere, stop smeg-node there and give it an empty stateDir; if this "
+    "host was restored from a backup, just wait",
+)
+DOUBLE_COUNTER = ProblemKind(
+    "double-counter",
+    Gravity.PROBLEM,
+    "A member has signed two different documents with the same number.",
+    "two daemons may be running with the same state; stop one, and evict the node if this continues",
+)
+FALSELY_ACCUSED = ProblemKind(
+    "falsely-accused",
+    Gravity.PROBLEM,
+    "A member keeps reporting that the node is dead.",
+    "they wait for this node's answer before they believe it again; check the network between the two, and if its "
+    "program may have been changed, have an admin evict it",
+)
+AUTHORITY_KEPT = ProblemKind(
+    "authority-kept",
+    Gravity.PROBLEM,
+    "The node has left a mesh, and still has its root key or an admin's key.",
+    "move them to a safe place, or to the folder of this mesh on another member",
+)
+DEVICE_CONTESTED = ProblemKind(
+    "device-contested",
+    Gravity.PROBLEM,
+    "Another peer lists the key of one of the node's devices.",
+    "remove the device on one of the two, or evict {name}",
+)
+TOO_MANY_STATIC = ProblemKind(
+    "too-many-static",
+    Gravity.PROBLEM,
+    "More devices have the node as their spare than it serves.",
+    "add some of them again with another spare",
+)
+RULES_CONFLICT = ProblemKind(
+    "rules-conflict",
+    Gravity.PROBLEM,
+    "Two admins have changed the rules at the same time, and one change is lost.",
+    "see them with `smeg-cli rules show {mesh} --lost`; then apply the rules that should count",
+)
+ADMIN_KEY_ONLY_HERE = ProblemKind(
+    "admin-key-only-here",
+    Gravity.NOTE,
+    "A key that the mesh cannot do without is in no backup.",
+    "create a backup with `smeg-cli backup FILE`, and keep it on another machine",
+)
+IPV4_CONFLICT = ProblemKind(
+    "ipv4-conflict",
+    Gravity.NOTE,
+    "Two admins have changed the IPv4 network at the same time, and one change is lost.",
+    "set the network again, as it should be: `smeg-cli ipv4 --help`",
+)
+TAGS_CONFLICT = ProblemKind(
+    "tags-conflict",
+    Gravity.NOTE,
+    "One admin gave a tag while another took it away.",
+    "run `smeg-cli grant` or `smeg-cli revoke` for it once more",
+)
+RULES_ON_TRIAL = ProblemKind(
+    "rules-on-trial",
+    Gravity.NOTE,
+    "The former rules come back unless an admin confirms the new rules.",
+    "to keep them, run `smeg-cli rules confirm` on an admin's machine",
+)
+PAST_IS_KEPT = ProblemKind(
+    "past-is-kept",
+    Gravity.NOTE,
+    "An older release keeps the documents of former ephemeral members in the mesh.",
+    "upgrade smeg-node there, or remove dead members with `smeg-cli forget`",
+)
+OLDER_VERSION = ProblemKind(
+    "older-version",
+    Gravity.NOTE,
+    "Members run an older version than the node.",
+    "upgrade smeg-node there; `smeg-cli members` shows the versions",
+)

@@ -1,0 +1,74 @@
+"""The problems with the names of members, and serving them."""
+
+from __future__ import annotations
+
+from smeg.problems.kind import Gravity, ProblemKind
+from smeg.problems.nftables import NFT_REMEDIES
+
+DNS_UNUSABLE = ProblemKind(
+    "dns-unusable",
+    Gravity.PROBLEM,
+    "The DNS server cannot open its port.",
+    "choose another dnsPort or dnsAddress; ports below 1024 need the capability NET_BIND_SERVICE",
+)
+DEVICE_DNS_UNUSABLE = ProblemKind(
+    "device-dns-unusable",
+    Gravity.PROBLEM,
+    "The node cannot answer the DNS queries of its devices.",
+    port="`ss -lntup 'sport = {port}'` shows which program has that port",
+    explains=(),
+    **NFT_REMEDIES,
+)
+RESOLVED_UNTOLD = ProblemKind(
+    "resolved-untold",
+    Gravity.PROBLEM,
+    "systemd-resolved could not be told to ask the node.",
+    "`smeg-cli manual dns` explains how to set it up by hand; or set dnsResolved to false",
+)
+HOSTS_UNWRITTEN = ProblemKind(
+    "hosts-unwritten",
+    Gravity.PROBLEM,
+    "The hosts file cannot be written.",
+    "run `smeg-cli service restart`; or remove hostsFile from the configuration",
+    missing="create the file, then run `smeg-cli service restart`; or remove hostsFile from the configuration",
+    full="free some space there; smeg-node tries again",
+)
+ALIAS_TAKEN = ProblemKind(
+    "alias-taken",
+    Gravity.PROBLEM,
+    "The node's alias leads to another member.",
+    "the name leads there; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
+)
+NAME_TAKEN = ProblemKind(
+    "name-taken",
+    Gravity.PROBLEM,
+    "The node's name is the alias of another member.",
+    "the name leads there; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
+)
+RECORD_FULL = ProblemKind(
+    "record-full",
+    Gravity.PROBLEM,
+    "The configured services do not fit into the node's record.",
+    "announce fewer services",
+)
+NAME_SHARED = ProblemKind(
+    "name-shared",
+    Gravity.NOTE,
+    "Another living member has the node's name.",
+    "give this one another name with `smeg-cli rename NAME`",
+)
+SHORT_NAME_TAKEN = ProblemKind(
+    "short-name-taken", Gravity.NOTE, "A short name already has another meaning on the host.", "use {names}"
+)
+SHORT_NAME_HIDES = ProblemKind(
+    "short-name-hides",
+    Gravity.NOTE,
+    "A short name leads to a member, although the host's resolver knows that name, too.",
+    "to reach a host outside the mesh, use its full name or its address",
+)
+SHORT_NAMES_UNSAVED = ProblemKind(
+    "short-names-unsaved",
+    Gravity.NOTE,
+    "The meanings of short names could not be saved.",
+    "check the disk of the state folder",
+)

@@ -1,0 +1,29 @@
+"""The remedies of all problems that come from a failure of `nft`."""
+
+from __future__ import annotations
+
+from smeg.problems.kind import USUAL
+
+INSTALL_HINT = "install nftables (on Debian: `sudo apt install nftables`)"
+NFT_REMEDIES = {
+    USUAL: "smeg-node tries again; `sudo nft list tables` shows whether nft works at all",
+    "nft_missing": INSTALL_HINT,
+    "nft_slow": "smeg-node tries again; `time nft list tables` shows whether nft is slow or hangs",
+    "nft_refuses": "check that this host has nftables 1.0.2 and Linux 5.10 or later, and the modules of its running "
+    "kernel: see `nft --version` and `ls /lib/modules/$(uname -r)`",
+    "nft_crashes": "use the same version of nftables on the host and in its containers: before 1.1.2, nft can crash on "
+    "sets that a later version has made",
+}
+_SIGNS = {
+    "is not installed": "nft_missing",
+    "did not finish": "nft_slow",
+    "Segmentation fault": "nft_crashes",
+    "syntax error": "nft_refuses",
+    "not supported": "nft_refuses",
+    "No such file or directory": "nft_refuses",
+}
+
+
+def nft_remedy(error: str) -> str:
+    """The name of the remedy for an error from running `nft`."""
+    return next((remedy for sign, remedy in _SIGNS.items() if sign in error), USUAL)

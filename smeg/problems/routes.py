@@ -1,0 +1,88 @@
+"""The problems with shared networks, IPv4 addresses and bridges."""
+
+from __future__ import annotations
+
+from smeg.problems.kind import Gravity, ProblemKind
+
+NETWORK_LOST = ProblemKind(
+    "network-lost",
+    Gravity.PROBLEM,
+    "The host has no route to a network that it offers.",
+    "restore the link or the route; the node then advertises again by itself",
+)
+UPLINK_LOST = ProblemKind(
+    "uplink-lost",
+    Gravity.PROBLEM,
+    "No target of `exitProbe` accepts a connection.",
+    "repair the connection to the targets; the node then advertises again by itself",
+)
+IPV4_CLASH = ProblemKind(
+    "ipv4-clash",
+    Gravity.PROBLEM,
+    "The mesh's IPv4 network would hide a network of the host.",
+    "to move the mesh to another network, run `smeg-cli ipv4 on --range {free}` on an admin's machine",
+)
+IPV4_FULL = ProblemKind(
+    "ipv4-full",
+    Gravity.PROBLEM,
+    "The mesh has no free IPv4 address.",
+    "evict members that are gone: `smeg-cli members` shows them",
+)
+IPV4_CHANGED = ProblemKind(
+    "ipv4-changed",
+    Gravity.PROBLEM,
+    "The node has lost its IPv4 address to another member.",
+    "`smeg-cli members` shows the new one; names lead there already",
+)
+RANGE_CHANGED = ProblemKind(
+    "range-changed",
+    Gravity.PROBLEM,
+    "A shared network has lost its range to another site.",
+    "`smeg-cli shares` shows the present ranges",
+)
+RANGE_TAKEN = ProblemKind(
+    "range-taken",
+    Gravity.PROBLEM,
+    "Another site has the range that was chosen for a shared network.",
+    "choose another one: `smeg-cli share {network} --as RANGE`",
+)
+ADVERTISE_REFUSED = ProblemKind(
+    "advertise-refused",
+    Gravity.PROBLEM,
+    "The node's certificate does not allow one of its offers.",
+    "run `smeg-cli grant NODE {option}` on an admin, with the name of this node",
+)
+ROUTE_REFUSED = ProblemKind(
+    "route-refused",
+    Gravity.PROBLEM,
+    "A member advertises a route that it may not advertise.",
+    "an admin can allow it with `smeg-cli grant`, or evict that node",
+)
+TOO_MANY_OFFERS = ProblemKind(
+    "too-many-offers",
+    Gravity.PROBLEM,
+    "The node has more routes than it can advertise.",
+    "choose which to leave out with importRoutes or exportRoutes",
+)
+ANNEX_TOO_LARGE = ProblemKind(
+    "annex-too-large", Gravity.PROBLEM, "An advertisement is too large to be published.", "advertise fewer routes"
+)
+BRIDGED_AROUND = ProblemKind(
+    "bridged-around",
+    Gravity.PROBLEM,
+    "Other nodes bridge two of the node's meshes, and the node does not.",
+    "set advertiseRoutes for all meshes that other nodes connect, or for none of them",
+)
+NAME_DOUBLED = ProblemKind(
+    "name-doubled",
+    Gravity.PROBLEM,
+    "The configuration has settings for a name that two meshes have.",
+    "use ids instead of names in the configuration; this mesh is {mesh}",
+)
+OFFER_WITHHELD = ProblemKind(
+    "offer-withheld",
+    Gravity.NOTE,
+    "A member does not offer a network or its exit at the moment.",
+    "run `smeg-cli status` on {name}; the offer comes back by itself once that is fixed",
+    own="the offer comes back by itself once that is fixed",
+)

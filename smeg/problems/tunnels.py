@@ -1,0 +1,83 @@
+"""The problems with reaching other members."""
+
+from __future__ import annotations
+
+from smeg.problems.kind import Gravity, ProblemKind
+
+NO_PEER = ProblemKind(
+    "no-peer",
+    Gravity.PROBLEM,
+    "The node is a client, and no peer answers.",
+    "check the network connection of this host; if it works, run `smeg-cli up` on an admin's machine, and here the "
+    "command that it prints",
+)
+ONLY_CLIENTS = ProblemKind(
+    "only-clients",
+    Gravity.PROBLEM,
+    "No member accepts connections.",
+    "on a host that others can reach, set `role: auto` and run `smeg-cli reload`",
+)
+ENDPOINT_INSIDE_MESH = ProblemKind(
+    "endpoint-inside-mesh",
+    Gravity.PROBLEM,
+    "A member publishes an endpoint that lies in the mesh itself.",
+    "set publicEndpoint on that node to an address outside the mesh",
+)
+UNREACHABLE = ProblemKind(
+    "unreachable",
+    Gravity.PROBLEM,
+    "A living peer has not answered in its tunnel for 10 s.",
+    "run `smeg-cli doctor` on {name} to check whether its UDP port {port} is open",
+    no_gossip="look for a firewall or missing route between the two hosts; or add a peer that reaches both: it will "
+    "relay",
+)
+RELAYS_CAN_READ = ProblemKind(
+    "relays-can-read",
+    Gravity.NOTE,
+    "Relays decrypt the packets of some members.",
+    "install this version of smegmesh there, or evict these members",
+    relay="install this version of smegmesh there, and give containers the capability NET_RAW",
+)
+SMALL_PACKETS = ProblemKind(
+    "small-packets",
+    Gravity.NOTE,
+    "Only small UDP packets are answered, so a tunnel uses TCP.",
+    "let fragments of UDP packets through in the firewalls between them; smeg-node then uses UDP automatically",
+)
+UDP_BLOCKED = ProblemKind(
+    "udp-blocked",
+    Gravity.NOTE,
+    "UDP packets got no answer, so a tunnel uses TCP.",
+    "look at `smeg-cli status` on both hosts, and open UDP port {port} if a firewall closes it; smeg-node then uses "
+    "UDP automatically",
+)
+ALONE = ProblemKind(
+    "alone",
+    Gravity.NOTE,
+    "The node is a peer, and no other member answers.",
+    "if they are running and have new addresses, run `smeg-cli up` on an admin's machine, and on the others the "
+    "command that it prints",
+)
+NOT_ALIVE = ProblemKind(
+    "not-alive",
+    Gravity.NOTE,
+    "Some members do not answer, run no daemon, or are in quarantine.",
+    "start and connect the machines that should run, and evict those that are gone permanently",
+    daemon="start it there with `smeg-cli up`",
+    quarantine="evict the members that you did not invite",
+)
+NOT_REACHED = ProblemKind(
+    "not-reached",
+    Gravity.NOTE,
+    "Packets do not reach a living client, or a peer behind a relay.",
+    "run `smeg-cli why {name}` here, and `smeg-cli doctor` there",
+)
+NO_ML_KEM = ProblemKind(
+    "no-ml-kem",
+    Gravity.NOTE,
+    "Tunnels have no preshared keys, because the package cryptography lacks ML-KEM.",
+    "install version 48 or later of it from PyPI, and restart smeg-node; or set `presharedKeys: false`",
+)
+
+SILENCE = (NO_PEER, UNREACHABLE, UDP_BLOCKED, ALONE, NOT_REACHED)
+"""The kinds that follow when the packets of WireGuard and gossip cannot leave this host."""

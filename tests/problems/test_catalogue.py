@@ -1,0 +1,68 @@
+"""Each code is declared once, and the catalogue alone decides how `status` shows it."""
+
+from __future__ import annotations
+
+import ast
+import re
+from pathlib import Path
+
+from smeg.errors import Problem
+from smeg.problems.catalogue import BY_SUBJECT, KINDS, problems_and_notes
+from smeg.problems.kind import USUAL
+from tests.problems import page
+
+ROOT = Path(__file__).parents[2]
+BY_NAME = {code.upper().replace("-", "_"): kind for code, kind in KINDS.items()}
+
+
+def shown(*codes):
+    found = problems_and_notes(Problem(code, "") for code in codes)
+    return [[problem.code for problem in part] for part in found]
+
+
+def test_causes_come_first_and_their_consequences_and_repetitions_are_left_out():
+    assert shown("no-forwarding", "slow-relay", "no-permission", "slow-relay") == [
+        ["no-permission", "no-forwarding"], ["slow-relay"]
+    ]  # fmt: skip
+    assert shown("exit-gone", "udp-blocked", "main-rule-missing") == [["main-rule-missing"], []]
+
+
+def test_a_mesh_without_a_peer_hides_nothing_about_another_mesh():
+    assert shown("unreachable", "not-alive", "no-peer") == [["no-peer", "unreachable"], ["not-alive"]]
+
+
+def test_an_unexpected_code_makes_the_node_unhealthy():
+    assert shown("never-seen") == [["never-seen"], []]
+
+
+def test_no_code_is_declared_twice():
+    assert len(KINDS) == sum(map(len, BY_SUBJECT.values()))
+
+
+def test_the_page_of_the_manual_is_current():
+    assert page.FILE.read_text() == page.page(), "run `python -m tests.problems.page`"
+
+
+def test_every_kind_is_used_and_gets_the_facts_of_its_remedy():
+    """A missing fact would raise an exception just when something else has gone wrong."""
+    files = (file for top in ("smeg", "actors") for file in (ROOT / top).rglob("*.py"))
+    texts = [file.read_text() for file in files if file.parent.name != "problems"]
+    nodes = [node for text in texts if "smeg.problems" in text for node in ast.walk(ast.parse(text))]
+    assert BY_NAME.keys() - {node.id for node in nodes if isinstance(node, ast.Name)} == set()
+    for node in nodes:
+        match node:
+            case ast.Call(ast.Attribute(ast.Name(name), "problem" | "error"), [_, *chosen], facts) if name in BY_NAME:
+                remedies = BY_NAME[name].remedies
+                for remedy in _possible(chosen[0], remedies) if chosen else [USUAL]:
+                    assert set(re.findall("{(.*?)}", remedies[remedy])) <= {each.arg for each in facts}, name
+
+
+def _possible(chosen, remedies):
+    match chosen:
+        case ast.Constant(remedy):
+            return [remedy]
+        case ast.Name("USUAL") | ast.Call(ast.Name("nft_remedy")):
+            return [USUAL]
+        case ast.IfExp(_, one, other):
+            return _possible(one, remedies) + _possible(other, remedies)
+    return list(remedies)
