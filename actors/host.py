@@ -6,6 +6,8 @@ routes, routing rules, forwarding, and the openings in other firewalls.
 3. `Outcome` judges the result. The problems go to `status` and to the command that waits. `OffersChecked` tells the
    routing table which shares and exits it may advertise.
 4. `_check` runs again when an input changes, when `HostWatch` reports a change of the host, and every `CHECK_EVERY`.
+5. A plan that was applied may still not work beside other programs. So `RouteCheck` asks the kernel where packets go,
+   and `DropWatch` reads counters that show where packets vanish.
 
 The Rules actor makes the table for the rules of each mesh, and this actor loads and restores it, too.
 """
@@ -14,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import partial
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv4Network, IPv6Network, ip_network
 from math import inf
 from pathlib import Path
 
@@ -24,13 +26,16 @@ from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.host_setup.keeper import HostKeeper, was_kept_in
+from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
 from smeg.edges.host_setup.tables import instead_of_rules, packet_counts
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import LocalError, Problem
 from smeg.host.diversions import Overtaking
+from smeg.host.expected_routes import networks_that_matter
 from smeg.host.forwarded_packets import READ_SECONDS, DropWatch
 from smeg.host.meshes import HostMeshes
+from smeg.host.misrouting import TunnelPackets
 from smeg.host.outcome import Outcome
 from smeg.host.plan import plan_host
 from smeg.model.enforced_rules import Instead
@@ -71,6 +76,10 @@ class HostActor(Actor):
         self._kept_in = was_kept_in(folder)
         self._meshes = HostMeshes(settings, self._kept_in)
         self._watch = HostWatch()
+        self._route_changes = RouteChanges()
+        self._route_check = RouteCheck()
+        self._tunnels: TunnelPackets = {}
+        self._descriptors: tuple[int, ...] = ()
         self._keeper = HostKeeper(folder, self._log_setting)
         self._drops = DropWatch()
         self._drops_problem: Problem | None = None
@@ -94,16 +103,12 @@ class HostActor(Actor):
         """The commands that wait for a reply, and when they came."""
         self._is_released = False
 
-    def begin(self, now: float) -> Iterable[Message]:
-        self.address.watch(self._watch.descriptors)
-        return []
-
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.Request():
                 self._waiting.append((message, now))
                 self._check_at = now
-            case m.Readable() if self._watch.has_changed():
+            case m.Readable() if any([self._watch.has_changed(), self._route_changes.has_changed(now)]):
                 self._check_at = min(self._check_at, max(now, self._paused_until))
             case m.DeviceReady() | m.ForwardingNeeded():
                 # The interface may be a new one, or have got its addresses.
@@ -114,6 +119,8 @@ class HostActor(Actor):
             case m.MeshStopped(mesh):
                 self._filters.pop(mesh, None)
         self._meshes.handle(message)
+        if isinstance(message, m.MembersChanged) and self._meshes.tunnel_packets() != self._tunnels:
+            self._check_at = min(self._check_at, now + RETRY_AFTER)
         return []
 
     def act(self, schedule: Schedule) -> Iterator[Message]:
@@ -126,12 +133,15 @@ class HostActor(Actor):
         elif is_due or self._present_inputs() != self._inputs:
             self._check()
             self._schedule_check(schedule, is_due)
+        if self._outcome is not None:
+            self._route_check.act(self._outcome.layout, self._tunnels, schedule)
         self._watch_drops(schedule)
+        self._listen(schedule)
         yield from self._report(schedule)
         yield from self._reply(schedule)
 
     def problems(self) -> Iterable[Problem]:
-        return self._problems.values()
+        return [*self._problems.values(), *self._route_check.problems]
 
     def release(self) -> None:
         """While an interface is left, packets of members still arrive, and everything stays."""
@@ -145,7 +155,14 @@ class HostActor(Actor):
     def close(self) -> None:
         self.address.watch(())
         self._watch.close()
+        self._route_changes.close()
         self._keeper.close()
+
+    def _listen(self, schedule: Schedule) -> None:
+        descriptors = (*self._watch.descriptors, *self._route_changes.descriptors(schedule))
+        if descriptors != self._descriptors:
+            self._descriptors = descriptors
+            self.address.watch(descriptors)
 
     # Setting up the host.
 
@@ -190,7 +207,11 @@ class HostActor(Actor):
         self._kept_in = meshes.keeps_in
 
     def _read_facts(self) -> HostFacts:
-        facts, overtaken = self._keeper.read(), {}
+        self._tunnels = self._meshes.tunnel_packets()
+        endpoints = (ip_network(packet.destination) for packets in self._tunnels.values() for packet in packets)
+        networks = [*networks_that_matter(self._meshes.on_host()), *endpoints]
+        facts, overtaken = self._keeper.read(networks), {}
+        self._route_changes.follow([*networks, *map(ip_network, facts.resolvers)])
         for family, rules in facts.other_rules.items():
             if (priority := self._overtaking[family].follow(rules.diversion, self.runtime.now())) is not None:
                 overtaken[family] = priority

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from ipaddress import IPv6Network
+from ipaddress import IPv6Network, ip_address
+from itertools import islice
 
 from msgspec import Struct, field
 
@@ -11,14 +12,18 @@ from smeg import messages as m
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.core import Message
 from smeg.documents.addresses import host_prefix, node_id, overlay_address, overlay_prefix
+from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
 from smeg.host.devices import with_devices
+from smeg.host.misrouting import TunnelPackets
 from smeg.host.nft_text import collapsed
 from smeg.model import ipv4
 from smeg.model.annex_table import Annexes
+from smeg.model.device import DIRECT_MARK
 from smeg.model.host_plan import HostSettings, MeshOnHost
+from smeg.model.kernel_routing import Packet
 from smeg.model.load_sharing import DEFAULT, OVERLAY_BITS, is_part_of_default
 from smeg.model.members import Members
 from smeg.model.static_clients import StaticClient
@@ -26,6 +31,7 @@ from smeg.model.withheld_offers import withheld_offers
 from smeg.replacing import replace
 from smeg.routing.problems import exit_gone
 
+MAX_CHECKED_PEERS = 16
 _ALL_INPUTS = frozenset({m.RoutesChanged, m.StaticClientsServed, m.ForwardingNeeded, m.FilterWanted})
 
 
@@ -124,6 +130,16 @@ class HostMeshes:
         found = (_with_exits(mesh) for _, mesh in sorted(self._meshes.items()) if mesh.on_host.interface)
         return tuple(replace(each, answers_dns=each.interface in self.dns.interfaces) for each in found)
 
+    def tunnel_packets(self) -> TunnelPackets:
+        """The packets for the exits in use, and for the first peers of each mesh. This node may be among them."""
+        records = (
+            mesh.members[key].record
+            for mesh in self._meshes.values()
+            for key in (*mesh.exits[:MAX_CHECKED_PEERS], *islice(mesh.members.rings.peers, MAX_CHECKED_PEERS))
+            if key in mesh.members
+        )
+        return {record.name: _packets_to(record.wireguard) for record in records if record.wireguard}
+
     def knows(self, interfaces: Collection[str]) -> bool:
         """Whether all inputs have come for these interfaces."""
         incomplete = {mesh.on_host.interface for mesh in self._meshes.values() if mesh.awaited}
@@ -151,6 +167,13 @@ class HostMeshes:
 
     def _has_exit(self) -> bool:
         return any(mesh.exits for mesh in self._meshes.values())
+
+
+def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
+    try:
+        return [Packet(ip_address(each.host), each.port, DIRECT_MARK) for each in endpoints]
+    except ValueError:
+        return []  # A host name may lead anywhere.
 
 
 def _with_exits(mesh: _Mesh) -> MeshOnHost:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import cached_property
-from ipaddress import IPv6Network
+from ipaddress import IPv4Address, IPv6Network
 
 from msgspec import Struct, field
 
@@ -18,6 +18,7 @@ from smeg.model.host_plan import HostPlan, MeshOnHost, Sysctls
 from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.openings import Opening
+from smeg.problems.exits import RESOLVER_ON_LINK
 from smeg.problems.host import (
     EXIT_OPEN,
     EXIT_STAYS,
@@ -29,6 +30,9 @@ from smeg.problems.host import (
 )
 from smeg.problems.kind import USUAL
 from smeg.problems.nftables import nft_remedy
+
+_RESOLVED_STUB = IPv4Address("127.0.0.53")
+"""systemd-resolved listens there, and asks the other servers."""
 
 
 class Applied(Struct, frozen=True):
@@ -71,6 +75,7 @@ class Outcome(Struct, frozen=True, dict=True):
         yield from rule_problems(self.layout)
         yield from self.exit_problems()
         yield from self._table_problems()
+        yield from self._resolver_problems()
         yield from self.plan.clashes.values()
         if applied.sysctl_problem is not None:
             yield applied.sysctl_problem
@@ -94,6 +99,13 @@ class Outcome(Struct, frozen=True, dict=True):
             yield EXIT_OPEN.caused_by(problem, "the next boot does not follow the exit's setting")
         for problem in applied.routing_problems:
             yield HOST_NOT_SET_UP.caused_by(problem, "a route or an address is missing")
+
+    def _resolver_problems(self) -> Iterator[Problem]:
+        layout = self.layout
+        servers = [each for each in layout.facts.resolvers if each != _RESOLVED_STUB]
+        is_blocking = layout.keeps_dns_in and not layout.settings.exit.or_direct
+        if is_blocking and servers and all(each.version == 6 and each.is_link_local for each in servers):
+            yield RESOLVER_ON_LINK.problem(f"queries for this host's DNS server {servers[0]} cannot take the exit")
 
     def _table_problems(self) -> Iterator[Problem]:
         layout, error = self.layout, self.applied.table_error

@@ -22,6 +22,8 @@ from smeg.model.kernel_routing import (
     INTERFACE_RULES,
     LOCAL_TABLE,
     MAIN_TABLE,
+    TCP,
+    UDP,
     UNMARKED_TABLE,
     OtherRules,
     RoutingRule,
@@ -40,7 +42,6 @@ OVERTAKING_PRIORITIES = 3
 _DEVICES = 21244
 _LAST = 32770
 """This priority comes after that of the main table."""
-_TCP, _UDP = 6, 17
 _ICMP = 1
 _DHCP_PORTS = {4: (68, 67), 6: (546, 547)}
 _GOSSIP_CLASS = GOSSIP_DSCP << 2
@@ -70,12 +71,12 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
     exempt = RoutingRule(_EXEMPT, goto=_END)
     client, server = _DHCP_PORTS[family]
     yield replace(exempt, mark=DIRECT_MARK)
-    yield replace(exempt, protocol=_UDP, source_port=client, destination_port=server)
+    yield replace(exempt, protocol=UDP, source_port=client, destination_port=server)
     yield replace(exempt, tos=_GOSSIP_CLASS, user=layout.facts.user)
     for port in gossip_ports if family == 6 else ():
         # Older kernels ignore the traffic class of an IPv6 socket when they choose its route.
-        yield replace(exempt, protocol=_TCP, source_port=port, user=layout.facts.user)
-        yield replace(exempt, protocol=_TCP, destination_port=port, user=layout.facts.user)
+        yield replace(exempt, protocol=TCP, source_port=port, user=layout.facts.user)
+        yield replace(exempt, protocol=TCP, destination_port=port, user=layout.facts.user)
     yield from (replace(exempt, destination=str(each)) for each in collapsed(layout.own_meshes, family))
     for network in collapsed(layout.direct_dns, family):
         yield replace(exempt, destination=str(network), destination_port=53)
@@ -85,8 +86,7 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
     for network in collapsed(layout.public_links, family) if family == 4 else ():
         # A strict `rp_filter` checks ARP requests, too. No rule can name ARP, so the other protocols are named.
         yield from (
-            RoutingRule(_QUERIES, UNMARKED_TABLE, destination=str(network), protocol=each)
-            for each in (_TCP, _UDP, _ICMP)
+            RoutingRule(_QUERIES, UNMARKED_TABLE, destination=str(network), protocol=each) for each in (TCP, UDP, _ICMP)
         )
         yield RoutingRule(_NEAR, goto=_END, destination=str(network))
     yield from (RoutingRule(_NEAR, goto=_END, destination=str(each)) for each in collapsed(layout.near, family))

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Interface, IPv6Network
 
 from msgspec import Struct, field
 
 from smeg.errors import Problem
 from smeg.model.exits import ExitSwitch
 from smeg.model.forwarding import Mode
-from smeg.model.kernel_routing import Network, OtherRules, RouteKind, RoutingRule
+from smeg.model.kernel_routing import Address as Address
+from smeg.model.kernel_routing import ListedRoute, Network, OtherRules, RouteKind, RoutingRule
 from smeg.model.openings import Opening
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 
-Address = IPv4Address | IPv6Address
 Sysctls = Mapping[str, str]
 """The values of settings of the kernel, by their path below /proc/sys/net."""
 
@@ -92,6 +92,11 @@ class HostFacts(Struct, frozen=True):
     mesh_indexes: Mapping[str, int] = field(default_factory=dict)
     """The index of each mesh interface, by its name."""
     ipv4_routes: tuple[IPv4Network, ...] = ()
+    """The private networks to which the main table has routes outside the meshes."""
+    routes: tuple[ListedRoute, ...] = ()
+    """The routes of all programs and tables that overlap the networks which matter to the meshes."""
+    resolvers: tuple[Address, ...] = ()
+    """The DNS servers that it asks."""
     servers: tuple[Address, ...] = ()
     """Its gateways and DNS servers."""
     sysctls: Sysctls = field(default_factory=dict)

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Literal
 
 from msgspec import Struct
 
 from smeg.model.device import DIRECT_MARK
 
+Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
 RouteKind = Literal["unicast", "local", "unreachable"]
+Refusal = Literal["blackhole", "unreachable", "prohibit"]
 
+PROTOCOL = 0x53
+"""The protocol number that marks smegmesh's own routes and routing rules (`proto` in `ip route` and `ip rule`)."""
 MAIN_TABLE = 254
 LOCAL_TABLE = 255
 """The table with the addresses of this host."""
@@ -28,6 +32,7 @@ DEAD_END_METRIC = 4_100_000_000
 INTERFACE_RULES = range(21245, 21254)
 """The priorities of the IPv6 rules that come and go with the routes of a mesh interface."""
 ANY = -1
+TCP, UDP = 6, 17
 
 
 class KernelRoute(Struct, frozen=True):
@@ -75,6 +80,80 @@ class RoutingRule(Struct, frozen=True, order=True):
         return not (self.table or self.goto or self.refuses)
 
 
+class ListedRoute(Struct, frozen=True):
+    """One next hop of a route of any program."""
+
+    prefix: Network
+    interface: str = ""
+    table: int = MAIN_TABLE
+    kind: Literal["unicast", "local", "throw"] | Refusal = "unicast"
+    gateway: Address | None = None
+    metric: int = 0
+    is_own: bool = False
+    """Whether it has smegmesh's protocol number."""
+
+    @property
+    def is_wide(self) -> bool:
+        """Whether it is a default route, or one of the few parts into which VPNs divide a default route."""
+        return self.prefix.prefixlen <= 3
+
+
+class Packet(Struct, frozen=True):
+    """A UDP packet of this host, as far as routing looks at it."""
+
+    destination: Address
+    port: int
+    mark: int = 0
+    source: Address | None = None
+
+
+class Routed(Struct, frozen=True):
+    """The kernel's answer to the question where a packet goes. A packet without a route is `unreachable`."""
+
+    kind: Literal["unicast", "local"] | Refusal
+    interface: str = ""
+    table: int = 0
+    gateway: Address | None = None
+    source: Address | None = None
+
+
+class OtherRule(Struct, frozen=True):
+    """A routing rule of the kernel or of another program, which looks up a table or refuses packets."""
+
+    priority: int
+    table: int = 0
+    refusal: Refusal | None = None
+    suppress: int = ANY
+    is_inverted: bool = False
+    source: Network | None = None
+    destination: Network | None = None
+    mark: int = 0
+    mask: int = 0
+    protocol: int = 0
+    ports: range | None = None
+    users: range | None = None
+    has_other_selector: bool = False
+    """Whether it asks for something that no `Packet` has, such as an interface."""
+
+    def matches(self, packet: Packet, user: int) -> bool:
+        is_selected = (
+            not self.has_other_selector
+            and (self.source is None or (packet.source is not None and packet.source in self.source))
+            and (self.destination is None or packet.destination in self.destination)
+            and not (packet.mark ^ self.mark) & self.mask
+            and self.protocol in (0, UDP)
+            and (self.ports is None or packet.port in self.ports)
+            and (self.users is None or user in self.users)
+        )
+        return is_selected != self.is_inverted
+
+    @property
+    def is_general(self) -> bool:
+        """Whether it sends every packet without a mark to a table, and accepts a default route from there."""
+        selectors = (self.has_other_selector, self.source, self.destination, self.protocol, self.ports, self.users)
+        return bool(self.table) and not any(selectors) and bool(self.mark) == self.is_inverted and self.suppress == ANY
+
+
 class Diversion(Struct, frozen=True):
     """Another program's rule that sends all traffic to a table with a default route, as a VPN does."""
 
@@ -85,13 +164,15 @@ class Diversion(Struct, frozen=True):
 
 
 class OtherRules(Struct, frozen=True):
-    """A summary of the routing rules of the kernel and of other programs, for one family."""
+    """The routing rules of the kernel and of other programs, for one family."""
 
     local_priority: int = 0
     """The priority of the rule for the host's own addresses."""
     has_main_rule: bool = True
     diversion: Diversion | None = None
     """The first diversion, if it comes before the rule for the main table."""
+    listed: tuple[OtherRule, ...] = ()
+    """In the order in which the kernel applies them."""
 
 
 def own_table(index: int) -> int:

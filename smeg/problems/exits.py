@@ -22,6 +22,12 @@ EXIT_GONE = ProblemKind(
     "Internet traffic is blocked, because there is no exit.",
     "it goes on when an exit is back; to go on without one, run `smeg-cli exit off`",
 )
+RESOLVER_ON_LINK = ProblemKind(
+    "resolver-on-link",
+    Gravity.PROBLEM,
+    "The host uses an exit, and has only DNS servers with link-local IPv6 addresses.",
+    "name another server in /etc/resolv.conf or its manager, or run `smeg-cli exit use --local-names`",
+)
 DEVICE_EXIT_BLOCKED = ProblemKind(
     "device-exit-blocked",
     Gravity.PROBLEM,

@@ -6,12 +6,35 @@ from smeg.problems import exits, tunnels
 from smeg.problems.kind import Gravity, ProblemKind
 from smeg.problems.nftables import NFT_REMEDIES
 
+MISROUTED = ProblemKind(
+    "misrouted",
+    Gravity.PROBLEM,
+    "The kernel does not send packets for members, shared networks, the exit or the host itself where they have to go.",
+    "remove it with `{command}`, or change the program that has added it",
+    unknown="`{ip} rule` and `{ip} route show table all` show the rules and routes of this host",
+    local="add it again with `ip -{family} rule add priority 0 lookup local`",
+)
+TUNNEL_MISROUTED = ProblemKind(
+    "tunnel-misrouted",
+    Gravity.EXPLANATION,
+    "The kernel refuses WireGuard's packets for all endpoints of a peer, or sends them into a mesh.",
+    "remove it with `{command}`, or change the program that has added it",
+    unknown="`{ip} rule` and `{ip} route show table all` show the rules and routes of this host",
+    explains=(*tunnels.SILENCE, exits.EXIT_GONE),
+)
+NO_DEFAULT_ROUTE = ProblemKind(
+    "no-default-route",
+    Gravity.EXPLANATION,
+    "The host has no default route, and no route to the peers that were checked.",
+    "connect this host to its network, or restore its default route",
+    explains=(*tunnels.SILENCE, exits.EXIT_GONE),
+)
 MAIN_RULE_MISSING = ProblemKind(
     "main-rule-missing",
     Gravity.PROBLEM,
     "No routing rule leads to the main table, as after `ip rule flush`.",
     "add it again with `{commands}`",
-    explains=(*tunnels.SILENCE, exits.EXIT_GONE),
+    explains=(*tunnels.SILENCE, exits.EXIT_GONE, MISROUTED, TUNNEL_MISROUTED),
 )
 EXIT_DIVERTED = ProblemKind(
     "exit-diverted",
@@ -21,19 +44,21 @@ EXIT_DIVERTED = ProblemKind(
     refused="nothing was changed; turn that VPN off first",
     dns="tell the program behind {interface} not to set the DNS server; `ip rule` shows its rules",
     rules="`ip -{family} rule` shows them; if another VPN carries the internet traffic, turn that off",
-    explains=(*tunnels.SILENCE, exits.EXIT_GONE),
+    explains=(*tunnels.SILENCE, exits.EXIT_GONE, MISROUTED, TUNNEL_MISROUTED),
 )
 SHARES_DIVERTED = ProblemKind(
     "shares-diverted",
     Gravity.PROBLEM,
     "The rule of another VPN takes the packets for shared networks, and smeg-node cannot put its own rules before it.",
     "give that rule a fixed priority above 100, or turn {interface} off",
+    explains=(MISROUTED,),
 )
 HOST_NOT_SET_UP = ProblemKind(
     "host-not-set-up",
     Gravity.PROBLEM,
     "The kernel has refused an address, a route or a routing rule.",
     "smeg-node tries again; `dmesg` may have the reason",
+    explains=(MISROUTED,),
     pending="see `smeg-cli status`",
 )
 EXIT_OPEN = ProblemKind(

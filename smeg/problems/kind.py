@@ -40,15 +40,20 @@ class ProblemKind:
         self.explains = frozenset(kind.code for kind in explains)
 
     def hint(self, remedy: str = USUAL, /, **facts: object) -> str:
-        return self.remedies[remedy].format(**facts)
+        return encodable(self.remedies[remedy].format(**facts))
 
     def problem(self, message: str, remedy: str = USUAL, /, **facts: object) -> Problem:
         """`message` says what was seen."""
-        return Problem(self.code, message, self.hint(remedy, **facts))
+        return Problem(self.code, encodable(message), self.hint(remedy, **facts))
 
     def error(self, message: str, remedy: str = USUAL, /, **facts: object) -> LocalError:
-        return LocalError(self.code, message, self.hint(remedy, **facts))
+        return LocalError(self.code, encodable(message), self.hint(remedy, **facts))
 
     def caused_by(self, cause: Problem, effect: str) -> Problem:
         """A problem that follows from an error, and so has the hint of that error."""
         return Problem(self.code, f"{effect}: {cause.message}", cause.hint or self.hint())
+
+
+def encodable(text: str) -> str:
+    """The names of interfaces and files need not be UTF-8, but every answer of the daemon has to be."""
+    return text.encode(errors="replace").decode()

@@ -79,6 +79,12 @@ NAME_DOUBLED = ProblemKind(
     "The configuration has settings for a name that two meshes have.",
     "use ids instead of names in the configuration; this mesh is {mesh}",
 )
+SHARE_HIDDEN = ProblemKind(
+    "share-hidden",
+    Gravity.NOTE,
+    "A tunnel or a network of containers on the host has the addresses of a shared network.",
+    "give {interface} other addresses; or use the network's range, which `smeg-cli shares` shows",
+)
 OFFER_WITHHELD = ProblemKind(
     "offer-withheld",
     Gravity.NOTE,

@@ -1,4 +1,4 @@
-"""Plans for a host are applied to a real kernel. `keeper_checks.py` has the checks."""
+"""Plans for a host are applied to a real kernel. `keeper_checks.py` and `routing_checks.py` have the checks."""
 
 from __future__ import annotations
 
@@ -8,19 +8,22 @@ import pytest
 
 from scenarios.real.hosts import HOME, World
 from tests.edges.keeper_checks import CHECKS
+from tests.edges.routing_checks import ROUTING_CHECKS
 from tests.edges.test_every_table import PATIENT, TOP
 from tests.left_out import need
 
+ALL_CHECKS = (*CHECKS, *ROUTING_CHECKS)
 
-@pytest.mark.parametrize("check", [each.__name__ for each in CHECKS])
-def test_the_keeper(world: World, check: str) -> None:
+
+@pytest.mark.parametrize("check", ALL_CHECKS, ids=lambda check: check.__name__)
+def test_the_keeper(world: World, check) -> None:
     need("nft")
     script = f"""
 import sys; sys.path.insert(0, {str(TOP)!r})
 from pathlib import Path
-from tests.edges.keeper_checks import {check}
-{check}(Path({str(HOME)!r}))
+from {check.__module__} import {check.__name__}
+{check.__name__}(Path({str(HOME)!r}))
 """
-    host = world.host(f"keeper-{[each.__name__ for each in CHECKS].index(check)}")
+    host = world.host(f"keeper-{ALL_CHECKS.index(check)}")
     done = host.run([sys.executable, "-c", PATIENT + script], timeout=240, check=False)
     assert done.returncode == 0, done.stderr

@@ -8,25 +8,22 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.system.host_routes import Reach, ipv6_routes, reached
+from smeg.edges.system.host_routes import Reach, reached
+from smeg.model.kernel_routing import ListedRoute
 from smeg.model.load_sharing import DEFAULT
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, OfferedNetworks
 from tests.builders import QUICK
 
 OFFICE, SITES = IPv6Network("2001:db8:7::/64"), IPv6Network("2001:db8::/32")
-NOBODY = "0" * 32
-UNREACHABLE, OWN_ADDRESS = 0x200200, 0x80200001
+UNREACHABLE, OWN_ADDRESS = "unreachable", "local"
 
 
-def route(prefix: str, device: str, flags: int = 1) -> str:
-    """A line of /proc/net/ipv6_route."""
-    network = IPv6Network(prefix)
-    address = f"{int(network.network_address):032x}"
-    return f"{address} {network.prefixlen:02x} {NOBODY} 00 {NOBODY} 00000100 00000001 00000000 {flags:08x} {device:>8}"
+def route(prefix: str, device: str, kind: str = "unicast") -> ListedRoute:
+    return ListedRoute(IPv6Network(prefix), device, kind=kind)
 
 
 @pytest.mark.parametrize(
-    ("lines", "offered", "now", "if_linked"),
+    ("routes", "offered", "now", "if_linked"),
     [
         ([], OFFICE, Reach.NONE, Reach.NONE),
         ([route("2001:db8:7::/64", "lan")], OFFICE, Reach.WHOLE, Reach.WHOLE),
@@ -44,10 +41,10 @@ def route(prefix: str, device: str, flags: int = 1) -> str:
     ],
 )
 def test_only_routes_of_the_host_itself_count_and_only_where_there_is_a_link(
-    lines: list[str], offered: IPv6Network, now: Reach, if_linked: Reach
+    routes: list[ListedRoute], offered: IPv6Network, now: Reach, if_linked: Reach
 ) -> None:
-    table = "\n".join([*lines, route("2001:db8:9::/64", "eth1")]) if offered == OFFICE else "\n".join(lines)
-    found = reached(ipv6_routes(table), frozenset({offered}), {"unplugged": False, "lan": True})
+    table = [*routes, route("2001:db8:9::/64", "eth1")] if offered == OFFICE else routes
+    found = reached(table, frozenset({offered}), {"unplugged": False, "lan": True})
     assert found.get(offered, (Reach.NONE, Reach.NONE)) == (now, if_linked)
 
 
@@ -63,7 +60,7 @@ prefixes = st.builds(
 def test_a_network_is_reached_whole_if_one_route_holds_all_of_it(
     offered: IPv6Network, routes: list[IPv6Network]
 ) -> None:
-    found = reached(ipv6_routes("\n".join(route(str(each), "lan") for each in routes)), frozenset({offered}), {})
+    found = reached([route(str(each), "lan") for each in routes], frozenset({offered}), {})
     whole = any(offered.subnet_of(each) for each in routes)
     partly = any(each.overlaps(offered) for each in routes)
     expected = Reach.WHOLE if whole else Reach.PARTLY if partly else Reach.NONE

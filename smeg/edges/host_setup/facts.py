@@ -5,32 +5,49 @@ from __future__ import annotations
 import os
 import socket
 from collections import defaultdict
+from collections.abc import Collection
 from contextlib import closing
-from ipaddress import IPv4Interface, IPv6Interface
+from ipaddress import IPv4Interface, IPv6Interface, ip_network
 
 from smeg.edges.system.host_routes import routed_ipv4
 from smeg.edges.system.interfaces import MESH_PREFIX, is_container_bridge, is_tunnel
 from smeg.edges.system.nameservers import nameservers
+from smeg.edges.system.route_listing import routes_to
 from smeg.edges.system.sysctls import first_ephemeral_port
-from smeg.edges.wireguard.rtnetlink import DefaultHop, RouteSocket
+from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.host.diversions import vpn_in_the_way
+from smeg.host.expected_routes import ALWAYS_ASKED
 from smeg.host.nft_text import can_be_named
 from smeg.model.host_plan import HostFacts, HostLink
-from smeg.model.kernel_routing import DEAD_END, LOCAL_TABLE, MAIN_TABLE, Diversion, OtherRules, RoutingRule
+from smeg.model.ipv4 import PRIVATE
+from smeg.model.kernel_routing import (
+    DEAD_END,
+    INTERFACE_RULES,
+    LOCAL_TABLE,
+    MAIN_TABLE,
+    Diversion,
+    ListedRoute,
+    Network,
+    OtherRule,
+    OtherRules,
+)
 from smeg.problems.host import EXIT_DIVERTED
 
 
-def read_facts(ip: RouteSocket) -> HostFacts:
-    """The facts without the kernel's settings. Raises `LocalError`."""
+def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts:
+    """The facts without the kernel's settings. They include the routes to these networks. Raises `LocalError`."""
     addresses: defaultdict[int, list[IPv4Interface | IPv6Interface]] = defaultdict(list)
     for index, address in ip.all_addresses():
         # Each container has an interface with only a link-local address, and they come and go all the time.
         if address.version == 4 or not address.is_link_local:
             addresses[index].append(address)
-    defaults = {family: ip.default_routes(family) for family in (4, 6)}
+    resolvers = nameservers()
+    routes = routes_to({*networks, *PRIVATE, *ALWAYS_ASKED, *map(ip_network, resolvers)})
+    wide = [route for route in routes if route.is_wide and route.kind == "unicast" and not route.is_own]
+    defaults = [route for route in wide if not route.prefix.prefixlen]
     links, own, indexes = [], [], {}
     for index, name in socket.if_nameindex():
-        families = frozenset(family for family, hops in defaults.items() if any(hop.index == index for hop in hops))
+        families = frozenset(route.prefix.version for route in defaults if route.interface == name)
         if name.startswith(MESH_PREFIX):
             own += [each.ip for each in addresses[index]]
             indexes[name] = index
@@ -38,30 +55,34 @@ def read_facts(ip: RouteSocket) -> HostFacts:
             # A bridge with a default route is an uplink, whatever its ports look like.
             is_for_containers = not families and is_container_bridge(name)
             links.append(HostLink(name, tuple(addresses[index]), families, is_tunnel(name), is_for_containers))
-    gateways = (hop.gateway for hops in defaults.values() for hop in hops if hop.gateway is not None)
+    gateways = (route.gateway for route in defaults if route.gateway is not None)
     return HostFacts(
         links=tuple(links),
         mesh_addresses=tuple(own),
         mesh_indexes=indexes,
-        ipv4_routes=tuple(routed_ipv4()),
-        servers=(*gateways, *nameservers()),
+        ipv4_routes=tuple(routed_ipv4(routes)),
+        routes=tuple(routes),
+        resolvers=tuple(resolvers),
+        servers=(*gateways, *resolvers),
         first_ephemeral_port=first_ephemeral_port(),
         user=os.geteuid(),
-        other_rules={family: _other_rules(ip.general_rules(family), hops) for family, hops in defaults.items()},
+        other_rules={family: _other_rules(ip.other_rules(family), wide, family) for family in (4, 6)},
     )
 
 
-def _other_rules(general: list[RoutingRule] | None, hops: list[DefaultHop]) -> OtherRules:
-    if general is None:
+def _other_rules(listed: list[OtherRule] | None, wide: list[ListedRoute], family: int) -> OtherRules:
+    if listed is None:
         return OtherRules()
+    general = [rule for rule in listed if rule.is_general]
     local = next((rule.priority for rule in general if rule.table == LOCAL_TABLE), 0)
-    names = dict(socket.if_nameindex())
-    interfaces = {hop.table: names[hop.index] for hop in reversed(hops) if hop.index in names}
+    interfaces = {route.table: route.interface for route in reversed(wide) if route.prefix.version == family}
     first = next((rule for rule in general if rule.table == MAIN_TABLE or rule.table in interfaces), None)
-    if first is None or first.table == MAIN_TABLE:
-        return OtherRules(local, has_main_rule=first is not None)
-    name = interfaces[first.table]
-    return OtherRules(local, diversion=Diversion(first.priority, first.table, name, is_tunnel(name)))
+    diversion = None
+    # The main table diverts, too, if its rule comes before the rules for shared networks.
+    if first and first.table in interfaces and (first.table != MAIN_TABLE or first.priority < INTERFACE_RULES.stop):
+        name = interfaces[first.table]
+        diversion = Diversion(first.priority, first.table, name, is_tunnel(name))
+    return OtherRules(local, first is not None, diversion, tuple(listed))
 
 
 def check_no_other_vpn() -> None:

@@ -26,6 +26,7 @@ from smeg.host.nft_text import contents
 from smeg.host.outcome import Applied
 from smeg.host.packet_path import TABLE
 from smeg.model.host_plan import Filter, HostFacts, HostPlan
+from smeg.model.kernel_routing import Network
 from smeg.problems.host import EXIT_STAYS
 from smeg.replacing import replace
 
@@ -49,9 +50,9 @@ class HostKeeper:
         self.tables.close()
         self._ip.close()
 
-    def read(self) -> HostFacts:
-        """Raises `LocalError`."""
-        facts = read_facts(self._ip)
+    def read(self, networks: Collection[Network] = ()) -> HostFacts:
+        """The facts include the routes to these networks. Raises `LocalError`."""
+        facts = read_facts(self._ip, networks)
         return replace(facts, sysctls=self._settings.owners(_interface_names(facts)))
 
     def apply(

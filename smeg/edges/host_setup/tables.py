@@ -12,8 +12,8 @@ from contextlib import closing
 from smeg.edges.host_setup.held_tables import HeldTables
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
+from smeg.edges.system.netlink import DUMP, GET, HEADER_BYTES, Netlink, attributes, text_attribute
 from smeg.edges.system.nftables import NftablesTable, removal
-from smeg.edges.wireguard.netlink import DUMP, GET, HEADER_BYTES, Netlink, attributes, text_attribute
 from smeg.edges.wireguard.netlink_errors import explained
 from smeg.host.nft_text import changed_elements, contents, table_name
 from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN, TABLE

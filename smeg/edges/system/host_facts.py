@@ -18,11 +18,13 @@ from smeg import __version__
 from smeg.answers.checkup import DaemonFacts, Facts
 from smeg.config.configuration import Config
 from smeg.edges.system.commands import find_program, run
-from smeg.edges.system.host_routes import PROTOCOL, default_routes
+from smeg.edges.system.host_routes import default_routes
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
 from smeg.edges.system.sysctls import CONF, read_kernel_file
 from smeg.edges.system.underlay import local_addresses, resolve
 from smeg.errors import LocalError, Problem
+from smeg.model.kernel_routing import PROTOCOL
+from smeg.problems.kind import encodable
 
 MAX_NAMES = 16
 """The most host names that are looked up."""
@@ -143,7 +145,7 @@ def _default_link() -> tuple[str, int] | None:
     for route in (*default_routes(4), *default_routes(6)):
         mtu = read_kernel_file(f"/sys/class/net/{route.interface}/mtu")
         if mtu.isdecimal():
-            return route.interface, int(mtu)
+            return encodable(route.interface), int(mtu)
     return None
 
 

@@ -11,7 +11,6 @@ import struct
 from collections.abc import Sequence
 from contextlib import suppress
 
-from smeg.edges.system.host_routes import PROTOCOL
 from smeg.edges.system.sockets import (
     JUMP_IF_EQUAL,
     LOAD_BYTE,
@@ -21,6 +20,7 @@ from smeg.edges.system.sockets import (
     attach_filter,
     discard_waiting,
 )
+from smeg.model.kernel_routing import PROTOCOL
 
 # From linux/netlink.h and linux/rtnetlink.h.
 _NETLINK_NETFILTER = 12
@@ -46,6 +46,9 @@ _TYPE_OFFSET = 4
 _LENGTH_OFFSET = 17
 _PROTOCOL_OFFSET = 21
 """The positions of the prefix length and of the protocol in a message about a route."""
+_ROUTE_BEGINNING_BYTES = 128
+"""This part of a message has the table and the destination."""
+_MAX_ROUTE_CHANGES = 1024
 
 
 class _NetlinkWatch:
@@ -91,6 +94,27 @@ class HostWatch(_NetlinkWatch):
             _subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, routes),
             _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP, _accepting(_NFT_MSG_NEWGEN)),
         )
+
+
+class RouteWatch(_NetlinkWatch):
+    """Gets every change of a route."""
+
+    def __init__(self) -> None:
+        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, _accepting(_RTM_NEWROUTE, _RTM_DELROUTE)))
+
+    def take_changes(self) -> list[memoryview] | None:
+        """The kernel's messages since the last call. None if there were too many."""
+        changes: list[memoryview] = []
+        for one in self._sockets:
+            with suppress(OSError):  # The kernel's queue has overflowed.
+                try:
+                    while len(changes) < _MAX_ROUTE_CHANGES:
+                        changes.append(memoryview(one.recv(_ROUTE_BEGINNING_BYTES)))
+                except BlockingIOError:
+                    continue
+            discard_waiting(one)
+            return None
+        return changes
 
 
 def filter_generation() -> int:

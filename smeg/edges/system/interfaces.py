@@ -6,6 +6,7 @@ All of it comes from /proc, /sys and ioctls, whose cost does not depend on the n
 from __future__ import annotations
 
 import fcntl
+import os
 import socket
 import struct
 from contextlib import suppress
@@ -65,7 +66,7 @@ def ipv4_addresses() -> list[HostAddress[IPv4Address]]:
         for _, name in socket.if_nameindex():
             with suppress(OSError):
                 address, mask = (
-                    fcntl.ioctl(probe, code, struct.pack("256s", name.encode()))[20:24]
+                    fcntl.ioctl(probe, code, struct.pack("256s", os.fsencode(name)))[20:24]
                     for code in (_SIOCGIFADDR, _SIOCGIFNETMASK)
                 )
                 found.append(HostAddress(name, IPv4Address(address), length=int.from_bytes(mask, "big").bit_count()))

@@ -5,24 +5,44 @@ The routing rules of all programs apply. Nothing is sent, and no privilege is ne
 
 from __future__ import annotations
 
+import errno
 import socket
-import struct
-from collections.abc import Iterator
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from ipaddress import IPv4Address, IPv6Address
 
 from msgspec import Struct
 
 from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.system.netlink import GET, HEADER_BYTES, U32, Netlink, attribute, number_in
+from smeg.edges.system.route_decoding import (
+    FAMILIES,
+    KINDS,
+    ROUTE,
+    RTA_DPORT,
+    RTA_DST,
+    RTA_GATEWAY,
+    RTA_IP_PROTO,
+    RTA_MARK,
+    RTA_OIF,
+    RTA_PREFSRC,
+    RTA_SRC,
+    RTA_TABLE,
+    RTM_GETROUTE,
+    address_in,
+    fields_of,
+    interface_at,
+)
+from smeg.model.kernel_routing import UDP, Packet, Refusal, Routed
 
-# From linux/netlink.h and linux/rtnetlink.h.
-_HEADER = struct.Struct("=IHHII")
-_ROUTE = struct.Struct("=BB10x")
-_ATTRIBUTE = struct.Struct("=HH")
-_NUMBER = struct.Struct("=I")
-_NLM_F_REQUEST = 1
-_RTM_NEWROUTE, _RTM_GETROUTE = 24, 26
-_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_MARK = 1, 4, 5, 16
-_MAX_ANSWER = 8192
+_RTM_F_LOOKUP_TABLE, _RTM_F_FIB_MATCH = 0x1000, 0x2000
+_REFUSALS: dict[int | None, Refusal] = {
+    errno.EINVAL: "blackhole",
+    errno.EACCES: "prohibit",
+    errno.EHOSTUNREACH: "unreachable",
+    errno.ENETUNREACH: "unreachable",
+    errno.EOPNOTSUPP: "unreachable",  # The kernel has no IPv6.
+}
 
 
 class Way(Struct, frozen=True):
@@ -36,24 +56,45 @@ class Way(Struct, frozen=True):
 
 def way_to(address: IPv4Address | IPv6Address, mark: int) -> Way | None:
     """None if the packet would not be sent. Raises `OSError` if the kernel cannot be asked."""
-    family = socket.AF_INET6 if address.version == 6 else socket.AF_INET
-    body = _ROUTE.pack(family, address.max_prefixlen)
-    for kind, value in ((_RTA_DST, address.packed), (_RTA_MARK, _NUMBER.pack(mark))):
-        body += _ATTRIBUTE.pack(_ATTRIBUTE.size + len(value), kind) + value
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
-        kernel.send(_HEADER.pack(_HEADER.size + len(body), _RTM_GETROUTE, _NLM_F_REQUEST, 1, 0) + body)
-        answer = kernel.recv(_MAX_ANSWER)
-    if _HEADER.unpack_from(answer)[1] != _RTM_NEWROUTE:
-        return None
-    found = dict(_attributes(answer[_HEADER.size + _ROUTE.size :]))
-    interface = dict(socket.if_nameindex()).get(_NUMBER.unpack(found[_RTA_OIF])[0]) if _RTA_OIF in found else None
-    if interface is None:
-        return None
-    return Way(interface, ip_address(found[_RTA_GATEWAY]) if _RTA_GATEWAY in found else None)
+    routed = look_up(Packet(address, 0, mark))
+    return Way(routed.interface, routed.gateway) if routed.interface else None
 
 
-def _attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
-    while len(data) >= _ATTRIBUTE.size:
-        length, kind = _ATTRIBUTE.unpack_from(data)
-        yield kind, data[_ATTRIBUTE.size : length]
-        data = data[(max(length, _ATTRIBUTE.size) + 3) & ~3 :]
+def look_up(packet: Packet) -> Routed:
+    """Raises `OSError` if the kernel cannot be asked."""
+    with closing(Netlink(socket.NETLINK_ROUTE)) as kernel:
+        answer = _ask(kernel, packet, _RTM_F_LOOKUP_TABLE)
+    if isinstance(answer, str):
+        return Routed(answer)
+    *_, kind, _ = ROUTE.unpack_from(answer, HEADER_BYTES)
+    fields = fields_of(answer)
+    return Routed(
+        "local" if KINDS.get(kind) == "local" else "unicast",
+        interface_at(number_in(fields, RTA_OIF)),
+        number_in(fields, RTA_TABLE),
+        address_in(fields, RTA_GATEWAY),
+        address_in(fields, RTA_PREFSRC),
+    )
+
+
+def matching_routes(packets: Iterable[Packet]) -> Iterator[memoryview]:
+    """The messages with the routes that these packets take. Raises `OSError`."""
+    with closing(Netlink(socket.NETLINK_ROUTE)) as kernel:
+        answers = (_ask(kernel, packet, _RTM_F_LOOKUP_TABLE | _RTM_F_FIB_MATCH) for packet in packets)
+        yield from (answer for answer in answers if not isinstance(answer, str))
+
+
+def _ask(kernel: Netlink, packet: Packet, flags: int) -> memoryview | Refusal:
+    to, source = packet.destination, packet.source
+    body = ROUTE.pack(FAMILIES[to.version], to.max_prefixlen, source.max_prefixlen if source else 0, 0, 0, flags)
+    body += attribute(RTA_DST, to.packed) + attribute(RTA_MARK, U32.pack(packet.mark))
+    if source is not None:
+        body += attribute(RTA_SRC, source.packed)
+    if packet.port:
+        body += attribute(RTA_IP_PROTO, bytes([UDP])) + attribute(RTA_DPORT, packet.port.to_bytes(2))
+    try:
+        return kernel.request(RTM_GETROUTE, GET, body)[0]
+    except OSError as error:
+        if error.errno not in _REFUSALS:
+            raise
+        return _REFUSALS[error.errno]

@@ -118,7 +118,7 @@ def clock() -> float:
 
 def default_router() -> str | None:
     """The IPv4 address of the router through which this host sends to the outside."""
-    return next((route.gateway for route in default_routes(4) if route.gateway), None)
+    return next((str(route.gateway) for route in default_routes(4) if route.gateway), None)
 
 
 def own_address(router: str) -> str:

@@ -15,8 +15,7 @@ from socket import AF_INET, AF_INET6, if_indextoname, if_nametoindex
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.edges.wireguard.host_backend import HostBackend, check_key
-from smeg.edges.wireguard.netlink import (
+from smeg.edges.system.netlink import (
     CHANGE,
     DUMP,
     GET,
@@ -31,6 +30,7 @@ from smeg.edges.wireguard.netlink import (
     number_in,
     text_attribute,
 )
+from smeg.edges.wireguard.host_backend import HostBackend, check_key
 from smeg.edges.wireguard.netlink_errors import explained, port_in_use
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket

@@ -2,24 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_address, ip_interface, ip_network
-from socket import AF_INET, AF_INET6
+from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface, ip_network
+from socket import AF_INET
 
 from pyroute2.netlink import nlmsg, rtnl
-from pyroute2.netlink.rtnl.fibmsg import FR_ACT_GOTO, FR_ACT_NOP, FR_ACT_TO_TBL, FR_ACT_UNREACHABLE, fibmsg
+from pyroute2.netlink.rtnl.fibmsg import (
+    FR_ACT_BLACKHOLE,
+    FR_ACT_GOTO,
+    FR_ACT_NOP,
+    FR_ACT_PROHIBIT,
+    FR_ACT_TO_TBL,
+    FR_ACT_UNREACHABLE,
+    fibmsg,
+)
 from pyroute2.netlink.rtnl.ifaddrmsg import IFA_F_NODAD, ifaddrmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
-from smeg.edges.system.host_routes import PROTOCOL
-from smeg.edges.wireguard.netlink import HEADER_BYTES
+from smeg.edges.system.route_decoding import FAMILIES as FAMILIES
 from smeg.model.device import DIRECT_MARK
-from smeg.model.kernel_routing import ANY, MAIN_TABLE, KernelRoute, RouteKind, RoutingRule
+from smeg.model.kernel_routing import ANY, MAIN_TABLE, PROTOCOL, KernelRoute, OtherRule, Refusal, RouteKind, RoutingRule
 
-FAMILIES = {4: AF_INET, 6: AF_INET6}
 _KINDS: dict[int, RouteKind] = {rtnl.rt_type["local"]: "local", rtnl.rt_type["unreachable"]: "unreachable"}
 _FIB_RULE_INVERT = 2
-_SELECTORS = ("iifname", "oifname", "tun_id", "l3mdev", "uid_range", "ip_proto", "sport_range", "dport_range")
+_OTHER_SELECTORS = ("oifname", "tun_id", "l3mdev", "sport_range")
+_REFUSALS: dict[int, Refusal] = {
+    FR_ACT_BLACKHOLE: "blackhole",
+    FR_ACT_UNREACHABLE: "unreachable",
+    FR_ACT_PROHIBIT: "prohibit",
+}
 _ALL_BITS = 0xFFFFFFFF
 
 
@@ -80,18 +90,6 @@ def read_route(route: nlmsg) -> KernelRoute:
     )
 
 
-def is_default_route(encoded: memoryview) -> bool:
-    """The second byte of a route is the length of its prefix."""
-    return encoded[HEADER_BYTES + 1] == 0
-
-
-def read_hops(route: nlmsg) -> Iterator[tuple[int, IPv4Address | IPv6Address | None]]:
-    """The index of the link, and the gateway, of each next hop."""
-    for hop in route.get("multipath") or [route]:
-        gateway = hop.get_attr("RTA_GATEWAY")
-        yield hop.get("oif", 0), ip_address(gateway) if gateway else None
-
-
 def rule_message(rule: RoutingRule) -> nlmsg:
     source, _, source_length = rule.source.partition("/")
     destination, _, destination_length = rule.destination.partition("/")
@@ -144,12 +142,29 @@ def read_rule(rule: nlmsg) -> RoutingRule:
     )
 
 
-def is_general_rule(rule: nlmsg) -> bool:
-    """Whether a rule sends every packet without a mark to a table, and accepts a default route from there."""
-    has_selector = rule["src_len"] or rule["dst_len"] or rule["tos"] or any(map(rule.get, _SELECTORS))
-    takes_unmarked = bool(rule.get("fwmark")) == bool(rule["flags"] & _FIB_RULE_INVERT)
-    takes_default_route = rule.get("suppress_prefixlen", _ALL_BITS) == _ALL_BITS
-    return bool(rule["action"] == FR_ACT_TO_TBL and not has_selector and takes_unmarked and takes_default_route)
+def read_other_rule(rule: nlmsg) -> OtherRule:
+    common = read_rule(rule)
+    # The packets of this host come from the interface `lo`.
+    is_for_others = rule.get("iifname", "lo") != "lo"
+    return OtherRule(
+        common.priority,
+        common.table,
+        _REFUSALS.get(rule["action"]),
+        common.suppress,
+        is_inverted=bool(rule["flags"] & _FIB_RULE_INVERT),
+        source=ip_network(common.source, strict=False) if common.source else None,
+        destination=ip_network(common.destination, strict=False) if common.destination else None,
+        mark=rule.get("fwmark", 0),
+        mask=rule.get("fwmask", 0),
+        protocol=common.protocol,
+        ports=_read_range(rule.get("dport_range")),
+        users=_read_range(rule.get("uid_range")),
+        has_other_selector=is_for_others or bool(common.tos) or any(map(rule.get, _OTHER_SELECTORS)),
+    )
+
+
+def _read_range(numbers: str | None) -> range | None:
+    return range(_first(numbers, 0), int(numbers.rpartition(":")[2]) + 1) if numbers else None
 
 
 def _range(number: int) -> str:

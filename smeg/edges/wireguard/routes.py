@@ -26,7 +26,6 @@ from ipaddress import IPv6Interface, IPv6Network
 from socket import IPPROTO_TCP
 from threading import Lock
 
-from smeg.edges.system.host_routes import PROTOCOL as PROTOCOL
 from smeg.edges.system.interfaces import ipv6_addresses
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket, check_ipv6
 from smeg.errors import LocalError
@@ -41,6 +40,7 @@ from smeg.model.kernel_routing import (
     RoutingRule,
     order_of_adding,
 )
+from smeg.model.kernel_routing import PROTOCOL as PROTOCOL
 from smeg.model.kernel_routing import own_table as own_table
 from smeg.model.load_sharing import is_part_of_default
 from smeg.replacing import replace

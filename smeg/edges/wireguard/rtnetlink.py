@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Callable
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_address
 from pathlib import Path
 from socket import AF_INET, AF_INET6, NETLINK_ROUTE
@@ -20,25 +19,22 @@ from pyroute2.netlink.rtnl.ifaddrmsg import ifaddrmsg
 from pyroute2.netlink.rtnl.ifinfmsg import IFF_UP, ifinfmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
-from smeg.edges.system.host_routes import PROTOCOL
-from smeg.edges.wireguard.netlink import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
+from smeg.edges.system.netlink import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
 from smeg.edges.wireguard.netlink_errors import GONE, device_gone, explained, ipv6_disabled
 from smeg.edges.wireguard.route_messages import (
     FAMILIES,
     address_message,
-    is_default_route,
-    is_general_rule,
     message,
     new_route_message,
     read_address,
-    read_hops,
+    read_other_rule,
     read_route,
     read_rule,
     route_message,
     rule_message,
 )
 from smeg.model.device import DIRECT_MARK
-from smeg.model.kernel_routing import KernelRoute, RoutingRule
+from smeg.model.kernel_routing import PROTOCOL, KernelRoute, OtherRule, RoutingRule
 from smeg.problems.interfaces import NO_POLICY_ROUTING
 
 _UNICAST = rtnl.rt_type["unicast"]
@@ -64,13 +60,6 @@ class NextHop(Struct, frozen=True):
     """In bytes; 0 for that of the link."""
 
 
-class DefaultHop(Struct, frozen=True):
-    table: int
-    index: int
-    """The index of the link."""
-    gateway: IPv4Address | IPv6Address | None
-
-
 class RouteSocket:
     """An rtnetlink socket in the network namespace of the calling thread. For use from one thread. `close` has to be
     called. All methods raise `LocalError`. Those that add or remove something do nothing if that is done already."""
@@ -84,14 +73,11 @@ class RouteSocket:
     def close(self) -> None:
         self._netlink.close()
 
-    def _request(
-        self, kind: int, flags: int, request: nlmsg, is_wanted: Callable[[memoryview], bool] = bool
-    ) -> list[nlmsg]:
-        """The messages of the answer, which have the same class as the request. Only the wanted ones are decoded,
-        because that is slow. Raises `OSError`."""
+    def _request(self, kind: int, flags: int, request: nlmsg) -> list[nlmsg]:
+        """The messages of the answer, which have the same class as the request. Raises `OSError`."""
         request.encode()
         encoded = self._netlink.request(kind, flags, bytes(request.data[HEADER_BYTES:]))
-        answers = [type(request)(bytes(data)) for data in encoded if is_wanted(data)]
+        answers = [type(request)(bytes(data)) for data in encoded]
         try:
             for answer in answers:
                 answer.decode()
@@ -184,19 +170,6 @@ class RouteSocket:
             answers = self._request(rtnl.RTM_GETROUTE, DUMP, message(rtmsg, family=FAMILIES[family], proto=PROTOCOL))
         return [read_route(each) for each in answers if (each["family"], each["proto"]) == (FAMILIES[family], PROTOCOL)]
 
-    def default_routes(self, family: int) -> list[DefaultHop]:
-        """The next hops of each default route that is not smegmesh's, in all tables."""
-        query = message(rtmsg, family=FAMILIES[family])
-        with explained("read the routes", "the kernel"):
-            answers = self._request(rtnl.RTM_GETROUTE, DUMP, query, is_wanted=is_default_route)
-        routes = (each for each in answers if each["family"] == FAMILIES[family] and each["proto"] != PROTOCOL)
-        return [
-            DefaultHop(route.get("table"), *hop)
-            for route in routes
-            if route["type"] == _UNICAST
-            for hop in read_hops(route)
-        ]
-
     def add_route(self, route: KernelRoute, interface: str) -> None:
         """`interface` is the name for error messages."""
         with explained(f"add the route {route.prefix}", interface, ignored=(errno.EEXIST,)):
@@ -226,12 +199,10 @@ class RouteSocket:
         found = self._all_rules(family)
         return None if found is None else [read_rule(each) for each in found if each.get("protocol") == PROTOCOL]
 
-    def general_rules(self, family: int) -> list[RoutingRule] | None:
-        """The rules of the kernel and of other programs that send every unmarked packet to a table, in order. None if
-        the kernel has no policy routing."""
-        if (found := self._all_rules(family)) is None:
-            return None
-        return [read_rule(each) for each in found if each.get("protocol") != PROTOCOL and is_general_rule(each)]
+    def other_rules(self, family: int) -> list[OtherRule] | None:
+        """The rules of the kernel and of other programs, in order. None if the kernel has no policy routing."""
+        found = self._all_rules(family)
+        return None if found is None else [read_other_rule(each) for each in found if each.get("protocol") != PROTOCOL]
 
     def _all_rules(self, family: int) -> list[nlmsg] | None:
         with explained("read the rules", "the kernel", ignored=(errno.EAFNOSUPPORT, errno.EOPNOTSUPP)):

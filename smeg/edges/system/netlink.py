@@ -1,7 +1,6 @@
 """Sends requests to the kernel by netlink, on a blocking socket, and encodes and decodes their attributes.
 
-`rtnetlink` has the messages about links, addresses and routes, and `kernel` those about WireGuard. Source: netlink(7).
-pyroute2's own sockets are not used, because they need an event loop of asyncio in each thread.
+Source: netlink(7). pyroute2's own sockets are not used, because they need an event loop of asyncio in each thread.
 """
 
 from __future__ import annotations
@@ -11,7 +10,9 @@ import os
 import socket
 import struct
 import sys
+import time
 from collections.abc import Iterable, Iterator
+from contextlib import closing
 
 CHANGE = 0x005
 """The flags of a request that sets or removes an object, and is acknowledged."""
@@ -39,8 +40,8 @@ _RECEIVE_BUFFER = 1 << 16
 """In bytes. The kernel puts at most 32 KiB into one answer."""
 _TIMEOUT = 30.0
 """Seconds to wait for an answer. The kernel answers at once, but nothing may block for ever."""
-_ATTEMPTS = 5
-"""The most attempts to read a list that changes meanwhile."""
+_REREAD_SECONDS = 5.0
+"""For so long a list is read again and again, if it changes each time while it is read."""
 
 # From linux/netlink.h.
 _NLMSG_ERROR = 2
@@ -75,17 +76,30 @@ class Netlink:
 
     def request(self, kind: int, flags: int, body: bytes) -> list[memoryview]:
         """Send a request. Returns the messages of the answer, with their netlink headers. Raises `OSError` with the
-        kernel's error number."""
-        found: list[memoryview] = []
-        for _ in range(_ATTEMPTS):
-            self._sequence += 1
-            self._socket.send(_HEADER.pack(_HEADER.size + len(body), kind, flags, self._sequence, 0) + body)
+        kernel's error number, or with `EINTR` if a list keeps changing: entries could be missing."""
+        deadline = time.monotonic() + _REREAD_SECONDS
+        while True:
+            self._send(kind, flags, body)
             found, complete = self._answer()
             if complete:
-                break
-        return found
+                return found
+            if time.monotonic() > deadline:
+                raise OSError(errno.EINTR, "the list keeps changing")
 
-    def _answer(self) -> tuple[list[memoryview], bool]:
+    @classmethod
+    def first_of_list(cls, protocol: int, kind: int, body: bytes, most: int) -> list[memoryview]:
+        """The first messages of a list that may be very long. A socket cannot skip the rest, so each call has a socket
+        of its own. Raises `OSError`."""
+        with closing(cls(protocol)) as kernel:
+            kernel.filter_dumps()
+            kernel._send(kind, DUMP, body)
+            return kernel._answer(most)[0]
+
+    def _send(self, kind: int, flags: int, body: bytes) -> None:
+        self._sequence += 1
+        self._socket.send(_HEADER.pack(_HEADER.size + len(body), kind, flags, self._sequence, 0) + body)
+
+    def _answer(self, most: int | None = None) -> tuple[list[memoryview], bool]:
         """The messages of an answer, and whether the list did not change while the kernel wrote it."""
         found: list[memoryview] = []
         complete = True
@@ -97,7 +111,7 @@ class Netlink:
                     raise OSError(-code, os.strerror(-code))
                 break
             found.append(message)
-            if not flags & _NLM_F_MULTI:
+            if not flags & _NLM_F_MULTI or len(found) == most:
                 break
         return found, complete
 

@@ -1,0 +1,89 @@
+"""The part of the plan that says where some packets have to go. `misrouting.py` compares it with the kernel's answers.
+
+The packets are samples: one for each network, and one for each route or rule of another program inside such a network.
+So a wrong answer proves a fault, and right answers prove nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from enum import Enum, auto
+from ipaddress import ip_address, ip_network
+from itertools import islice
+
+from msgspec import Struct
+
+from smeg.host.layout import Layout
+from smeg.model.device import EXIT_MARK
+from smeg.model.host_plan import HostFacts, MeshOnHost
+from smeg.model.kernel_routing import Address, Network, Packet
+
+MAX_NETWORKS = 32
+"""The most shared networks and bridged meshes that are checked in each mesh."""
+MAX_SAMPLES = 8
+"""The most addresses that are checked in one network."""
+_INTERNET = (ip_address("198.51.100.254"), ip_address("2001:db8:ffff::1"))
+"""Documentation addresses (RFC 5737, RFC 3849), which stand for any host on the internet. Nothing is sent to them."""
+_LOOPBACK = ip_address("127.0.0.1")
+ALWAYS_ASKED = tuple(map(ip_network, (*_INTERNET, _LOOPBACK)))
+_DNS_PORT, _USUAL_PORT = 53, 443
+
+
+class Goal(Enum):
+    THIS_HOST = auto()
+    MESH = auto()
+    SHARE = auto()
+    """A mesh, unless the host has a network of its own with these addresses."""
+    EXIT = auto()
+    """A mesh, or the dead end while there is no exit."""
+
+
+class Expected(Struct, frozen=True):
+    subject: str
+    """The destination, in words for a message."""
+    packet: Packet
+    goal: Goal
+
+    @property
+    def later_mark(self) -> int:
+        """The mark that nftables gives the packet after the kernel has routed it once; 0 if there is none."""
+        return EXIT_MARK if self.goal is Goal.EXIT else 0
+
+
+def networks_that_matter(meshes: Iterable[MeshOnHost]) -> Iterator[Network]:
+    """The networks whose routes the plan and its check depend on."""
+    yield from ALWAYS_ASKED
+    for mesh in meshes:
+        yield from (*_of_members(mesh), *mesh.shared[:MAX_NETWORKS])
+
+
+def _of_members(mesh: MeshOnHost) -> list[Network]:
+    ipv4 = [mesh.address.network] if mesh.address is not None else []
+    return [mesh.overlay, *ipv4, *mesh.bridged[:MAX_NETWORKS]]
+
+
+def expected_routes(layout: Layout) -> Iterator[Expected]:
+    facts = layout.facts
+    for own in (_LOOPBACK, *facts.mesh_addresses):
+        yield Expected(f"this host's own address {own}", Packet(own, _DNS_PORT), Goal.THIS_HOST)
+    for mesh in layout.meshes:
+        for address in (each for network in _of_members(mesh) for each in _samples(network, facts)):
+            yield Expected(f"members, such as {address},", Packet(address, _USUAL_PORT), Goal.MESH)
+        for network in mesh.shared[:MAX_NETWORKS]:
+            for address in (each for each in _samples(network, facts) if each not in facts.servers):
+                yield Expected(f"the shared network {network}", Packet(address, _USUAL_PORT), Goal.SHARE)
+    for address in _INTERNET:
+        if address.version in layout.kept_in and not any(address in each for each in layout.near):
+            yield Expected(f"the internet by IPv{address.version}", Packet(address, _USUAL_PORT), Goal.EXIT)
+    for server in facts.resolvers if layout.keeps_dns_in and not layout.settings.exit.or_direct else ():
+        is_on_link_only = server.version == 6 and server.is_link_local
+        if not (is_on_link_only or server.is_loopback or any(server in each for each in layout.direct_dns)):
+            yield Expected(f"the DNS server {server}", Packet(server, _DNS_PORT), Goal.EXIT)
+
+
+def _samples(network: Network, facts: HostFacts) -> Iterator[Address]:
+    routes = (route.prefix for route in facts.routes if not route.is_own and route.kind != "local")
+    rules = (rule.destination for each in facts.other_rules.values() for rule in each.listed if rule.destination)
+    parts = (each for each in (*rules, *routes) if each.prefixlen > network.prefixlen and each[0] in network)
+    # The first addresses of a network are often those of this host or of its gateway.
+    return (each[each.num_addresses // 2] for each in (network, *islice(parts, MAX_SAMPLES - 1)))

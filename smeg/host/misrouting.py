@@ -1,0 +1,157 @@
+"""Compares the expected routes with the kernel's answers, and names the rule or route that is to blame.
+
+Only the kernel's answer makes a problem. A rule is named only if it applies to the packet and leads to that answer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+
+from msgspec import Struct
+
+from smeg.errors import Problem
+from smeg.host.expected_routes import Expected, Goal, expected_routes
+from smeg.host.layout import Layout
+from smeg.model.host_plan import HostFacts
+from smeg.model.kernel_routing import (
+    DEAD_END,
+    LOCAL_TABLE,
+    MAIN_TABLE,
+    ListedRoute,
+    OtherRule,
+    OtherRules,
+    Packet,
+    Routed,
+)
+from smeg.problems.host import MISROUTED, NO_DEFAULT_ROUTE, TUNNEL_MISROUTED
+from smeg.problems.kind import ProblemKind
+from smeg.problems.routes import SHARE_HIDDEN
+from smeg.replacing import replace
+
+MAX_PROBLEMS = 4
+LookUp = Callable[[Packet], Routed]
+TunnelPackets = Mapping[str, Collection[Packet]]
+"""For the names of some peers, a packet of WireGuard to each of their endpoints. There is none for a host name."""
+
+
+class _Culprit(Struct, frozen=True):
+    rule: OtherRule
+    route: ListedRoute | None
+    """None if the rule itself refuses the packet."""
+
+
+def routing_problems(layout: Layout, tunnels: TunnelPackets, look_up: LookUp) -> list[Problem]:
+    """At most one problem for each remedy, because one rule often takes many kinds of packets."""
+    by_remedy: dict[str, Problem] = {}
+    found = (_check(each, layout.facts, look_up) for each in expected_routes(layout))
+    for problem in (*filter(None, found), *_tunnel_problems(layout.facts, tunnels, look_up)):
+        by_remedy.setdefault(problem.hint, problem)
+    return sorted(by_remedy.values(), key=lambda problem: problem.code != MISROUTED.code)[:MAX_PROBLEMS]
+
+
+def _check(expected: Expected, facts: HostFacts, look_up: LookUp) -> Problem | None:
+    packet = expected.packet
+    routed = look_up(packet)
+    if routed.kind == "unicast" and expected.later_mark:
+        packet = replace(packet, mark=expected.later_mark, source=routed.source)
+        routed = look_up(packet)
+    if _is_right(expected.goal, routed, facts) or not _is_set_up(expected, facts):
+        return None
+    seen = f"packets for {expected.subject} {_fate(routed)}"
+    if expected.goal is Goal.THIS_HOST and all(rule.table != LOCAL_TABLE for rule in _rules(packet, facts)):
+        message = f"{seen}, because no routing rule leads to the local table"
+        return MISROUTED.problem(message, "local", family=packet.destination.version)
+    culprit = _culprit(packet, routed, facts)
+    if expected.goal is Goal.SHARE and _is_own_network(packet, routed, culprit, facts):
+        link = next((each for each in facts.links if each.name == routed.interface), None)
+        # A host at the shared site itself, or in a home with the same addresses, is nothing unusual.
+        is_surprising = link is None or link.is_tunnel or link.is_for_containers
+        message = f"{seen}, because this host's own routes come first"
+        return SHARE_HIDDEN.problem(message, interface=routed.interface) if is_surprising else None
+    return _blame(MISROUTED, seen, packet, culprit)
+
+
+def _is_right(goal: Goal, routed: Routed, facts: HostFacts) -> bool:
+    if routed.kind == "local" or goal is Goal.THIS_HOST:
+        return routed.kind == "local"
+    return routed.interface in facts.mesh_indexes or (goal is Goal.EXIT and routed.interface == DEAD_END)
+
+
+def _is_set_up(expected: Expected, facts: HostFacts) -> bool:
+    """Whether the route exists that the packet should take. Otherwise its owner restores it, or reports why it
+    cannot."""
+    routes = (route for route in facts.routes if expected.packet.destination in route.prefix)
+    if expected.goal is Goal.THIS_HOST:
+        return any(route.kind == "local" for route in routes)
+    own = (route for route in routes if route.is_own and route.kind == "unicast")
+    return any(expected.goal is Goal.EXIT or route.prefix.prefixlen for route in own)
+
+
+def _is_own_network(packet: Packet, routed: Routed, culprit: _Culprit | None, facts: HostFacts) -> bool:
+    addresses = (each for link in facts.links if link.name == routed.interface for each in link.addresses)
+    route = culprit.route if culprit is not None and routed.table == MAIN_TABLE else None
+    return (route is not None and not route.is_wide) or any(packet.destination in each.network for each in addresses)
+
+
+def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) -> Iterator[Problem]:
+    """A peer may have addresses only in a family that this host lacks, so a missing route to one peer is no fault."""
+    answers = {name: {packet: look_up(packet) for packet in packets} for name, packets in tunnels.items()}
+    others = {name: found for name, found in answers.items() if all(each.kind != "local" for each in found.values())}
+    blocked = {name: found for name, found in others.items() if not any(_leaves(one, facts) for one in found.values())}
+    for name, found in blocked.items():
+        for packet, routed in found.items():
+            if (culprit := _culprit(packet, routed, facts)) or routed.interface:
+                seen = f"WireGuard's packets for {name} at {packet.destination} {_fate(routed)}"
+                yield _blame(TUNNEL_MISROUTED, seen, packet, culprit)
+    has_uplink = any(route.is_wide and route.kind == "unicast" and not route.is_own for route in facts.routes)
+    if others and blocked == others and not has_uplink:
+        yield NO_DEFAULT_ROUTE.problem("this host has no route to the internet")
+
+
+def _leaves(routed: Routed, facts: HostFacts) -> bool:
+    return routed.interface not in ("", DEAD_END, *facts.mesh_indexes)
+
+
+def _fate(routed: Routed) -> str:
+    return f"go to {routed.interface}" if routed.interface else "are not sent"
+
+
+def _rules(packet: Packet, facts: HostFacts) -> list[OtherRule]:
+    listed = facts.other_rules.get(packet.destination.version, OtherRules()).listed
+    return [rule for rule in listed if rule.matches(packet, facts.user)]
+
+
+def _culprit(packet: Packet, routed: Routed, facts: HostFacts) -> _Culprit | None:
+    for rule in _rules(packet, facts):
+        if rule.refusal == routed.kind:
+            return _Culprit(rule, None)
+        routes = (each for each in facts.routes if each.table == rule.table and packet.destination in each.prefix)
+        route = max(routes, key=lambda each: (each.prefix.prefixlen, -each.metric), default=None)
+        if route is None or route.is_own or route.kind != routed.kind:
+            continue
+        if route.kind != "unicast" or (route.table == routed.table and route.prefix.prefixlen > rule.suppress):
+            return _Culprit(rule, route)
+    return None
+
+
+def _blame(kind: ProblemKind, seen: str, packet: Packet, culprit: _Culprit | None) -> Problem:
+    ip = f"ip -{packet.destination.version}"
+    if culprit is None or _is_ordinary(culprit):
+        return kind.problem(seen, "unknown", ip=ip)
+    rule, route = culprit.rule, culprit.route
+    if route is None or (route.is_wide and not (route.table == MAIN_TABLE and rule.is_general)):
+        action = rule.refusal or f"table {rule.table}"
+        to = f"to {rule.destination} " if rule.destination and not rule.is_inverted else ""
+        message = f"{seen}, because of another program's routing rule {rule.priority} ({action})"
+        return kind.problem(message, command=f"{ip} rule delete priority {rule.priority} {to}{action}")
+    words = str(route.prefix) if route.kind == "unicast" else f"{route.kind} {route.prefix}"
+    table = "" if route.table == MAIN_TABLE else f" in table {route.table}, to which rule {rule.priority} leads"
+    message = f"{seen}, because of another program's route {words}{table}"
+    return kind.problem(message, command=f"{ip} route delete {words} table {route.table} metric {route.metric}")
+
+
+def _is_ordinary(culprit: _Culprit) -> bool:
+    """Every packet ends at the host's default route if nothing else takes it. Removing that route is no remedy."""
+    route = culprit.route
+    is_default = route is not None and route.kind == "unicast" and not route.prefix.prefixlen
+    return is_default and culprit.rule.table == MAIN_TABLE and culprit.rule.is_general

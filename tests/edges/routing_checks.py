@@ -1,0 +1,108 @@
+"""Checks of how the routes and rules of other programs are read and judged. They run as in `keeper_checks.py`."""
+
+from __future__ import annotations
+
+import re
+from contextlib import closing
+from ipaddress import ip_network
+from pathlib import Path
+
+import orjson
+
+from smeg.edges.host_setup.route_check import RouteChanges
+from smeg.edges.system.host_routes import Reach, default_routes, reaches, routed_ipv4
+from smeg.edges.system.interfaces import read_local_networks
+from smeg.edges.system.route_listing import MAX_LISTED, routes_to
+from smeg.edges.system.route_lookup import look_up
+from smeg.errors import Problem
+from smeg.host.expected_routes import networks_that_matter
+from smeg.host.misrouting import routing_problems
+from smeg.model.exits import ExitSwitch
+from smeg.model.ipv4 import mapped
+from smeg.replacing import replace
+from tests.edges.keeper_checks import NETWORKS, Keeper, sh
+from tests.host.hosts import FAR_LAN, HOME, LAN, Case
+
+USER = Case(ExitSwitch(use=True), meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN, LAN)),))
+OTHER_TABLE = "ip route add default dev lan table 7; ip -6 route add default dev lan table 7"
+HARMLESS = """
+ip rule add priority 5 fwmark 9 table 7; ip rule add priority 5 iif lan table 7
+ip rule add priority 5 dport 25 prohibit
+ip rule add priority 5 uidrange 1000-2000 table 7; ip route add blackhole 10.0.0.0/8; ip route add unreachable fc00::/7
+"""
+HARMFUL = {
+    "ip rule add priority 9 to 10.7.3.4 table 7": "such as 10.7.3.4, go to lan.*rule 9",
+    "ip rule add priority 9 to 192.168.0.0/16 table main": "192.168.7.0/24 go to wan.*rule 9",
+    "ip rule add priority 9 to 192.168.7.20 unreachable": "192.168.7.0/24 are not sent.*rule 9",
+    "ip rule add priority 9 fwmark 0x1000000/0x1000000 table 7": "internet by IPv4 go to lan.*rule 9",
+    "ip rule add priority 9 uidrange 0-99 blackhole": "are not sent.*rule 9",
+    "ip -6 rule add priority 9 to 2000::/3 prohibit": "internet by IPv6 are not sent.*rule 9",
+    "ip route add prohibit 192.168.0.0/16": "route prohibit 192.168.0.0/16",
+    "ip route add fd0a::/64 dev lan metric 1": "members.*go to lan.*route fd0a::/64",
+    "ip rule delete priority 0": "own address.*local table",
+}
+
+
+def problems(keeper: Keeper) -> list[Problem]:
+    facts = replace(keeper.read(list(networks_that_matter(USER.meshes))), resolvers=())
+    return routing_problems(replace(USER, facts=facts).planned()[0], {}, look_up)
+
+
+def only_harmful_rules_and_routes_are_named_and_the_printed_command_removes_them(folder: Path) -> None:
+    sh(f"{NETWORKS}{OTHER_TABLE}{HARMLESS}ip link set lo up; ip route add fd0a::/64 dev smeg-home proto 83")
+    with closing(Keeper(folder)) as keeper:
+        keeper.set_up(USER)
+        for command, cause in HARMFUL.items():
+            assert problems(keeper) == [], command
+            sh(command)
+            first, *_ = problems(keeper)
+            assert re.search(cause, first.message), (command, first)
+            sh(re.search("`(.*?)`", first.hint)[1])
+        assert problems(keeper) == []
+
+
+def the_routes_that_matter_are_found_among_more_routes_than_are_listed(folder: Path) -> None:
+    sh(NETWORKS)
+    many = [each for n in range(2 * MAX_LISTED) for each in (f"9.{n >> 8}.{n & 255}.0/24", f"2001:1:{n:x}::/48")]
+    (folder / "routes").write_text("".join(f"route add {each} dev wan proto bird\n" for each in many))
+    sh(f"ip -batch {folder}/routes; ip route add 10.7.9.0/24 dev lan proto bird; ip route add 10.7.3.77 dev lan")
+    found = routed_ipv4(routes_to([HOME.address.network]))
+    assert sorted(map(str, found)) == ["10.7.3.77/32", "10.7.9.0/24"]
+    assert [str(each.gateway) for family in (4, 6) for each in default_routes(family)] == [
+        "203.0.113.1",
+        "2001:db8:f::1",
+    ]
+    assert reaches([mapped(LAN)])[mapped(LAN)][1] is Reach.WHOLE
+    with closing(RouteChanges()) as changes:
+        changes.follow([FAR_LAN])
+        for network, matters in (("192.168.8.0/24", False), ("192.168.7.9", True), ("192.0.0.0/8", True)):
+            sh(f"ip route add {network} dev wan proto bird")
+            assert changes.has_changed(0.0) is matters
+
+
+def each_next_hop_is_found_even_if_a_route_has_only_its_number(folder: Path) -> None:
+    sh("""ip link add a type veth peer name b; ip link set a up; ip link set b up
+        ip address add 10.1.0.2/24 dev a; ip address add 10.2.0.2/24 dev b
+        ip nexthop add id 1 via 10.1.0.1 dev a; ip nexthop add id 2 via 10.2.0.1 dev b; ip nexthop add id 3 group 1/2
+        ip route replace default nhid 3""")
+    for mode in (1, 0):
+        sh(f"sysctl -qw net.ipv4.nexthop_compat_mode={mode}")
+        assert {each.interface: str(each.gateway) for each in default_routes(4)} == {"a": "10.1.0.1", "b": "10.2.0.1"}
+
+
+def an_interface_whose_name_is_not_utf_8_is_read_and_named(folder: Path) -> None:
+    sh(rf"""{NETWORKS}name=$(printf 'b\374ro'); ip link add $name up type bridge
+        ip address add 192.168.7.1/24 dev $name; ip address add fd07::1/64 dev $name nodad""")
+    assert {FAR_LAN, ip_network("fd07::/64")} <= set(read_local_networks().networks)
+    assert mapped(FAR_LAN) in reaches([mapped(FAR_LAN)])
+    with closing(Keeper(folder)) as keeper:
+        keeper.set_up(USER)
+        assert b"go to b?ro" in orjson.dumps(problems(keeper))
+
+
+ROUTING_CHECKS = (
+    only_harmful_rules_and_routes_are_named_and_the_printed_command_removes_them,
+    the_routes_that_matter_are_found_among_more_routes_than_are_listed,
+    each_next_hop_is_found_even_if_a_route_has_only_its_number,
+    an_interface_whose_name_is_not_utf_8_is_read_and_named,
+)
