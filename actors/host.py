@@ -28,6 +28,7 @@ from smeg.core import Message
 from smeg.edges.host_setup.keeper import HostKeeper, was_kept_in
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
 from smeg.edges.host_setup.tables import instead_of_rules, packet_counts
+from smeg.edges.system.firewall_chains import listings_of_dropping_chains
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import LocalError, Problem
@@ -243,7 +244,7 @@ class HostActor(Actor):
             except LocalError as error:
                 self._drops_problem = error.problem
             else:
-                self._drops_problem = self._drops.problem()
+                self._drops_problem = self._drops.problem(listings_of_dropping_chains)
 
     def _load_filters(self, meshes: Iterable[str]) -> Iterator[Message]:
         """Load the tables with the rules of these meshes, where they differ from those in the kernel."""

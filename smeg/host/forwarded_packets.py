@@ -6,12 +6,13 @@ first two points, or between the last two. So another program has dropped the pa
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import product
 
 from smeg.errors import Problem
 from smeg.host.nft_text import MESHES, base_chain, only
 from smeg.problems.host import FORWARDING_DROPPED
+from smeg.problems.kind import USUAL
 
 READ_SECONDS = 10.0
 """The time between two readings of the counters."""
@@ -62,10 +63,12 @@ class DropWatch:
             elif passed or self._readings >= last + QUIET_READINGS:
                 self._drops.pop(flow, None)
 
-    def problem(self) -> Problem | None:
-        dropped = [f"IPv{family} {way}" for (way, family), (first, last) in self._drops.items() if last > first]
-        if not dropped:
+    def problem(self, suspects: Callable[[Collection[int]], Sequence[str]] = lambda _: ()) -> Problem | None:
+        """`suspects` returns the commands that list the chains which can drop forwarded packets of these families."""
+        flows = [flow for flow, (first, last) in self._drops.items() if last > first]
+        if not flows:
             return None
-        return FORWARDING_DROPPED.problem(
-            f"another firewall drops the {' and '.join(dropped)} that this host forwards for members"
-        )
+        dropped = " and ".join(f"IPv{family} {way}" for way, family in flows)
+        message = f"another firewall drops the {dropped} that this host forwards for members"
+        commands = ", ".join(f"`{each}`" for each in suspects({family for _, family in flows}))
+        return FORWARDING_DROPPED.problem(message, "suspects" if commands else USUAL, commands=commands)

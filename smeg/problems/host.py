@@ -124,6 +124,8 @@ FORWARDING_DROPPED = ProblemKind(
     "Counters show that another firewall drops the packets that the host forwards for members.",
     "find its forward chain with `nft list ruleset`, `iptables-legacy -S` or `ip6tables-legacy -S` on the host, and "
     "accept packets from and to the interfaces smeg-* there",
+    suspects="accept packets from and to the interfaces smeg-* in that firewall; of the chains that smeg-node can "
+    "read, these have rules that drop: {commands}",
 )
 MESH_ADDRESSES_OPEN = ProblemKind(
     "mesh-addresses-open",

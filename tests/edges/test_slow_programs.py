@@ -8,3 +8,7 @@ def test_a_timeout_is_not_blamed_on_the_version_of_nftables():
     error = run(["sleep", "60"], timeout=0.01).error
     assert error == "sleep did not finish within 0.01 s"
     assert nft_remedy(error) == "nft_slow"
+
+
+def test_a_crash_is_told_from_a_refusal():
+    assert nft_remedy(run(["sh", "-c", "ulimit -c 0; kill -SEGV $$"]).error) == "nft_crashes"

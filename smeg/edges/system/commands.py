@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import signal
 import subprocess
 from collections.abc import Sequence
 
@@ -45,6 +46,8 @@ def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Co
         return CommandResult("", f"{command[0]} did not finish within {timeout:g} s")
     except OSError as error:
         return CommandResult("", str(error))
+    if done.returncode < 0:
+        return CommandResult("", f"{command[0]} was ended by a signal: {signal.strsignal(-done.returncode)}")
     if done.returncode != 0:
         lines = done.stderr.decode(errors="replace").strip().splitlines()
         # Some programs print their usage first, others quote the faulty input last. So prefer a line with "error".

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -128,6 +129,18 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
         chains += found
         unreadable += errors
     return [chain for chain in chains if chain.hook in hooks], unreadable
+
+
+def listings_of_dropping_chains(families: Collection[int]) -> list[str]:
+    """The commands that list the readable chains which can drop forwarded packets of these families."""
+    chains, _ = read_filters(("forward",), families)
+    return [
+        shlex.join(
+            ["nft", "list", "chain", *each.name.split()] if each.program == "nft" else [each.program, "-S", each.name]
+        )
+        for each in chains
+        if each.drops
+    ]
 
 
 def has_legacy(family: int) -> bool:
