@@ -37,8 +37,9 @@ from smeg.local.settings import Keys
 from smeg.model.exits import DNS_PORT
 from smeg.names.device_names import DeviceNames
 from smeg.names.exit_queries import OtherMeshes, final_answer, other_meshes, read_query
+from smeg.names.resolver_silence import ResolverSilence
 from smeg.names.zone import Zone
-from smeg.problems.exits import EXIT_DNS_UNUSABLE
+from smeg.problems.exits import EXIT_DNS_UNUSABLE, EXIT_NO_RESOLVER
 from smeg.problems.names import DEVICE_DNS_UNUSABLE
 from smeg.schedule import Schedule
 
@@ -86,7 +87,9 @@ class ExitDnsActor(Actor):
         self._clients: dict[str, dict[Address, bool]] = {}
         """The devices of each mesh, and whether each sends all its traffic here."""
         self._hosts: dict[str, m.HostForDevices] = {}
+        self._resolvers = resolvers
         self._forwarder = DnsForwarder(resolvers)
+        self._silence = ResolverSilence()
         self._devices: dict[str, m.DeviceReady] = {}
         """By mesh id."""
         self._served: dict[int, _Served] = {}
@@ -123,12 +126,19 @@ class ExitDnsActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         self._forwarder.act(schedule)
+        self._silence.act(schedule)
         for served in self._served.values():
             served.listener.act(schedule)
         if not schedule.is_due(self._check_at):
             return []
         self._check_at = schedule.now + CHECK_INTERVAL
         return [self._listen()]
+
+    def problems(self) -> Iterable[Problem]:
+        if self._silence.is_lasting:
+            servers = ", ".join(host for host, _ in self._resolvers())
+            askers = "the users of this exit" if self._is_exit else "devices"
+            yield EXIT_NO_RESOLVER.problem(f"no DNS server of this host answers the queries of {askers}: {servers}")
 
     def close(self) -> None:
         self.address.watch(())
@@ -208,6 +218,8 @@ class ExitDnsActor(Actor):
             return
 
         def done(answer: bytes | None) -> None:
+            if not through:
+                self._silence.record(answer is not None, now)
             self._pending[received.client] -= 1
             if not self._pending[received.client]:
                 del self._pending[received.client]

@@ -10,6 +10,12 @@ EXIT_DNS_UNUSABLE = ProblemKind(
     "The exit cannot open the port for its users' DNS queries.",
     "`ss -lntup 'sport = {port}'` shows which program has that port",
 )
+EXIT_NO_RESOLVER = ProblemKind(
+    "exit-no-resolver",
+    Gravity.PROBLEM,
+    "For 10 s, none of the host's DNS servers has answered a query of the exit's users or of devices.",
+    "check the internet connection of this host, and the servers in its /etc/resolv.conf",
+)
 EXIT_LOOP = ProblemKind(
     "exit-loop",
     Gravity.PROBLEM,
@@ -21,6 +27,7 @@ EXIT_GONE = ProblemKind(
     Gravity.PROBLEM,
     "Internet traffic is blocked, because there is no exit.",
     "it goes on when an exit is back; to go on without one, run `smeg-cli exit off`",
+    explains=(EXIT_NO_RESOLVER,),
 )
 RESOLVER_ON_LINK = ProblemKind(
     "resolver-on-link",
