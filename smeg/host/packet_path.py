@@ -65,6 +65,9 @@ _SENT = 'oifname != "lo"'
 _REQUEST, _ANSWER = "ct direction original", "ct direction reply"
 _TCP_OR_UDP = "meta l4proto { tcp, udp }"
 _QUERY = f"{_TCP_OR_UDP} th dport 53"
+_FOR_NAMED_SERVER = "udp dport 53 @th,80,8 != 1"
+"""DNS messages that no other server can answer: updates, and queries that want no recursion. In an ordinary query, the
+first byte of the flags has only the bit for recursion (RFC 1035, 4.1.1)."""
 _FIT_SEGMENTS = "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
 Chains = Iterator[tuple[str, str, list[str]]]
 """The name, the hook and the rules of each chain."""
@@ -151,6 +154,11 @@ def _translate_destinations(layout: Layout) -> Chains:
         # Users of release 3 send their queries to any address.
         rules += [f"ip daddr {part} accept" for part in networks]
         rules += [f'iifname "{mesh.interface}" accept' for mesh in layout.meshes if DEFAULT in mesh.forbidden]
+        rules += [
+            f"{only(each.version)} daddr != @closed_to_users {FAMILIES[each.version]} daddr != {each} "
+            f"{_FROM_MESH} {_FOR_NAMED_SERVER} accept"
+            for each in ANY_DNS_SERVER
+        ]
         rules.append(f"daddr != @meshes daddr != @offered {to_daemon}")
     yield "queries", "nat hook prerouting priority dstnat - 10", rules
     # The next chains come after those of container engines. So a published port also answers at this host's own address
