@@ -81,13 +81,14 @@ def the_routes_that_matter_are_found_among_more_routes_than_are_listed(folder: P
 
 
 def each_next_hop_is_found_even_if_a_route_has_only_its_number(folder: Path) -> None:
-    sh("""ip link add a type veth peer name b; ip link set a up; ip link set b up
-        ip address add 10.1.0.2/24 dev a; ip address add 10.2.0.2/24 dev b
-        ip nexthop add id 1 via 10.1.0.1 dev a; ip nexthop add id 2 via 10.2.0.1 dev b; ip nexthop add id 3 group 1/2
+    sh("""ip link add a0 type veth peer name b0; ip link set a0 up; ip link set b0 up
+        ip address add 10.1.0.2/24 dev a0; ip address add 10.2.0.2/24 dev b0
+        ip nexthop add id 1 via 10.1.0.1 dev a0; ip nexthop add id 2 via 10.2.0.1 dev b0
+        ip nexthop add id 3 group 1/2
         ip route replace default nhid 3""")
     for mode in (1, 0):
         sh(f"sysctl -qw net.ipv4.nexthop_compat_mode={mode}")
-        assert {each.interface: str(each.gateway) for each in default_routes(4)} == {"a": "10.1.0.1", "b": "10.2.0.1"}
+        assert {each.interface: str(each.gateway) for each in default_routes(4)} == {"a0": "10.1.0.1", "b0": "10.2.0.1"}
 
 
 def an_interface_whose_name_is_not_utf_8_is_read_and_named(folder: Path) -> None:
