@@ -17,7 +17,7 @@ RUN CGO_ENABLED=0 GOBIN=/ go install golang.zx2c4.com/wireguard@${WIREGUARD}
 FROM ${BASE}
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-    iproute2 iputils-ping nftables wireguard-tools \
+    iproute2 iptables iputils-ping nftables wireguard-tools \
  && rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/smegmesh /opt/smegmesh
 COPY --from=wireguard /wireguard /usr/local/bin/wireguard-go

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import sys
 from collections.abc import Iterator
 from contextlib import closing
@@ -243,3 +244,20 @@ def test_tables_with_flags_are_read_and_a_refused_rule_is_reported(gateway: Gate
         owner.communicate()
     wait_for("the opening is complete", lambda: gateway.ensure(wanted) == {}, 5)
     assert gateway.failures == []
+
+
+def test_without_the_program_iptables_its_table_stays_readable_and_the_printed_commands_work(gateway: Gateway) -> None:
+    set_up(gateway, iptables(DOCKER))
+    before = rules(gateway)
+    script = f"""
+from smeg.edges.system.firewalls import Firewalls
+from smeg.model.openings import Opening
+for each in Firewalls().ensure([Opening("{HOME}", 4, False, True)], ["{HOME}"], True).values(): print(each.hint)
+"""
+    hidden = f"mount --bind /dev/null $(realpath $(which iptables-save)); {shlex.join([sys.executable, '-c', script])}"
+    in_image = shlex.join(["unshare", "--mount", "sh", "-ec", hidden])
+    hint = gateway.sh(in_image)
+    assert rules(gateway) == before
+    gateway.sh(hint.split("`")[1])
+    assert f"-A FORWARD -i {HOME} -j ACCEPT" in rules(gateway)
+    assert gateway.sh(in_image) == ""

@@ -22,6 +22,7 @@ from msgspec import Struct
 from smeg.edges.system.commands import find_program, run
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file
+from smeg.replacing import replace
 
 _IPTABLES = (("iptables", 4), ("ip6tables", 6), ("iptables-legacy", 4), ("ip6tables-legacy", 6))
 _DROPS = re.compile(r'"(?:drop|reject)":|"name":"(?:DROP|REJECT)"|-j (?:DROP|REJECT)\b')
@@ -87,6 +88,16 @@ class FilterChain:
         if self._mentions("DOCKER"):
             return "Docker"
         return "nftables" if self.program == "nft" else "iptables"
+
+    @property
+    def for_changes(self) -> FilterChain:
+        """The chain under the program that may add rules to it. Where iptables is not installed, as in a container, nft
+        shows the chains of the host's iptables. After a rule from nft, iptables might no longer read its own table."""
+        table, _, name = self.name.rpartition(" ")
+        program = {"ip filter": "iptables", "ip6 filter": "ip6tables"}.get(table)
+        if program and name in ("FORWARD", "INPUT") and (self._mentions('"xt"') or self.manager in ("Docker", "ufw")):
+            return replace(self, program=program, name=name)
+        return self
 
     def accepts(self, protocol: str, port: int) -> bool:
         """Whether a rule accepts packets to this port. The rule may have further conditions."""

@@ -88,6 +88,7 @@ def interface_of(rule: FilterRule) -> str:
 
 
 def insert_command(chain: FilterChain, rule: AcceptRule) -> list[str]:
+    chain = chain.for_changes
     if chain.program == "nft":
         return ["nft", f"insert rule {chain.name} {rule.nftables()}"]
     return [chain.program, "-w", "4", "-I", chain.name, *rule.iptables()]
