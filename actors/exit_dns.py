@@ -7,6 +7,7 @@
 4. For a device, `smeg/names/device_names.py` answers the names of the meshes.
 5. The `DnsForwarder` asks the resolvers of this host for the rest. The queries of a device with `--exit` take the way
    of its traffic instead: if this host uses an exit, only that is asked, and if the traffic is blocked, nobody is.
+6. Updates, signed queries and queries without recursion go to the public server that the user has named.
 """
 
 from __future__ import annotations
@@ -16,7 +17,10 @@ import socket
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from functools import partial
+from ipaddress import IPv6Address
 
+import dns.flags
 import dns.message
 from msgspec import Struct
 
@@ -30,13 +34,15 @@ from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.keys import node_key
 from smeg.edges.serving.exit_dns import ExitDnsListener, ReceivedQuery
 from smeg.edges.serving.tcp_server import Address
-from smeg.edges.system.dns_forwarder import DnsForwarder
-from smeg.edges.system.nameservers import Server, program_resolvers
+from smeg.edges.system.dns_forwarder import DnsForwarder, is_resolved
+from smeg.edges.system.nameservers import PORT, Server, program_resolvers
+from smeg.edges.system.route_lookup import look_up
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from smeg.model.exits import DNS_PORT
+from smeg.model.kernel_routing import Network, Packet
 from smeg.names.device_names import DeviceNames
-from smeg.names.exit_queries import OtherMeshes, final_answer, other_meshes, read_query
+from smeg.names.exit_queries import OtherMeshes, final_answer, for_named_server, other_meshes, read_query
 from smeg.names.resolver_silence import ResolverSilence
 from smeg.names.zone import Zone
 from smeg.problems.exits import EXIT_DNS_UNUSABLE, EXIT_NO_RESOLVER
@@ -89,6 +95,8 @@ class ExitDnsActor(Actor):
         self._hosts: dict[str, m.HostForDevices] = {}
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(resolvers)
+        self._closed: tuple[Network, ...] | None = None
+        self._logged_errors: set[int | None] = set()
         self._silence = ResolverSilence()
         self._devices: dict[str, m.DeviceReady] = {}
         """By mesh id."""
@@ -116,6 +124,8 @@ class ExitDnsActor(Actor):
             case m.StaticClientsServed(mesh, clients):
                 details = (client.details for client in clients if client.details is not None)
                 self._clients[mesh] = {overlay_address(mesh, each.wireguard): each.exit for each in details}
+            case m.ClosedToUsers(networks):
+                self._closed = networks
             case m.HostForDevices(mesh):
                 self._hosts[mesh] = message
         if isinstance(message, m.MeshStarted | m.MeshStopped | m.AuthorityChanged):
@@ -126,19 +136,26 @@ class ExitDnsActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         self._forwarder.act(schedule)
-        self._silence.act(schedule)
+        for query in self._silence.due_tests(schedule):
+            (question,) = query.question
+            raw = dns.message.make_query(question.name, question.rdtype).to_wire()
+            self._forwarder.ask(query, raw, False, partial(self._record, query, schedule.now), schedule.now)
         for served in self._served.values():
             served.listener.act(schedule)
-        if not schedule.is_due(self._check_at):
-            return []
-        self._check_at = schedule.now + CHECK_INTERVAL
-        return [self._listen()]
+        is_impaired = self._is_exit and self._silence.is_lasting
+        out: list[Message] = [
+            m.ExitImpaired(self.kind.value, "its DNS servers resolve no names" if is_impaired else "")
+        ]
+        if schedule.is_due(self._check_at):
+            self._check_at = schedule.now + CHECK_INTERVAL
+            out.append(self._listen())
+        return out
 
     def problems(self) -> Iterable[Problem]:
         if self._silence.is_lasting:
             servers = ", ".join(host for host, _ in self._resolvers())
             askers = "the users of this exit" if self._is_exit else "devices"
-            yield EXIT_NO_RESOLVER.problem(f"no DNS server of this host answers the queries of {askers}: {servers}")
+            yield EXIT_NO_RESOLVER.problem(f"no DNS server of this host resolves the queries of {askers}: {servers}")
 
     def close(self) -> None:
         self.address.watch(())
@@ -178,12 +195,21 @@ class ExitDnsActor(Actor):
         elif is_device:
             self._answer_device(received, served.mesh, now)
         else:
-            hidden = self._other_meshes(served.mesh)
-            query = read_query(received.raw, hidden, self._node)
-            if isinstance(query, dns.message.Message):
-                self._forward(received, query, hidden, now)
-            else:
-                received.reply(query)
+            self._answer_user(received, served.mesh, now)
+
+    def _answer_user(self, received: ReceivedQuery, mesh: str, now: float) -> None:
+        hidden = self._other_meshes(mesh)
+        query = read_query(received.raw, hidden, self._node)
+        is_ordinary = isinstance(query, dns.message.Message) and query.flags & dns.flags.RD
+        special = None if is_ordinary else for_named_server(received.raw)
+        if special is not None and (server := self._public_server(received)) is not None:
+            if self._admit(received):
+                done = partial(self._reply, received, special, OtherMeshes())
+                self._forwarder.ask_server(server, special, received.raw, received.tcp, done, now)
+        elif isinstance(query, dns.message.Message):
+            self._forward(received, query, hidden, now)
+        else:
+            received.reply(query)
 
     def _answer_device(self, received: ReceivedQuery, mesh: str, now: float) -> None:
         names = self._names.visible_from(mesh)
@@ -213,20 +239,49 @@ class ExitDnsActor(Actor):
         self, received: ReceivedQuery, query: dns.message.Message, hidden: OtherMeshes, now: float, through: str = ""
     ) -> None:
         """`through`: the interface behind which the exit has to answer. Empty for the resolvers of this host."""
-        if self._forwarder.pending >= MAX_PENDING or self._pending[received.client] >= MAX_PENDING_OF_USER:
-            received.reply(None)
-            return
 
         def done(answer: bytes | None) -> None:
             if not through:
-                self._silence.record(answer is not None, now)
-            self._pending[received.client] -= 1
-            if not self._pending[received.client]:
-                del self._pending[received.client]
-            received.reply(final_answer(query, answer, hidden))
+                self._record(query, now, answer)
+            self._reply(received, query, hidden, answer)
 
+        if self._admit(received):
+            self._forwarder.ask(query, received.raw, received.tcp, done, now, through)
+
+    def _admit(self, received: ReceivedQuery) -> bool:
+        """Count a query as pending until `_reply`. If too many are pending, the query ends without an answer."""
+        if self._forwarder.pending >= MAX_PENDING or self._pending[received.client] >= MAX_PENDING_OF_USER:
+            received.reply(None)
+            return False
         self._pending[received.client] += 1
-        self._forwarder.ask(query, received.raw, received.tcp, done, now, through)
+        return True
+
+    def _reply(
+        self, received: ReceivedQuery, query: dns.message.Message, hidden: OtherMeshes, answer: bytes | None
+    ) -> None:
+        self._pending[received.client] -= 1
+        if not self._pending[received.client]:
+            del self._pending[received.client]
+        received.reply(final_answer(query, answer, hidden))
+
+    def _record(self, query: dns.message.Message, asked_at: float, answer: bytes | None) -> None:
+        self._silence.record(query, is_resolved(answer), asked_at, self.runtime.now())
+
+    def _public_server(self, received: ReceivedQuery) -> Server | None:
+        """The server that a query names, if the users of this exit may reach that server and it is not this host."""
+        if self._closed is None:
+            return None
+        try:
+            server = received.named_server()
+            is_disguised = server.is_unspecified or (isinstance(server, IPv6Address) and server.ipv4_mapped)
+            if is_disguised or any(server in network for network in self._closed):
+                return None
+            return (str(server), PORT) if look_up(Packet(server, PORT)).kind == "unicast" else None
+        except OSError as error:
+            if error.errno not in self._logged_errors:
+                self._logged_errors.add(error.errno)
+                self.runtime.log("warning", "cannot find the DNS server that a query names", problem=str(error))
+            return None
 
 
 def make_exit_dns(runtime: Runtime, keys: Keys, zone: str, is_exit: bool) -> ExitDnsActor:

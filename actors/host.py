@@ -7,7 +7,7 @@ routes, routing rules, forwarding, and the openings in other firewalls.
    routing table which shares and exits it may advertise.
 4. `_check` runs again when an input changes, when `HostWatch` reports a change of the host, and every `CHECK_EVERY`.
 5. A plan that was applied may still not work beside other programs. So `RouteCheck` asks the kernel where packets go,
-   and `DropWatch` reads counters that show where packets vanish.
+   and `CounterCheck` reads counters that show where packets vanish.
 
 The Rules actor makes the table for the rules of each mesh, and this actor loads and restores it, too.
 """
@@ -25,16 +25,15 @@ from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
+from smeg.edges.host_setup.counter_check import CounterCheck
 from smeg.edges.host_setup.keeper import HostKeeper, was_kept_in
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
-from smeg.edges.host_setup.tables import instead_of_rules, packet_counts
-from smeg.edges.system.firewall_chains import listings_of_dropping_chains
+from smeg.edges.host_setup.tables import instead_of_rules
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
-from smeg.errors import LocalError, Problem
+from smeg.errors import Problem
 from smeg.host.diversions import Overtaking
 from smeg.host.expected_routes import networks_that_matter
-from smeg.host.forwarded_packets import READ_SECONDS, DropWatch
 from smeg.host.meshes import HostMeshes
 from smeg.host.misrouting import TunnelPackets
 from smeg.host.outcome import Outcome
@@ -64,6 +63,7 @@ PAUSE_FACTOR = 20.0
 the host all the time."""
 LONGEST_PAUSE = 1.0
 """In seconds. The pause is longer only if a check takes more than a quarter of this."""
+_NO_INTERNET = "its users get no answer from the internet"
 _STILL_BUSY = HOST_NOT_SET_UP.problem("the setting is saved, but this host is not set up for it yet", "pending")
 
 
@@ -82,9 +82,7 @@ class HostActor(Actor):
         self._tunnels: TunnelPackets = {}
         self._descriptors: tuple[int, ...] = ()
         self._keeper = HostKeeper(folder, self._log_setting)
-        self._drops = DropWatch()
-        self._drops_problem: Problem | None = None
-        self._count_at = 0.0
+        self._counters = CounterCheck()
         self._overtaking = {4: Overtaking(), 6: Overtaking()}
         self._inherited = mesh_interfaces()
         """The interfaces that an earlier daemon has left, until the first check."""
@@ -136,13 +134,13 @@ class HostActor(Actor):
             self._schedule_check(schedule, is_due)
         if self._outcome is not None:
             self._route_check.act(self._outcome.layout, self._tunnels, schedule)
-        self._watch_drops(schedule)
+            self._counters.act(schedule)
         self._listen(schedule)
         yield from self._report(schedule)
         yield from self._reply(schedule)
 
     def problems(self) -> Iterable[Problem]:
-        return [*self._problems.values(), *self._route_check.problems]
+        return [*self._problems.values(), *self._route_check.problems, *self._counters.problems]
 
     def release(self) -> None:
         """While an interface is left, packets of members still arrive, and everything stays."""
@@ -198,6 +196,7 @@ class HostActor(Actor):
         for failure in set(applied.firewall_failures) - set(before):
             self.runtime.log("warning", "another program's firewall was not changed", problem=failure)
         self._outcome = Outcome(layout, plan, applied, meshes.dns.problem)
+        self._counters.host_checked(self._outcome)
         unused = meshes.interfaces - existing - {each.interface for each in self._filters.values()}
         self._without_table &= unused
         self._without_table |= {
@@ -232,20 +231,6 @@ class HostActor(Actor):
         plan = self._outcome.plan
         return not (plan.keeps_in or plan.routes or plan.rules or plan.sysctls or plan.openings or self._has_rules())
 
-    def _watch_drops(self, schedule: Schedule) -> None:
-        """A firewall that is known to be closed has a problem of its own, with the commands that open it."""
-        outcome = self._outcome
-        if outcome is None or not outcome.plan.openings or outcome.applied.table_error or outcome.applied.closed:
-            self._drops, self._drops_problem = DropWatch(), None
-        elif schedule.is_due(self._count_at):
-            self._count_at = schedule.now + READ_SECONDS
-            try:
-                self._drops.read(packet_counts())
-            except LocalError as error:
-                self._drops_problem = error.problem
-            else:
-                self._drops_problem = self._drops.problem(listings_of_dropping_chains)
-
     def _load_filters(self, meshes: Iterable[str]) -> Iterator[Message]:
         """Load the tables with the rules of these meshes, where they differ from those in the kernel."""
         for wanted in [self._filters[mesh] for mesh in meshes if mesh in self._filters]:
@@ -273,9 +258,9 @@ class HostActor(Actor):
             blocks.append(self._outcome.devices_blocked)
             yield from (checked for checked, _ in self._outcome.offers)
             yield from self._outcome.for_devices
+            yield self._outcome.closed_to_users
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
-        if self._drops_problem is not None:
-            problems[self._drops_problem.code] = self._drops_problem
+        yield m.ExitImpaired(self.kind.value, _NO_INTERNET if self._counters.internet.is_lasting else "")
         for blocked in filter(None, blocks):
             if self._meshes.last_exit or not self._meshes.keeps_in or schedule.now >= self._startup_ends:
                 problems[blocked.code] = blocked

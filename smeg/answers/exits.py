@@ -52,7 +52,7 @@ def _exits(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow]:
 
 def _withheld(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[WithheldExit]:
     for each in withheld_in(view):
-        if each.prefix == DEFAULT:
+        if each.prefix == DEFAULT and not each.is_last_resort:
             yield {**view.advertiser(each.node, own), "reason": each.reason, "uses": _used_by(each.node, chains)}
 
 

@@ -16,10 +16,11 @@ from smeg.model.ipv4 import plain
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.withheld_offers import withheld_offers
-from smeg.problems.exits import EXIT_GONE
+from smeg.problems.exits import EXIT_AVOIDED, EXIT_GONE
 from smeg.problems.kind import USUAL
 from smeg.problems.routes import OFFER_WITHHELD
 from smeg.replacing import replace
+from smeg.routing.advertisement_labels import advertised
 
 MAX_NOTES = 8
 
@@ -29,12 +30,14 @@ class WithheldOffer(Struct, frozen=True):
     prefix: IPv6Network
     """A mapped prefix for an IPv4 network, and `DEFAULT` for the exit."""
     reason: str
+    is_last_resort: bool = False
+    """Whether this is an impaired exit, which is still advertised."""
 
 
 def withheld_in(view: MeshView) -> list[WithheldOffer]:
     """The offers that members withhold, those of this node included. A dead member's reasons are outdated."""
     return [
-        WithheldOffer(node, prefix, reason)
+        WithheldOffer(node, prefix, reason, prefix == DEFAULT and DEFAULT in advertised(view.member_annexes[node]))
         for node, offers in withheld_offers(view.table, view.member_annexes).items()
         for prefix, reason in offers.items()
         if node not in view.pruned
@@ -47,8 +50,12 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
     for view in views:
         groups: dict[tuple[NodeKey, str], list[str]] = {}
         for each in _of_concern(view, own, policy):
-            what = "its exit" if each.prefix == DEFAULT else str(plain(each.prefix))
-            groups.setdefault((each.node, each.reason), []).append(what)
+            if not each.is_last_resort:
+                what = "its exit" if each.prefix == DEFAULT else str(plain(each.prefix))
+                groups.setdefault((each.node, each.reason), []).append(what)
+            elif each.node != own:
+                name = view.display_name(each.node)
+                notes.append(EXIT_AVOIDED.problem(f"the exit {name} is avoided: {each.reason}", name=name))
         for (node, reason), offers in groups.items():
             name = "this node" if node == own else view.display_name(node)
             message = f"{name} does not offer {first_few(offers)} in {view.name} at the moment: {reason}"

@@ -22,6 +22,7 @@ from smeg.host.nft_text import collapsed
 from smeg.model import ipv4
 from smeg.model.annex_table import Annexes
 from smeg.model.device import DIRECT_MARK
+from smeg.model.exits import ANY_DNS_SERVER
 from smeg.model.host_plan import HostSettings, MeshOnHost
 from smeg.model.kernel_routing import Packet
 from smeg.model.load_sharing import DEFAULT, OVERLAY_BITS, is_part_of_default
@@ -184,13 +185,15 @@ def _with_exits(mesh: _Mesh) -> MeshOnHost:
 
 
 def _with_routes(mesh: MeshOnHost, chosen: m.RoutesChanged) -> MeshOnHost:
-    networks = (route.prefix for route in chosen.routes if not route.overlay and not is_part_of_default(route.prefix))
+    networks = {route.prefix for route in chosen.routes if not route.overlay and not is_part_of_default(route.prefix)}
+    stand_in = host_prefix(ANY_DNS_SERVER[1])
     bridged = {_mesh_of(route.prefix) for route in chosen.routes if route.overlay} - {mesh.overlay}
     return replace(
         mesh,
         address=chosen.address,
         has_ipv4_exit=any(route.prefix == ipv4.EVERYTHING for route in chosen.ipv4),
-        shared=(*chosen.beyond, *collapsed(networks, 6)),
+        shared=(*chosen.beyond, *collapsed(networks - {stand_in}, 6)),
+        has_dns_stand_in=stand_in in networks,
         bridged=tuple(sorted(bridged)),
         shares=chosen.shares,
         forbidden=tuple(map(ipv4.plain, sorted(chosen.forbidden))),

@@ -19,6 +19,9 @@ MIDSTREAM = "tcp flags & (syn | rst) == 0"
 """The packets of a TCP connection after its beginning."""
 FAMILIES = {4: "ip", 6: "ip6"}
 _SET = re.compile(r"\b(saddr|daddr|iifname) (!= )?@(\w+)")
+_COUNTER = re.compile(r"counter name (\w+)")
+Chains = Iterator[tuple[str, str, list[str]]]
+"""The name, the hook and the rules of each chain."""
 
 
 def table_name(interface: str) -> str:
@@ -83,6 +86,7 @@ class TableForBothFamilies:
 
     A rule names a set of `networks` as in `daddr @near`, and one of `interfaces` as in `iifname @inside`. It becomes
     one rule for each family. A rule that can match nothing is left out, and so is a chain without rules.
+    The counters that the rules name are declared.
     """
 
     def __init__(
@@ -99,7 +103,9 @@ class TableForBothFamilies:
             self._chains.append(base_chain(name, hook, written) if hook else chain(name, written))
 
     def text(self) -> str:
-        return "".join([*self._sets.values(), *self._chains])
+        chains = "".join(self._chains)
+        counters = (f"  counter {name} {{ }}\n" for name in dict.fromkeys(_COUNTER.findall(chains)))
+        return "".join([*self._sets.values(), *counters, chains])
 
     def _for_each_family(self, rule: str) -> Iterator[str]:
         named = _SET.findall(rule)

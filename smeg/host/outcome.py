@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import cached_property
-from ipaddress import IPv4Address, IPv6Network
+from ipaddress import IPv4Address, IPv6Network, ip_network
 
 from msgspec import Struct, field
 
@@ -14,6 +14,7 @@ from smeg.host.devices import blocked_problem, for_devices, no_names
 from smeg.host.diversions import rule_problems
 from smeg.host.forwarding import ForwardingPlan, forwards
 from smeg.host.layout import Layout
+from smeg.model.exits import ANY_DNS_SERVER
 from smeg.model.host_plan import HostPlan, MeshOnHost, Sysctls
 from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
@@ -146,6 +147,20 @@ class Outcome(Struct, frozen=True, dict=True):
         return blocked_problem(self.layout)
 
     # Offers.
+
+    @cached_property
+    def closed_to_users(self) -> m.ClosedToUsers:
+        layout = self.layout
+        nowhere = (ip_network(str(each)) for each in ANY_DNS_SERVER)
+        return m.ClosedToUsers(
+            (
+                *layout.closed_to_users,
+                *layout.near,
+                *layout.shared,
+                *layout.own_meshes,
+                *nowhere,
+            )
+        )
 
     @cached_property
     def offers(self) -> list[tuple[m.OffersChecked, Mapping[IPv6Network, Problem]]]:

@@ -15,7 +15,7 @@ The functions in this file write the chains of the table `TABLE`. `layout.py` de
 `@near`. Four more things are on a host:
 
 - `forwarding.py` has the settings of the kernel, and the accept rules in the firewalls of other programs.
-- `forwarded_packets.py` counts packets in step 6, to notice other firewalls.
+- `dropped_packets.py` and `internet_silence.py` count packets, to notice other firewalls and an exit's lost uplink.
 - `plan.py` has the IPv4 addresses and routes. Those of IPv6 are in `smeg/edges/wireguard/routes.py`.
 - `smeg/edges/wireguard/relay_offload.py` passes on encrypted packets for others, before step 1.
 
@@ -32,11 +32,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import permutations
 
+from smeg.host import dropped_packets, internet_silence
 from smeg.host.devices import may_lend_exit
-from smeg.host.forwarded_packets import counting_chains
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
-from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, TableForBothFamilies, collapsed, only
+from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, Chains, TableForBothFamilies, collapsed, only
 from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.exits import ANY_DNS_SERVER, DNS_PORT, GOSSIP_DSCP
 from smeg.model.host_plan import MeshOnHost
@@ -69,8 +69,6 @@ _FOR_NAMED_SERVER = "udp dport 53 @th,80,8 != 1"
 """DNS messages that no other server can answer: updates, and queries that want no recursion. In an ordinary query, the
 first byte of the flags has only the bit for recursion (RFC 1035, 4.1.1)."""
 _FIT_SEGMENTS = "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
-Chains = Iterator[tuple[str, str, list[str]]]
-"""The name, the hook and the rules of each chain."""
 
 
 def packet_path(layout: Layout) -> str:
@@ -85,14 +83,14 @@ def packet_path(layout: Layout) -> str:
     table = TableForBothFamilies(layout.networks(), interfaces)
     steps = (
         _guard_addresses, _remember_requests, _translate_destinations, _mark_arriving, _mark_own, _filter,
-        _translate_sources, _keep_in,
+        _translate_sources, _keep_in, _count,
     )  # fmt: skip
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
         if name not in EXIT_CHAINS or 4 in layout.kept_in:
             table.add_chain(name, hook, rules)
         elif layout.kept_in and any(rules):
             table.add_chain(name, hook, [f"{only(4)} accept", *rules])
-    return table.text() + ("".join(counting_chains()) if any(forwarding.openings()) else "")
+    return table.text()
 
 
 def _guard_addresses(layout: Layout) -> Chains:
@@ -168,14 +166,16 @@ def _translate_destinations(layout: Layout) -> Chains:
         to_network = f"dnat ip prefix to ip daddr map {{ {pairs} }}"
         yield "ranges", arriving, [f"{_FROM_MESH} {to_network}", f"{only(4)} iifname @inside {to_network}"]
         yield "own_ranges", own, [to_network]
-    if layout.keeps_dns_in:
-        # If the address of a local DNS server is also in a shared network, WireGuard would take its queries there.
-        hidden = f"daddr @shared daddr @local daddr != @direct_dns {_QUERY} meta mark != {_DIRECT}"
-        for name, hook, which in (("exit_arriving_queries", arriving, _FROM_OUTSIDE), ("exit_own_queries", own, _SENT)):
-            yield name, hook, [
-                f"{only(each.version)} {hidden} {which} dnat {FAMILIES[each.version]} to {each}"
-                for each in ANY_DNS_SERVER
-            ]  # fmt: skip
+    # If the address of a local DNS server is also in a shared network, WireGuard would take its queries there.
+    servers = ["daddr @shared daddr @local"] if layout.keeps_dns_in else []
+    if any(mesh.has_dns_stand_in for mesh in layout.meshes):
+        servers.append("daddr != @meshes daddr != @shared" + ("" if layout.keeps_dns_in else " daddr != @near"))
+    queries = [f"{each} daddr != @direct_dns {_QUERY} meta mark != {_DIRECT}" for each in servers]
+    for name, hook, which in (("exit_arriving_queries", arriving, _FROM_OUTSIDE), ("exit_own_queries", own, _SENT)):
+        yield name, hook, [
+            f"{only(each.version)} {query} {which} dnat {FAMILIES[each.version]} to {each}"
+            for query in queries for each in ANY_DNS_SERVER
+        ]  # fmt: skip
 
 
 def _mark_arriving(layout: Layout) -> Chains:
@@ -246,7 +246,7 @@ def _filter(layout: Layout) -> Chains:
         f"ct mark {_STALE} reject",
         f'oifname "{DEAD_END}" meta mark != {{ {_DIRECT}, {_SHARED} }} reject with icmpx type no-route',
     ]
-    yield "exit_refusing_own", "filter hook output priority filter", rules
+    yield "exit_refusing_own", "filter hook output priority filter - 20", rules
     yield "exit_refusing_forwarded", "filter hook forward priority filter - 20", rules
 
     if layout.is_exit or layout.devices:
@@ -369,3 +369,12 @@ def _keep_in(layout: Layout) -> Chains:
             'counter drop comment "would leave beside the exit"',
         ]
     yield KEEPING_IN, "filter hook postrouting priority srcnat + 100", rules
+
+
+def _count(layout: Layout) -> Chains:
+    for hook in ("input", "output") if layout.meshes else ():
+        yield from dropped_packets.counting_chains(hook)
+    if any(ForwardingPlan(layout, is_filtered=True).openings()):
+        yield from dropped_packets.counting_chains("forward")
+    if layout.is_exit:
+        yield from internet_silence.counting_chains()

@@ -9,6 +9,7 @@ from msgspec import Struct
 from smeg.errors import Problem
 from smeg.model.enforced_rules import Instead
 from smeg.model.host_plan import Filter, HostSettings
+from smeg.model.kernel_routing import Network
 
 
 class HostConfigured(Struct, frozen=True):
@@ -99,3 +100,10 @@ class ExitDnsServed(Struct, frozen=True):
     interfaces: frozenset[str]
     problem: Problem | None = None
     """Set if it cannot listen at another one."""
+
+
+class ClosedToUsers(Struct, frozen=True):
+    """The networks in which the daemon asks no DNS server for the users of its exit. The server would take them for
+    this host."""
+
+    networks: tuple[Network, ...]

@@ -85,3 +85,12 @@ class NetworksLost(Struct, frozen=True):
     """Networks that this node is to offer, but to which its host has no route. Those of IPv4 are mapped prefixes."""
 
     networks: frozenset[IPv6Network]
+
+
+class ExitImpaired(Struct, frozen=True):
+    """A sign that this node's exit does not serve its users, who then prefer other exits. `source` is the kind of actor
+    that has seen the sign."""
+
+    source: str
+    reason: str
+    """In words for the other members. Empty if there is no such sign."""

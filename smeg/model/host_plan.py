@@ -69,6 +69,8 @@ class MeshOnHost(Struct, frozen=True):
     is_bridged: bool = False
     answers_dns: bool = False
     """Whether the daemon listens here for the queries of those who use this host as their exit."""
+    has_dns_stand_in: bool = False
+    """Whether `ANY_DNS_SERVER` leads to another exit, because the daemon of an exit in use is down."""
 
 
 class HostLink(Struct, frozen=True):

@@ -1,7 +1,9 @@
 """The networks and the exit that a member is set to offer, but does not advertise at the moment, and the reasons.
 
-The member publishes them in an annex, so that `status` can tell its users why they are gone. No route depends on this
-annex. IPv4 networks are mapped prefixes, and `::/0` stands for the exit.
+The member publishes them in an annex, so that `status` can tell its users why they are gone. IPv4 networks are mapped
+prefixes, and `::/0` stands for the exit.
+
+An exit that is in this annex and is advertised all the same is *impaired*: its users take it only as a last resort.
 """
 
 from __future__ import annotations

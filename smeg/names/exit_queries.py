@@ -4,7 +4,8 @@
 |---|---|
 | for `localhost` | The exit gives it itself (RFC 6761, 6.3). `smeg-cli exit use` asks for it. |
 | for a name in another mesh of the exit | NXDOMAIN. The host's resolver may know the name, but the user may not. |
-| a zone transfer, an update, a class other than IN | an error |
+| an update, a signed query, or one without recursion, to a public server | that of this server |
+| a zone transfer, any other update, a class other than IN | an error |
 | any other | That of the host's resolvers, unchanged. SERVFAIL with `NO_RESOLVER` if none of them answers. |
 """
 
@@ -71,6 +72,26 @@ def answering_exit(answer: dns.message.Message) -> str | None:
         if isinstance(option, dns.edns.NSIDOption) and option.nsid.startswith(_EXIT_ID):
             return option.nsid.removeprefix(_EXIT_ID).decode(errors="replace")
     return None
+
+
+def for_named_server(raw: bytes) -> dns.message.Message | None:
+    """The header and the question of a message that only the server can answer to which it was sent."""
+    try:
+        query = dns.message.from_wire(raw, question_only=True)
+        (question,) = query.question
+    except (dns.exception.DNSException, ValueError):
+        return None
+    if query.flags & dns.flags.QR or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
+        return None
+    return query if query.opcode() != dns.opcode.QUERY or not query.flags & dns.flags.RD or _is_signed(raw) else None
+
+
+def _is_signed(raw: bytes) -> bool:
+    try:
+        dns.message.from_wire(raw)
+    except (dns.exception.DNSException, ValueError) as error:
+        return isinstance(error, dns.message.UnknownTSIGKey)
+    return False
 
 
 def read_query(

@@ -13,8 +13,33 @@ EXIT_DNS_UNUSABLE = ProblemKind(
 EXIT_NO_RESOLVER = ProblemKind(
     "exit-no-resolver",
     Gravity.PROBLEM,
-    "For 10 s, none of the host's DNS servers has answered a query of the exit's users or of devices.",
+    "For 10 s, none of the host's DNS servers has resolved a query of the exit's users or of devices.",
     "check the internet connection of this host, and the servers in its /etc/resolv.conf",
+)
+EXIT_NO_INTERNET = ProblemKind(
+    "exit-no-internet",
+    Gravity.PROBLEM,
+    "For 10 s the users of the exit have tried three or more destinations, and none has answered.",
+    "check the internet connection of this host",
+)
+EXIT_AVOIDED = ProblemKind(
+    "exit-avoided",
+    Gravity.NOTE,
+    "An exit reports a fault, so the host uses other exits.",
+    "run `smeg-cli status` on {name}; that exit is used again once the fault is over",
+)
+EXIT_IMPAIRED = ProblemKind(
+    "exit-impaired",
+    Gravity.PROBLEM,
+    "The exit in use reports a fault, and the host has no better exit.",
+    "run `smeg-cli status` on {name}; to go on without an exit, run `smeg-cli exit off`",
+    explains=(EXIT_AVOIDED, EXIT_NO_RESOLVER),
+)
+EXIT_DAEMON_DOWN = ProblemKind(
+    "exit-daemon-down",
+    Gravity.PROBLEM,
+    "The daemon of the exit in use is down, and no other exit can answer DNS queries.",
+    "start smeg-node on {name}; to go on without an exit, run `smeg-cli exit off`",
 )
 EXIT_LOOP = ProblemKind(
     "exit-loop",

@@ -118,14 +118,34 @@ PACKET_FILTER = ProblemKind(
     "Another firewall is closed for packets of members, and smeg-node may not or cannot open it.",
     "let them pass with `{commands}`",
 )
+_FIND_CHAIN = (
+    "find its {hook} chain with `nft list ruleset`, `iptables-legacy -S` or `ip6tables-legacy -S` on the host, and "
+    "accept these packets for the interfaces smeg-* there"
+)
+_OPEN_CHAIN = (
+    "accept these packets for the interfaces smeg-* in that firewall; of the chains that smeg-node can read, these "
+    "have rules that drop: {commands}"
+)
 FORWARDING_DROPPED = ProblemKind(
     "forwarding-dropped",
     Gravity.PROBLEM,
     "Counters show that another firewall drops the packets that the host forwards for members.",
-    "find its forward chain with `nft list ruleset`, `iptables-legacy -S` or `ip6tables-legacy -S` on the host, and "
-    "accept packets from and to the interfaces smeg-* there",
-    suspects="accept packets from and to the interfaces smeg-* in that firewall; of the chains that smeg-node can "
-    "read, these have rules that drop: {commands}",
+    _FIND_CHAIN,
+    suspects=_OPEN_CHAIN,
+)
+OWN_TRAFFIC_DROPPED = ProblemKind(
+    "own-traffic-dropped",
+    Gravity.PROBLEM,
+    "Counters show that another firewall drops the packets that the host sends into the meshes, or the answers.",
+    _FIND_CHAIN,
+    suspects=_OPEN_CHAIN,
+)
+MEMBERS_DROPPED = ProblemKind(
+    "members-dropped",
+    Gravity.NOTE,
+    "Counters show that another firewall drops the requests of members to the host. Its owner may want that.",
+    _FIND_CHAIN,
+    suspects=_OPEN_CHAIN,
 )
 MESH_ADDRESSES_OPEN = ProblemKind(
     "mesh-addresses-open",

@@ -93,6 +93,7 @@ class RoutingTable(Scheduled):
                 routed = self._mark_changed(message.mesh)
                 routed.received.set_pruned(message.pruned, now)
                 routed.ipv4.set_down(message.down, now)
+                routed.faulty_exits.down = message.down
             case m.AnnexesChanged():
                 routed = self._mark_changed(message.mesh)
                 routed.received.annexes = message.annexes
@@ -124,6 +125,8 @@ class RoutingTable(Scheduled):
             case m.UplinkChanged():
                 self._reached.uplink = message.reached
                 self._update_behind()
+            case m.ExitImpaired():
+                self._reached.impairments[message.source] = message.reason
             case m.NetworksLost():
                 self._reached.lost = message.networks
                 self._changed_meshes |= self._meshes.keys()
@@ -145,6 +148,7 @@ class RoutingTable(Scheduled):
         self._update_routes(changed | self._update_offers())
         for routed in self._meshes.values():
             routed.update_own_routes(schedule, self._policy.shard_bits)
+            routed.update_dns_stand_in()
         meshes = sorted(self._meshes)
         out: list[Message] = []
         for mesh in meshes:
@@ -252,6 +256,8 @@ class RoutingTable(Scheduled):
         policy = routed.received.with_exit_id(routed.policy)
         routed.received.find_loops(policy, self._policy.is_chained_exit)
         changed = routed.received.update(policy, self._overlays, self._grant, self._wall(), now)
+        routed.faulty_exits.update(routed.received, routed.ipv4.addresses())
+        self._table.set_impaired_exits(mesh, frozenset(routed.faulty_exits.impaired))
         for node, advertisements in changed.items():
             self._table.receive(mesh, node, advertisements)
             if routed.own_table is not None:
@@ -361,6 +367,7 @@ class RoutingTable(Scheduled):
             found.append(name_doubled(routed.name, mesh))
         if routed.received.looping and self._lacks_exit():
             found.append(exit_loop(routed.received.members[node].record.name for node in routed.received.looping))
+        found += routed.faulty_exits.problems(routed.used_exits())
         return [*found, *routed.received.refused()][:MOST_PROBLEMS]
 
     def _may_publish(self, routed: RoutedMesh, schedule: Schedule) -> bool:

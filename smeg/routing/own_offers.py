@@ -29,13 +29,15 @@ LOOP = "the exit that it is set to use leads back to it"
 
 
 class Reached:
-    """The results of the prober, which hold for all meshes."""
+    """The results of the prober, and the signs of a faulty exit. Both hold for all meshes."""
 
     def __init__(self) -> None:
         self.uplink: bool | None = None
         """None until the first probe has ended."""
         self.lost: frozenset[IPv6Network] = frozenset()
         """Networks behind this node to which its host has no route."""
+        self.impairments: dict[str, str] = {}
+        """The `reason` of each `ExitImpaired`, by its source."""
 
     def behind(self, policy: RoutePolicy) -> frozenset[IPv6Network]:
         """The IPv6 prefixes behind this node that it can reach now."""
@@ -53,6 +55,8 @@ class OwnOffers:
         """The offers that were set up, perhaps before the start, and have not failed since."""
         self.failures: Withheld = {}
         """The offers that do not work."""
+        self.impaired: Withheld = {}
+        """The exit, if it is still advertised, but only as a last resort."""
         self.held_back: frozenset[IPv6Network] = frozenset()
         """The offers not to advertise: the `failures`, and those that have not been checked yet."""
 
@@ -75,6 +79,8 @@ class OwnOffers:
         # The reason is shown on other hosts.
         failures |= dict.fromkeys(report.failed, report.reason.replace("this host", "its host"))
         self.failures = {prefix: reason for prefix, reason in failures.items() if prefix in wanted}
+        impairment = max(reached.impairments.values(), default="")
+        self.impaired = {DEFAULT: impairment} if impairment and DEFAULT in wanted else {}
         self._set_up &= wanted
         unchecked = wanted - report.checked - self._set_up if policy.awaits_host else frozenset()
         before, self.held_back = self.held_back, unchecked.union(self.failures)

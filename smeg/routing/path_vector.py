@@ -80,6 +80,7 @@ class _OwnMesh(Struct):
     """Whether this node advertises the mesh to its other bridged meshes, and those to the mesh."""
     advertisements: dict[NodeKey, Advertisements] = field(default_factory=dict)
     """The advertisements of live members, by member."""
+    impaired_exits: frozenset[NodeKey] = frozenset()
 
 
 class _State(Struct):
@@ -168,6 +169,12 @@ class PathVector:
             own_mesh.advertisements.pop(node, None)
         self._dirty |= {p for p in before.keys() | advertisements.keys() if before.get(p) is not advertisements.get(p)}
 
+    def set_impaired_exits(self, mesh: str, exits: frozenset[NodeKey]) -> None:
+        """These exits are chosen only if there is no other."""
+        if exits != self._meshes[mesh].impaired_exits:
+            self._meshes[mesh].impaired_exits = exits
+            self._dirty.add(DEFAULT)
+
     def restore_distance(self, prefix: IPv6Network, distance: int, until: float) -> None:
         """Take over the distance of an advertisement from before the start of this node. Other nodes may use that
         advertisement until then."""
@@ -202,6 +209,8 @@ class PathVector:
 
     def _choose(self, prefix: IPv6Network, state: _State, schedule: Schedule) -> None:
         found = self.candidates(prefix)
+        if prefix == DEFAULT:
+            found = [each for each in found if each.via not in self._meshes[each.mesh].impaired_exits] or found
         shortest = min((len(candidate.route.hops) for candidate in found), default=None)
         is_transit = self._is_transit() or schedule.now < state.old_until
         if state.distance is not None and is_transit and (shortest is None or shortest > state.distance):

@@ -16,12 +16,14 @@ from smeg.model.advertised_routes import Advertisement, may_advertise
 from smeg.model.device_evictions import NOBODY
 from smeg.model.device_numbers import device_addresses
 from smeg.model.exit_chains import ExitChain
+from smeg.model.exits import ANY_DNS_SERVER
 from smeg.model.ipv4 import mapped_host, network_of, plain
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
 from smeg.model.static_clients import static_clients
 from smeg.model.withheld_offers import Withheld
+from smeg.routing.faulty_exits import FaultyExits
 from smeg.routing.mesh_ipv4 import MeshIpv4
 from smeg.routing.older_destinations import OlderDestinations
 from smeg.routing.own_offers import OwnOffers, Reached
@@ -42,6 +44,8 @@ class RoutedMesh:
         self.id = mesh
         self._own = own
         self.received = ReceivedAdvertisements(mesh, own, verifier)
+        self.faulty_exits = FaultyExits()
+        self._dns_stand_in: NodeKey | None = None
         self.policy = MeshPolicy()
         self.started_at: float | None = None
         self.name = ""
@@ -127,6 +131,14 @@ class RoutedMesh:
         """The exits that this node uses for IPv4."""
         return [route.via for route in self._routes.get(DEFAULT, ()) if route.prefix == DEFAULT]
 
+    def used_exits(self) -> set[NodeKey]:
+        """The exits that get any part of this node's traffic."""
+        return {route.via for route in self._routes.get(DEFAULT, ())}
+
+    def update_dns_stand_in(self) -> None:
+        before, self._dns_stand_in = self._dns_stand_in, self.faulty_exits.dns_stand_in(self.used_exits())
+        self._routes_changed |= self._dns_stand_in != before
+
     def next_check(self) -> float | None:
         """When to update the advertisements and shared networks again, even if nothing is received."""
         return min((at for at in (self.received.next_check(), self.ipv4.next_check) if at is not None), default=None)
@@ -180,7 +192,8 @@ class RoutedMesh:
         self._routes_changed |= forbidden != self._forbidden
         self._forbidden = forbidden
         before = self.withheld, self.chain
-        self.withheld = {prefix: why for prefix, why in self.offers.failures.items() if self._may_offer(prefix)}
+        faults = {**self.offers.impaired, **self.offers.failures}
+        self.withheld = {prefix: why for prefix, why in faults.items() if self._may_offer(prefix)}
         self.chain = chain if self._may_offer(DEFAULT) else ExitChain()
         if self.ipv4.hold_back(self.offers.held_back) or before != (self.withheld, self.chain):
             self.must_publish = True
@@ -259,6 +272,9 @@ class RoutedMesh:
         }
         routes = _flatten({**self._routes, **self._static_client_routes})
         ipv4 = self.ipv4.routes(self._exits())
+        if self._dns_stand_in is not None:
+            ipv4 += (Route(mapped_host(int(ANY_DNS_SERVER[0])), self._dns_stand_in),)
+            routes += (Route(host_prefix(ANY_DNS_SERVER[1]), self._dns_stand_in),)
         return m.RoutesChanged(
             self.id,
             routes,

@@ -15,22 +15,13 @@ pytestmark = pytest.mark.slow
 IN_EVERY_RUN = (
     "a company's VPN takes private networks",
     "a route discards the packets for a peer's endpoint",
-    "the exit has a wrong resolver",
+    "the kill switch of a VPN rejects all other interfaces",
 )
-NOT_NOTICED = {
-    "the kill switch of a VPN rejects all other interfaces": "only forwarded packets are counted",
-    "a firewall drops answers from private addresses": "only forwarded packets are counted",
-    "a firewall lets no member in": "only forwarded packets are counted",
-    "the provider of the exit loses the internet": "an exit watches only the queries of its users",
-}
 
 
-def _marks(name: str) -> list[pytest.MarkDecorator]:
-    known_gap = [pytest.mark.xfail(reason=NOT_NOTICED[name], strict=True)] if name in NOT_NOTICED else []
-    return [] if name in IN_EVERY_RUN else [pytest.mark.long, *known_gap]
-
-
-@pytest.mark.parametrize("name", [pytest.param(name, marks=_marks(name)) for name in FAULTS])
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=[] if name in IN_EVERY_RUN else pytest.mark.long) for name in FAULTS]
+)
 def test_status_names_the_cause_and_its_remedy_works(name):
     fault = FAULTS[name]
     with make_world() as world:

@@ -1,25 +1,33 @@
-"""Only a lasting silence of all DNS servers is a problem."""
+"""The DNS servers are blamed only if they also fail at a query that they have resolved before."""
 
-import pytest
+import dns.message
 
 from smeg.names.resolver_silence import ResolverSilence
 from smeg.schedule import Schedule
 
+GOOD, BAD = "www.example.org.", "broken.example.org."
 
-@pytest.mark.parametrize(
-    ("unanswered", "answered", "now", "is_lasting"),
-    [
-        ([0, 5, 10], [], 15, True),
-        ([0, 1, 2, 3], [], 15, False),
-        ([0, 10], [], 15, False),
-        ([0, 5, 10, 12], [4], 17, False),
-        ([0, 5, 10], [11], 15, False),
-        ([0, 5, 10], [], 70, False),
-    ],
-)
-def test_the_times_of_queries_decide(unanswered, answered, now, is_lasting):
-    silence = ResolverSilence()
-    for asked_at in sorted(unanswered + answered):
-        silence.record(asked_at in answered, asked_at)
-    silence.act(Schedule(now))
-    assert silence.is_lasting is is_lasting
+
+def lasting_seconds(asked, is_resolved):
+    """`asked` has the name that a user asks for in each second. Returns the seconds with a lasting silence."""
+    silence, found = ResolverSilence(), []
+    for now in range(120):
+        of_user = [dns.message.make_query(asked[now], "A")] if now in asked else []
+        for query in (*of_user, *silence.due_tests(Schedule(now))):
+            silence.record(query, is_resolved(str(query.question[0].name), now), now, now)
+        found += [now] if silence.is_lasting else []
+    return found
+
+
+def test_a_broken_domain_is_not_the_fault_of_the_servers():
+    assert lasting_seconds({0: GOOD} | dict.fromkeys(range(1, 100), BAD), lambda name, _: name == GOOD) == []
+
+
+def test_a_short_failure_does_not_count():
+    assert lasting_seconds(dict.fromkeys(range(100), GOOD), lambda _, now: not 20 < now < 29) == []
+
+
+def test_a_failure_lasts_until_the_servers_work_again_although_no_user_asks():
+    assert lasting_seconds(dict.fromkeys(range(3), GOOD), lambda name, now: name == GOOD and now > 99) == [
+        *range(13, 103)
+    ]

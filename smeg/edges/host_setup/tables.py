@@ -12,7 +12,7 @@ from contextlib import closing
 from smeg.edges.host_setup.held_tables import HeldTables
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
-from smeg.edges.system.netlink import DUMP, GET, HEADER_BYTES, Netlink, attributes, text_attribute
+from smeg.edges.system.netlink import GET, Netlink, text_attribute
 from smeg.edges.system.nftables import NftablesTable, removal
 from smeg.edges.wireguard.netlink_errors import explained
 from smeg.host.nft_text import changed_elements, contents, table_name
@@ -29,9 +29,6 @@ _GET_CHAIN = 10 << 8 | 4
 _FAMILY_INET = bytes([1, 0, 0, 0])
 _TABLE_OF_CHAIN = 1
 _NAME_OF_CHAIN = 3
-_GET_OBJECT = 10 << 8 | 19
-_TABLE_OF_OBJECT, _NAME_OF_OBJECT, _DATA_OF_OBJECT = 1, 2, 4
-_PACKETS_OF_COUNTER = 2
 
 
 class Tables:
@@ -148,18 +145,6 @@ def remove_exit_chains() -> str:
     if has_earlier_table:
         commands.append(removal("inet", _EXIT_OF_RELEASE_3))
     return run(["nft", "-f", "-"], "".join(commands)).error if commands else ""
-
-
-def packet_counts() -> dict[str, int]:
-    """The packets of each named counter in the packet path. This starts no program. Raises `LocalError`."""
-    with explained("read the counters of nftables", "the kernel"), closing(Netlink(_NETLINK_NETFILTER)) as kernel:
-        answers = kernel.request(_GET_OBJECT, DUMP, _FAMILY_INET + text_attribute(_TABLE_OF_OBJECT, TABLE))
-    counts = {}
-    for answer in answers:
-        fields = dict(attributes(answer[HEADER_BYTES + len(_FAMILY_INET) :]))
-        name = bytes(fields[_NAME_OF_OBJECT]).rstrip(b"\0").decode(errors="replace")
-        counts[name] = int.from_bytes(dict(attributes(fields[_DATA_OF_OBJECT])).get(_PACKETS_OF_COUNTER, b""))
-    return counts
 
 
 def _has_chain(table: str, name: str) -> bool:

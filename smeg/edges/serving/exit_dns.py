@@ -17,6 +17,7 @@ from msgspec import Struct
 
 from smeg.edges.serving.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUERY_BYTES, UDP_BATCH
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, bind_to_interface, source_address
+from smeg.edges.system.conntrack import original_destination
 
 _ANY = IPv6Address("::")
 _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
@@ -29,6 +30,8 @@ class ReceivedQuery(Struct, frozen=True):
     tcp: bool
     reply: Callable[[bytes | None], None]
     """Sends the answer. It has to be called once, now or later; with None if the query gets no answer."""
+    named_server: Callable[[], Address]
+    """Finds the address to which the client has sent the query. Raises `OSError`."""
 
 
 class ExitDnsListener(TcpServer):
@@ -62,7 +65,8 @@ class ExitDnsListener(TcpServer):
             for _ in range(UDP_BATCH):
                 raw, arrival, _, source = self._udp.recvmsg(MAX_QUERY_BYTES, _PACKET_INFO_SIZE)
                 reply = partial(self._reply_udp, arrival, source)
-                queries.append(ReceivedQuery(raw, source_address(source[0]), False, reply))
+                named_server = partial(self._named_by_udp, arrival, source)
+                queries.append(ReceivedQuery(raw, source_address(source[0]), False, reply, named_server))
         return queries
 
     def _reply_udp(self, arrival: list[tuple[int, int, bytes]], source: tuple[str, int], answer: bytes | None) -> None:
@@ -82,7 +86,8 @@ class ExitDnsListener(TcpServer):
             if size > MAX_QUERY_BYTES or len(unread) < 2 + size:
                 break
             reply = partial(self._reply_tcp, connection)
-            queries.append(ReceivedQuery(bytes(unread[2 : 2 + size]), connection.client, True, reply))
+            named_server = partial(self._named_by_tcp, connection)
+            queries.append(ReceivedQuery(bytes(unread[2 : 2 + size]), connection.client, True, reply, named_server))
             del unread[: 2 + size]
             connection.awaited += 1
             connection.since = now
@@ -93,3 +98,12 @@ class ExitDnsListener(TcpServer):
             # Otherwise the client would wait for an answer.
             connection.ended = True
         self.send(connection, b"" if answer is None else len(answer).to_bytes(2) + answer)
+
+    def _named_by_udp(self, arrival: list[tuple[int, int, bytes]], source: tuple[str, int]) -> Address:
+        ((_, _, packet_info),) = arrival
+        own = source_address(str(IPv6Address(packet_info[:16])))
+        return original_destination(socket.IPPROTO_UDP, (own, self.port), (source_address(source[0]), source[1]))
+
+    def _named_by_tcp(self, connection: Connection) -> Address:
+        own, client_port = source_address(connection.socket.getsockname()[0]), connection.socket.getpeername()[1]
+        return original_destination(socket.IPPROTO_TCP, (own, self.port), (connection.client, client_port))

@@ -96,12 +96,19 @@ class DnsForwarder:
         """Send a query, whose bytes are `raw`. `done` is called once, perhaps before this returns. With an
         `exit_interface`, only the exit behind it is asked."""
         servers = _OF_EXIT if exit_interface else self._resolvers()[:MAX_RESOLVERS]
-        self._silent_until = {each: until for each, until in self._silent_until.items() if until > now}
-        lookup = _Lookup(
-            query, raw, tcp, done, sorted(servers, key=self._silent_until.__contains__), now, exit_interface
-        )
+        in_turn = sorted(servers, key=lambda server: self._silent_until.get(server, now) > now)
+        self._begin(_Lookup(query, raw, tcp, done, in_turn, now, exit_interface))
+
+    def ask_server(
+        self, server: Server, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float
+    ) -> None:
+        """Send a query to this server alone."""
+        self._begin(_Lookup(query, raw, tcp, done, [server], now, ""))
+
+    def _begin(self, lookup: _Lookup) -> None:
+        self._silent_until = {each: until for each, until in self._silent_until.items() if until > lookup.began_at}
         self._lookups.add(lookup)
-        self._ask_next(lookup, now)
+        self._ask_next(lookup, lookup.began_at)
 
     def receive(self, now: float) -> None:
         """Send and read as much as is possible now."""
@@ -224,6 +231,11 @@ class DnsForwarder:
         # Closing is not enough while a program that is being started holds a copy of the descriptor.
         self._epoll.unregister(attempt.socket)
         attempt.socket.close()
+
+
+def is_resolved(answer: bytes | None) -> bool:
+    """Whether the result of `DnsForwarder.ask` says anything about the name, even that it does not exist."""
+    return answer is not None and dns.rcode.from_flags(int.from_bytes(answer[2:4]), 0) not in _FAILURES
 
 
 def _rcode(query: dns.message.Message, answer: bytes) -> dns.rcode.Rcode | None:

@@ -142,9 +142,9 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
     return [chain for chain in chains if chain.hook in hooks], unreadable
 
 
-def listings_of_dropping_chains(families: Collection[int]) -> list[str]:
-    """The commands that list the readable chains which can drop forwarded packets of these families."""
-    chains, _ = read_filters(("forward",), families)
+def listings_of_dropping_chains(hook: str, families: Collection[int]) -> list[str]:
+    """The commands that list the readable chains which can drop packets of these families at this hook."""
+    chains, _ = read_filters((hook,), families)
     return [
         shlex.join(
             ["nft", "list", "chain", *each.name.split()] if each.program == "nft" else [each.program, "-S", each.name]

@@ -1,0 +1,102 @@
+"""Reads the counters of the packet path, which show dropped packets and an exit without internet.
+
+A packet that a firewall drops on its way out reaches no socket that could wake the daemon. So the counters are read on
+an idle host, too. That takes one request to the kernel, and an answer that has not changed is not decoded.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from contextlib import closing
+from math import inf
+
+from smeg.edges.system.firewall_chains import listings_of_dropping_chains
+from smeg.edges.system.netlink import DUMP, HEADER_BYTES, Netlink, attributes, text_attribute
+from smeg.edges.wireguard.netlink_errors import explained
+from smeg.errors import LocalError, Problem
+from smeg.host.dropped_packets import DropWatch
+from smeg.host.internet_silence import InternetSilence
+from smeg.host.outcome import Outcome
+from smeg.host.packet_path import TABLE
+from smeg.problems.exits import EXIT_NO_INTERNET
+from smeg.schedule import Schedule
+
+BUSY_SECONDS, IDLE_SECONDS = 2.5, 10.0
+"""The time between two readings: while there is traffic, and otherwise."""
+_NO_INTERNET = EXIT_NO_INTERNET.problem("the users of this exit get no answer from the internet")
+# From linux/netlink.h and linux/netfilter/nf_tables.h.
+_NETLINK_NETFILTER = 12
+_FAMILY_INET = bytes([1, 0, 0, 0])
+_GET_OBJECT = 10 << 8 | 19
+_TABLE_OF_OBJECT, _NAME_OF_OBJECT, _DATA_OF_OBJECT = 1, 2, 4
+_PACKETS_OF_COUNTER = 2
+
+
+class CounterCheck:
+    def __init__(self) -> None:
+        self.problems: list[Problem] = []
+        self.internet = InternetSilence()
+        self._drops = DropWatch()
+        self._listed: list[bytes] | None = None
+        self._counts: Counter[str] = Counter()
+        self._read_at = self._busy_until = -inf
+        self._suspects: dict[tuple[object, ...], Sequence[str]] = {}
+
+    def host_checked(self, outcome: Outcome) -> None:
+        self._suspects.clear()
+        if not outcome.layout.is_exit:
+            self.internet = InternetSilence()
+            self.problems = [each for each in self.problems if each != _NO_INTERNET]
+        # A firewall that is known to be closed has a problem of its own, with the commands that open it.
+        if not outcome.layout.meshes or outcome.applied.table_error or outcome.applied.closed:
+            self.problems, self._drops, self.internet = [], DropWatch(), InternetSilence()
+            self._listed, self._read_at = None, inf
+        elif self._read_at == inf:
+            self._read_at = -inf
+
+    def act(self, schedule: Schedule) -> None:
+        if not schedule.is_due(self._read_at):
+            return
+        now = schedule.now
+        try:
+            new = self._new_packets()
+        except LocalError as error:
+            self.problems = [error.problem]
+        else:
+            self._drops.record(new, now)
+            self.internet.record(new, now)
+            self.problems = list(self._drops.problems(self._dropping_chains, now))
+            self.problems += [_NO_INTERNET] if self.internet.is_lasting else []
+            if new:
+                self._busy_until = now + IDLE_SECONDS
+        self._read_at = now + (BUSY_SECONDS if now < self._busy_until else IDLE_SECONDS)
+
+    def _new_packets(self) -> Counter[str]:
+        """The packets since the last reading. The counters begin at 0 again when the table is loaded."""
+        last, self._listed = self._listed, _list_counters()
+        if self._listed == last:
+            return Counter()
+        before, self._counts = self._counts, Counter(dict(map(_name_and_packets, self._listed)))
+        if last is None:
+            return Counter()
+        return self._counts - before if self._counts >= before else +self._counts
+
+    def _dropping_chains(self, hook: str, families: Collection[int]) -> Sequence[str]:
+        """Reading the firewalls starts programs, so the result is kept until the next check of the host."""
+        if (hook, *families) not in self._suspects:
+            self._suspects[hook, *families] = listings_of_dropping_chains(hook, families)
+        return self._suspects[hook, *families]
+
+
+def _list_counters() -> list[bytes]:
+    """The attributes of each counter. Raises `LocalError`."""
+    with explained("read the counters of nftables", "the kernel"), closing(Netlink(_NETLINK_NETFILTER)) as kernel:
+        answers = kernel.request(_GET_OBJECT, DUMP, _FAMILY_INET + text_attribute(_TABLE_OF_OBJECT, TABLE))
+    return [bytes(answer[HEADER_BYTES + len(_FAMILY_INET) :]) for answer in answers]
+
+
+def _name_and_packets(counter: bytes) -> tuple[str, int]:
+    fields = dict(attributes(memoryview(counter)))
+    name = bytes(fields[_NAME_OF_OBJECT]).rstrip(b"\0").decode(errors="replace")
+    return name, int.from_bytes(dict(attributes(fields[_DATA_OF_OBJECT])).get(_PACKETS_OF_COUNTER, b""))

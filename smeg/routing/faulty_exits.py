@@ -1,0 +1,61 @@
+"""Decides how the user of exits gets around those that are advertised, but do not work completely.
+
+| The exit | Its user |
+|---|---|
+| is impaired: it reports that its DNS servers or the internet do not answer | sends all traffic to other exits |
+| has no daemon, which would answer DNS queries | sends only the queries to another exit, so its connections go on |
+
+If there is no other exit, the user stays, and has a problem.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.gossip_versions import Since
+from smeg.model.load_sharing import DEFAULT
+from smeg.model.withheld_offers import withheld_offers
+from smeg.problems.exits import EXIT_DAEMON_DOWN, EXIT_IMPAIRED
+from smeg.routing.received_advertisements import ReceivedAdvertisements
+
+
+class FaultyExits:
+    """The exits of one mesh that this node accepts."""
+
+    def __init__(self) -> None:
+        self.down: frozenset[NodeKey] = frozenset()
+        """All members whose daemon is down while their host is up."""
+        self.impaired: dict[NodeKey, str] = {}
+        """The reason of each impaired exit."""
+        self._names: dict[NodeKey, str] = {}
+        self._answering_dns: frozenset[NodeKey] = frozenset()
+
+    def update(self, received: ReceivedAdvertisements, with_ipv4: Collection[NodeKey]) -> None:
+        """An exit without an IPv4 address comes from `advertiseDefaults`, and answers no queries."""
+        exits = {node: received.members[node].record for node, offers in received.valid().items() if DEFAULT in offers}
+        withheld = withheld_offers(received.members, received.annexes) if exits else {}
+        self.impaired = {node: withheld[node][DEFAULT] for node in exits if DEFAULT in withheld.get(node, ())}
+        self._names = {node: record.name for node, record in exits.items()}
+        self._answering_dns = frozenset(
+            node for node, record in exits.items() if node in with_ipv4 and record.protocol >= Since.EXIT_DNS
+        )
+
+    def dns_stand_in(self, used: Collection[NodeKey]) -> NodeKey | None:
+        """The exit that gets all queries while the daemon of a `used` exit is down."""
+        if not self._without_daemon(used):
+            return None
+        return min(self._answering_dns - self.down, key=lambda node: (node in self.impaired, node), default=None)
+
+    def problems(self, used: Collection[NodeKey]) -> Iterator[Problem]:
+        for node in sorted(self.impaired.keys() & used):
+            name = self._names[node]
+            yield EXIT_IMPAIRED.problem(f"the exit {name} reports that {self.impaired[node]}", name=name)
+        for node in self._without_daemon(used) if self.dns_stand_in(used) is None else ():
+            name = self._names[node]
+            message = f"smeg-node is down on the exit {name}, so DNS queries through that exit get no answer"
+            yield EXIT_DAEMON_DOWN.problem(message, name=name)
+
+    def _without_daemon(self, used: Collection[NodeKey]) -> list[NodeKey]:
+        return sorted(node for node in used if node in self.down and node in self._answering_dns)

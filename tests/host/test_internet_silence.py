@@ -1,0 +1,36 @@
+"""An exit concludes from unanswered requests that it has no internet."""
+
+from collections import Counter
+from itertools import groupby
+
+import pytest
+
+from smeg.host.internet_silence import InternetSilence
+
+
+def requests(destinations):
+    return Counter(f"internet_requests{number}" for number in range(destinations))
+
+
+@pytest.mark.parametrize(
+    ("seconds", "is_lasting"),
+    [
+        ([requests(3)] * 11, True),
+        ([requests(3)] * 9 + [Counter()] * 20, False),
+        ([requests(2)] * 99, False),
+        ([requests(8)] * 20 + [requests(8) + Counter(internet_answers=1)], False),
+    ],
+)
+def test_several_destinations_have_to_be_silent_for_a_while(seconds, is_lasting):
+    silence = InternetSilence()
+    for now, new in enumerate(seconds):
+        silence.record(new, now)
+    assert silence.is_lasting is is_lasting
+
+
+def test_users_come_back_ever_more_rarely_to_an_exit_that_stays_silent():
+    silence, states = InternetSilence(), []
+    for now in range(2770):
+        silence.record(requests(0 if silence.is_lasting else 3), now)
+        states.append(silence.is_lasting)
+    assert [len(list(each)) for is_away, each in groupby(states) if is_away] == [60, 120, 240, 480, 900, 900]
