@@ -215,7 +215,8 @@ class HostActor(Actor):
         for family, rules in facts.other_rules.items():
             if (priority := self._overtaking[family].follow(rules.diversion, self.runtime.now())) is not None:
                 overtaken[family] = priority
-        return replace(facts, overtaken=overtaken)
+        can_rewrite = bool(self._meshes.settings.shared.ipv4) and self._keeper.tables.can_rewrite_packets()
+        return replace(facts, overtaken=overtaken, can_rewrite_packets=can_rewrite)
 
     def _schedule_check(self, schedule: Schedule, was_due: bool) -> None:
         ended = self.runtime.now()

@@ -4,7 +4,7 @@
 |---|---|---|
 | 1. guard | `_guard_addresses`: outsiders do not reach the mesh addresses. | |
 | 2. remember | `_remember_requests`: answers will leave the way that the request came. | |
-| 3. translate | `_translate_destinations`: ranges, and DNS queries | the same, after step 4 |
+| 3. translate | `ranges.py`; `_redirect_queries` for DNS | the same, after step 4 |
 | 4. mark | `_mark_arriving` | `_mark_own` |
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
 | 6. filter | `_filter`: who may pass through this host. Then `rules_filter.py`: the rules of each mesh. | the same |
@@ -37,6 +37,7 @@ from smeg.host.devices import may_lend_exit
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, Chains, TableForBothFamilies, collapsed, only
+from smeg.host.ranges import translate_ranges
 from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.exits import ANY_DNS_SERVER, DNS_PORT, GOSSIP_DSCP
 from smeg.model.host_plan import MeshOnHost
@@ -82,7 +83,7 @@ def packet_path(layout: Layout) -> str:
     }
     table = TableForBothFamilies(layout.networks(), interfaces)
     steps = (
-        _guard_addresses, _remember_requests, _translate_destinations, _mark_arriving, _mark_own, _filter,
+        _guard_addresses, _remember_requests, translate_ranges, _redirect_queries, _mark_arriving, _mark_own, _filter,
         _translate_sources, _keep_in, _count,
     )  # fmt: skip
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
@@ -142,15 +143,14 @@ def _remember_requests(layout: Layout) -> Chains:
     yield "exit_requests", "filter hook prerouting priority mangle", rules
 
 
-def _translate_destinations(layout: Layout) -> Chains:
-    networks = dict(sorted((part, share.network) for _, share, part in layout.ranges()))
+def _redirect_queries(layout: Layout) -> Chains:
     to_daemon = f"{_FROM_MESH} {_QUERY} redirect to :{DNS_PORT}"
     rules = [f"{only(6)} saddr @devices daddr @own {to_daemon}"]
     if layout.is_exit:
         # The daemon would ask this host's resolvers, which may be asked beside the exit that it uses.
         rules.append("saddr @exit_devices accept" if 4 in layout.kept_in else "")
         # Users of release 3 send their queries to any address.
-        rules += [f"ip daddr {part} accept" for part in networks]
+        rules += [f"ip daddr {part} accept" for _, _, part in layout.ranges()]
         rules += [f'iifname "{mesh.interface}" accept' for mesh in layout.meshes if DEFAULT in mesh.forbidden]
         rules += [
             f"{only(each.version)} daddr != @closed_to_users {FAMILIES[each.version]} daddr != {each} "
@@ -159,13 +159,7 @@ def _translate_destinations(layout: Layout) -> Chains:
         ]
         rules.append(f"daddr != @meshes daddr != @offered {to_daemon}")
     yield "queries", "nat hook prerouting priority dstnat - 10", rules
-    # The next chains come after those of container engines. So a published port also answers at this host's own address
-    # in a range, which is a local address.
     arriving, own = "nat hook prerouting priority dstnat + 10", "nat hook output priority -90"
-    if pairs := ", ".join(f"{part} : {network}" for part, network in networks.items()):
-        to_network = f"dnat ip prefix to ip daddr map {{ {pairs} }}"
-        yield "ranges", arriving, [f"{_FROM_MESH} {to_network}", f"{only(4)} iifname @inside {to_network}"]
-        yield "own_ranges", own, [to_network]
     # If the address of a local DNS server is also in a shared network, WireGuard would take its queries there.
     servers = ["daddr @shared daddr @local"] if layout.keeps_dns_in else []
     if any(mesh.has_dns_stand_in for mesh in layout.meshes):

@@ -110,6 +110,8 @@ class HostFacts(Struct, frozen=True):
     """By family."""
     overtaken: Mapping[int, int] = field(default_factory=dict)
     """By family, the priority of the diversion before which the meshes need rules: see `smeg/host/diversions.py`."""
+    can_rewrite_packets: bool = True
+    """Whether nftables may set the address of a packet. Some kernels forbid that in a user namespace."""
 
 
 class Filter(Struct, frozen=True):

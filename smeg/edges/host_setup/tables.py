@@ -13,7 +13,7 @@ from smeg.edges.host_setup.held_tables import HeldTables
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.system.netlink import GET, Netlink, text_attribute
-from smeg.edges.system.nftables import NftablesTable, removal
+from smeg.edges.system.nftables import TIMEOUT_SECONDS, NftablesTable, removal
 from smeg.edges.wireguard.netlink_errors import explained
 from smeg.host.nft_text import changed_elements, contents, table_name
 from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN, TABLE
@@ -23,6 +23,7 @@ from smeg.model.host_plan import Filter
 
 _EXIT_OF_RELEASE_3 = "smeg-exit"
 _OFFER_OF_RELEASE_3 = "smeg-offer"
+_REWRITING = "table inet smeg-test-of-rewriting { chain test { ip daddr set ip daddr & 0.0.0.255 | 192.0.2.0; }; }"
 # From linux/netlink.h and linux/netfilter/nf_tables.h.
 _NETLINK_NETFILTER = 12
 _GET_CHAIN = 10 << 8 | 4
@@ -36,6 +37,7 @@ class Tables:
 
     def __init__(self) -> None:
         self.held = HeldTables()
+        self._can_rewrite: bool | None = None
         self._tables: dict[str, NftablesTable] = {}
         self._loaded: dict[str, Filter] = {}
         self._inherited = mesh_interfaces()
@@ -47,6 +49,14 @@ class Tables:
 
     def close(self) -> None:
         self.held.close()
+
+    def can_rewrite_packets(self) -> bool:
+        """Any other failure of `nft` shows when a table is loaded."""
+        if self._can_rewrite is None:
+            checked = run(["nft", "--check", _REWRITING], timeout=TIMEOUT_SECONDS)
+            if checked.worked or "Operation not" in checked.error:
+                self._can_rewrite = checked.worked
+        return bool(self._can_rewrite)
 
     def ensure_packet_path(self, wanted: Filter | None, interfaces: Collection[str]) -> str:
         """The tables that earlier releases had for the host and for these interfaces go in the same transaction."""
