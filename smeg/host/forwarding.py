@@ -159,6 +159,7 @@ class ForwardingPlan(Struct, frozen=True):
 
     def openings(self) -> Iterator[Opening]:
         layout = self.layout
+        only_shares = self.is_filtered and not (layout.keeps_in or layout.advertises_default)
         for mesh, family in ((mesh, family) for mesh in layout.meshes for family in (4, 6)):
             between, beyond = self.between_members(mesh, family), self.beyond(mesh, family)
             # firewalld has to be told that these packets may go to any address, although they stay in the meshes.
@@ -175,4 +176,5 @@ class ForwardingPlan(Struct, frozen=True):
                     behind=tuple(each for each in layout.invited if each.version == family) if beyond else (),
                     routed=tuple(each for each in routed if each.version == family),
                     dns_port=DNS_PORT if gets_queries else 0,
+                    guarded=tuple(each for each in layout.offered if each.version == family and only_shares),
                 )

@@ -23,3 +23,5 @@ class Opening(Struct, frozen=True):
     interfaces."""
     dns_port: int = 0
     """The port of this host to which the DNS queries of members are redirected, by UDP and TCP; 0 for none."""
+    guarded: tuple[IPv4Network | IPv6Network, ...] = ()
+    """All networks from which answers come, if smegmesh's own table stops their other packets. Otherwise empty."""

@@ -246,18 +246,30 @@ def test_tables_with_flags_are_read_and_a_refused_rule_is_reported(gateway: Gate
     assert gateway.failures == []
 
 
-def test_without_the_program_iptables_its_table_stays_readable_and_the_printed_commands_work(gateway: Gateway) -> None:
-    set_up(gateway, iptables(DOCKER))
-    before = rules(gateway)
+def open_without_iptables(gateway: Gateway, *guarded: str) -> str:
+    """Returns the hints of the problems."""
     script = f"""
+from ipaddress import ip_network
 from smeg.edges.system.firewalls import Firewalls
 from smeg.model.openings import Opening
-for each in Firewalls().ensure([Opening("{HOME}", 4, False, True)], ["{HOME}"], True).values(): print(each.hint)
+opening = Opening("{HOME}", 4, False, True, guarded=tuple(map(ip_network, {guarded})))
+for each in Firewalls().ensure([opening], ["{HOME}"], True).values(): print(each.hint)
 """
     hidden = f"mount --bind /dev/null $(realpath $(which iptables-save)); {shlex.join([sys.executable, '-c', script])}"
-    in_image = shlex.join(["unshare", "--mount", "sh", "-ec", hidden])
-    hint = gateway.sh(in_image)
+    return gateway.sh(shlex.join(["unshare", "--mount", "sh", "-ec", hidden]))
+
+
+def test_without_the_program_iptables_a_share_gets_rules_that_iptables_can_read(gateway: Gateway) -> None:
+    set_up(gateway, iptables(DOCKER))
+    assert open_without_iptables(gateway, "192.168.7.0/24") == ""
+    assert f"-A FORWARD -s 192.168.7.0/24 -o {HOME}" in gateway.sh("iptables-save")
+
+
+def test_without_the_program_iptables_an_exit_changes_nothing_and_the_printed_commands_work(gateway: Gateway) -> None:
+    set_up(gateway, iptables(DOCKER))
+    before = rules(gateway)
+    hint = open_without_iptables(gateway)
     assert rules(gateway) == before
     gateway.sh(hint.split("`")[1])
     assert f"-A FORWARD -i {HOME} -j ACCEPT" in rules(gateway)
-    assert gateway.sh(in_image) == ""
+    assert open_without_iptables(gateway) == ""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from ipaddress import IPv4Network, IPv6Network
 
 from msgspec import Struct
@@ -73,7 +73,7 @@ def needed_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
     if chain.hook == "input":
         rules = [rule for rule in _input_rules(opening) if not _owner_accepts(chain, rule)]
     else:
-        rules = [] if _owner_names(chain, opening.interface) else list(_forward_rules(opening))
+        rules = [] if _owner_names(chain, opening.interface) else list(_forward_rules(chain, opening))
     return [replace(rule, family=opening.family) for rule in rules] if len(chain.families) > 1 else rules
 
 
@@ -87,8 +87,13 @@ def interface_of(rule: FilterRule) -> str:
     return rule.comment.removeprefix(COMMENT_PREFIX).partition(" ")[0]
 
 
+def insert_commands(chain: FilterChain, rules: Collection[AcceptRule]) -> list[list[str]]:
+    """iptables can read the rules of nft that name only interfaces and addresses."""
+    is_stateful = any(rule.established or rule.redirected_to for rule in rules)
+    return [insert_command(chain.for_changes if is_stateful else chain, rule) for rule in rules]
+
+
 def insert_command(chain: FilterChain, rule: AcceptRule) -> list[str]:
-    chain = chain.for_changes
     if chain.program == "nft":
         return ["nft", f"insert rule {chain.name} {rule.nftables()}"]
     return [chain.program, "-w", "4", "-I", chain.name, *rule.iptables()]
@@ -107,21 +112,24 @@ def command_for_user(chain: FilterChain, rule: AcceptRule) -> str:
     """
     if chain.manager == "ufw":
         return rule.ufw()
-    return shlex.join(insert_command(chain, replace(rule, comment="", family=None)))
+    return shlex.join(insert_command(chain.for_changes, replace(rule, comment="", family=None)))
 
 
 def _name(opening: Opening) -> str:
     return f"{COMMENT_PREFIX}{opening.interface} IPv{opening.family}"
 
 
-def _forward_rules(opening: Opening) -> Iterator[AcceptRule]:
+def _forward_rules(chain: FilterChain, opening: Opening) -> Iterator[AcceptRule]:
     name, interface = _name(opening), opening.interface
     if opening.between_members:
         yield AcceptRule(f"{name} to members", interface, f"{MESH_PREFIX}*")
         yield AcceptRule(f"{name} from members", f"{MESH_PREFIX}*", interface)
     if opening.beyond:
         yield AcceptRule(f"{name} out", interface)
-        yield AcceptRule(f"{name} answers", "", interface, established=True)
+        if opening.guarded and chain.for_changes != chain:
+            yield from (AcceptRule(f"{name} answers of {each}", "", interface, each) for each in opening.guarded)
+        else:
+            yield AcceptRule(f"{name} answers", "", interface, established=True)
     for network in opening.behind:
         if network.prefixlen:
             yield AcceptRule(f"{name} from {network}", "", interface, network)

@@ -23,7 +23,7 @@ from smeg.edges.system.firewall_rules import (
     added_rules,
     command_for_user,
     delete_command,
-    insert_command,
+    insert_commands,
     interface_of,
     needed_rules,
 )
@@ -128,8 +128,8 @@ class Firewalls:
         plain = [chain for chain in self._chains if chain.manager != "firewalld"]
         for chain in plain:
             for opening in wanted:
-                for rule in _missing_rules(chain, opening):
-                    self._run(chain, insert_command(chain, rule))
+                for command in insert_commands(chain, _missing_rules(chain, opening)):
+                    self._run(chain, command)
         obsolete = [(chain, command) for chain in plain for command in _removals(chain, wanted, request)]
         # After a reload, the handles in these commands could belong to rules of other programs.
         is_current = not obsolete or _fingerprint() == self._fingerprint
