@@ -101,7 +101,7 @@ class ExitDnsListener(TcpServer):
 
     def _named_by_udp(self, arrival: list[tuple[int, int, bytes]], source: tuple[str, int]) -> Address:
         ((_, _, packet_info),) = arrival
-        own = source_address(str(IPv6Address(packet_info[:16])))
+        own = IPv6Address(packet_info[:16])
         return original_destination(socket.IPPROTO_UDP, (own, self.port), (source_address(source[0]), source[1]))
 
     def _named_by_tcp(self, connection: Connection) -> Address:

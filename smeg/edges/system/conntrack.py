@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
-from ipaddress import ip_address
+from ipaddress import IPv6Address, ip_address
 
 from smeg.edges.system.netlink import GET, HEADER_BYTES, Netlink, attribute, attributes, nested
 from smeg.edges.system.sockets import family_of
@@ -21,6 +21,7 @@ _PROTOCOL, _SOURCE_PORT, _DESTINATION_PORT = 1, 2, 3
 
 def original_destination(protocol: int, own: tuple[Address, int], client: tuple[Address, int]) -> Address:
     """`own` and `client` are the addresses and ports that the server's socket sees. Raises `OSError`."""
+    own, client = _unmapped(*own), _unmapped(*client)
     source, destination = _SOURCE_AND_DESTINATION[own[0].version]
     addresses = [attribute(source, own[0].packed), attribute(destination, client[0].packed)]
     transport = [
@@ -37,3 +38,7 @@ def original_destination(protocol: int, own: tuple[Address, int], client: tuple[
     for kind in (_ORIGINAL, _ADDRESSES, destination):
         value = dict(attributes(value))[kind]
     return ip_address(bytes(value))
+
+
+def _unmapped(address: Address, port: int) -> tuple[Address, int]:
+    return (address.ipv4_mapped or address) if isinstance(address, IPv6Address) else address, port
