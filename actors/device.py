@@ -30,7 +30,6 @@ from smeg.model.device import InterfaceSpec
 from smeg.model.hooks import Hook, Hooks
 from smeg.model.members import Members
 from smeg.model.new_keys import KeptKey
-from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.tunnels.controller import InterfaceController
 from smeg.tunnels.monitor import TunnelMonitor
@@ -74,7 +73,7 @@ class DeviceActor(Actor):
         super().__init__(runtime, mesh)
         config = settings.configured
         view = View(mesh, own, Members(), frozenset(), (), spec.listen_port, config.mtu, config.keepalive)
-        planner = InterfacePlanner(replace(view, behind=config.behind), underlay, runtime.wall, settings.worked)
+        planner = InterfacePlanner(view, underlay, runtime.wall, settings.worked)
         self._underlay = underlay
         self._interface = Interface(spec, open_backend, settings.ports)
         self._descriptors = Descriptors(self.address.watch)

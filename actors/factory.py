@@ -17,7 +17,6 @@ from actors.runtime import Runtime
 from actors.store import StoreActor
 from smeg import messages as m
 from smeg.config.configuration import Config
-from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.config.values import PublicEndpoint
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, node_key, x25519_public
@@ -94,14 +93,7 @@ class ActorFactory:
         """`ports`: the UDP ports to try in turn."""
         environment = self.environment
         configured = self.device_configured(stored)
-        spec = InterfaceSpec(
-            stored.interface,
-            stored.wireguard,
-            stored.listen_port,
-            self.config.mtu,
-            self._gossip_ports(),
-            configured.behind,
-        )
+        spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu)
         # A new member needs its address when the command returns, and nobody knows its key before the join.
         awaits_guard = origin is Origin.RESUMED and ActorKind.HOST in environment.optional
         device = DeviceSettings(
@@ -123,7 +115,6 @@ class ActorFactory:
             config.keep_alive_wg,
             config.routes.of(stored.id, stored.name).bridge,
             replace(config.hooks.of(stored.id, stored.name), variables=variables),
-            tuple(sorted(config.routes.behind)),
         )
 
     def _membership(self, stored: StoredMesh, origin: Origin) -> Membership:
@@ -185,10 +176,6 @@ class ActorFactory:
             here.services,
             self.environment.protocol,
         )
-
-    def _gossip_ports(self) -> tuple[int, ...]:
-        """The gossip port of this node, and the default port, on which most other members listen."""
-        return tuple(sorted({self._gossip.port, DEFAULT_GOSSIP_PORT} - {0}))
 
 
 def host_settings(config: Config) -> HostSettings:

@@ -34,6 +34,7 @@ from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import Problem
 from smeg.host.diversions import Overtaking
 from smeg.host.expected_routes import networks_that_matter
+from smeg.host.ipv6_rules import OWN_RULE
 from smeg.host.meshes import HostMeshes
 from smeg.host.misrouting import TunnelPackets
 from smeg.host.outcome import Outcome
@@ -230,7 +231,8 @@ class HostActor(Actor):
     def _is_plain(self) -> bool:
         assert self._outcome is not None, "the host was checked"
         plan = self._outcome.plan
-        return not (plan.keeps_in or plan.routes or plan.rules or plan.sysctls or plan.openings or self._has_rules())
+        rules = [rule for rule in plan.rules if rule.priority != OWN_RULE]
+        return not (plan.keeps_in or plan.routes or rules or plan.sysctls or plan.openings or self._has_rules())
 
     def _load_filters(self, meshes: Iterable[str]) -> Iterator[Message]:
         """Load the tables with the rules of these meshes, where they differ from those in the kernel."""

@@ -65,7 +65,7 @@ def changes(
     `LocalError`."""
     applied = applied_plan(view)
     inputs = View(view.id, own, view.table, view.pruned | without, (), applied.listen_port, applied.mtu, keepalive)
-    inputs = replace(inputs, behind=applied.behind, rekeyed=_rekeyed(view, own, applied))
+    inputs = replace(inputs, rekeyed=_rekeyed(view, own, applied))
     if routes is not None:
         inputs = replace(inputs, routes=routes.routes, own_routes=routes.own_routes)
 

@@ -62,8 +62,6 @@ class View(Struct, frozen=True, dict=True):
     """Static clients that have their tunnel with this node."""
     standby_keys: tuple[bytes, ...] = ()
     """The keys of devices that their other peer serves. They may shake hands here, but get no addresses."""
-    behind: tuple[IPv6Network, ...] = ()
-    """The networks outside its meshes that this node offers to members. Sorted."""
     ipv4: tuple[Route, ...] = ()
     """IPv4 networks that are reached through members, as mapped IPv6 prefixes. They only become allowed IPs of peers:
     the Host actor makes the routes."""
@@ -160,7 +158,6 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
         peers=peers.change(others),
         unmarked_routes=tuple(sorted(tables[Table.UNMARKED])),
         own_routes=tuple(sorted(tables[Table.OWN])),
-        behind=view.behind,
     )
 
 

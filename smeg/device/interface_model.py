@@ -61,7 +61,7 @@ class InterfaceModel:
     def apply(self, operations: Iterable[Operation]) -> None:
         for operation in operations:
             match operation:
-                case SetInterface(listen_port, mtu, behind):
+                case SetInterface(listen_port, mtu):
                     port = listen_port or self._state.listen_port
                     self._state = replace(
                         self._state,
@@ -69,8 +69,7 @@ class InterfaceModel:
                         mtu=mtu,
                         up=True,
                         fwmark=DIRECT_MARK,
-                        behind=behind,
-                        has_policy_rules=True,
+                        has_misplaced_routes=False,
                     )
                 case AddAddress(address):
                     self._addresses.add(address)

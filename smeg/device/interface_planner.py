@@ -106,7 +106,7 @@ class InterfacePlanner:
                 view = replace(view, device_ipv4=message.device_ipv4)
                 self._set_view(replace(view, ipv4=message.ipv4, ipv4_addresses=message.ipv4_addresses))
             case m.DeviceConfigured():
-                self._set_view(replace(view, mtu=message.mtu, keepalive=message.keepalive, behind=message.behind))
+                self._set_view(replace(view, mtu=message.mtu, keepalive=message.keepalive))
             case m.DialBacksExpected():
                 self._set_view(replace(view, dial_back_keys=message.keys))
             case m.PresharedWanted():

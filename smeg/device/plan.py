@@ -62,7 +62,7 @@ def plan(
     link = present.without_peers()
     operations: list[Operation] = []
     if _interface_differs(link, wanted):
-        operations.append(SetInterface(wanted.listen_port, wanted.mtu, wanted.behind))
+        operations.append(SetInterface(wanted.listen_port, wanted.mtu))
     routes = [(table, set(link.routes_in(table)), set(wanted.routes_in(table))) for table in Table]
     added = [AddRoute(prefix, table) for table, before, after in routes for prefix in sorted(after - before)]
     removed = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
@@ -107,8 +107,7 @@ def _interface_differs(present: DeviceState, wanted: DeviceState) -> bool:
         or wanted.listen_port not in (0, present.listen_port)
         or present.mtu != wanted.mtu
         or present.fwmark != wanted.fwmark
-        or present.behind != wanted.behind
-        or present.has_policy_rules != wanted.has_policy_rules
+        or present.has_misplaced_routes != wanted.has_misplaced_routes
         or (wanted.up and not present.up)
     )
 

@@ -6,7 +6,7 @@
 | 79 to 89 | `_exit_rules` | while internet traffic has to take an exit |
 | 21240 to 21242, 32770 | `_share_rules` | while other members share networks |
 | 21244 | `_device_rules` | on a host with devices and several meshes |
-| 21245 to 21253 | `smeg/edges/wireguard/routes.py` | with the IPv6 routes of the mesh interfaces |
+| 21245 to 21253 | `ipv6_rules.py` | with the IPv6 routes of the mesh interfaces |
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from itertools import product
 
+from smeg.host.ipv6_rules import ipv6_rules
 from smeg.host.layout import Layout
 from smeg.host.nft_text import collapsed
 from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
@@ -56,6 +57,7 @@ def routing_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[Rou
         ]
         yield from (replace(rule, family=family) for rule in rules)
     yield from _device_rules(layout)
+    yield from ipv6_rules(layout, gossip_ports)
 
 
 def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:

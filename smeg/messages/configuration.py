@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv6Network
-
 from msgspec import Struct
 
 from smeg.model.hooks import Hooks
@@ -39,5 +37,3 @@ class DeviceConfigured(Struct, frozen=True):
     bridges: bool
     """Whether other members reach other meshes through this node."""
     hooks: Hooks
-    behind: tuple[IPv6Network, ...] = ()
-    """The prefixes behind this host that it offers to members."""

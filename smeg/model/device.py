@@ -73,10 +73,8 @@ class DeviceState(Struct, frozen=True):
     """Sorted. The same in `Table.OWN`."""
     fwmark: int = DIRECT_MARK
     """The mark on the packets that WireGuard sends."""
-    behind: tuple[IPv6Network, ...] = ()
-    """Sorted. The prefixes outside the meshes that members reach through this host."""
-    has_policy_rules: bool = True
-    """Whether the host has the policy rules that these routes need. The rules decide which packets use which table."""
+    has_misplaced_routes: bool = False
+    """Whether the `routes` have to move to another table of the kernel. `SetInterface` moves them."""
 
     def routes_in(self, table: Table) -> tuple[IPv6Network, ...]:
         match table:
@@ -129,13 +127,11 @@ class Quality(Struct, frozen=True):
 
 
 class SetInterface(Struct, frozen=True):
-    """Set the port, the MTU, the mark and the rules, and bring the interface up. The backend already has the private
+    """Set the port, the MTU and the mark, and bring the interface up. The backend already has the private
     key, from `open`."""
 
     listen_port: int
     mtu: int
-    behind: tuple[IPv6Network, ...] = ()
-    """As in `DeviceState`."""
 
 
 class AddAddress(Struct, frozen=True):
@@ -188,10 +184,6 @@ class InterfaceSpec(Struct, frozen=True):
     private_key: Secret
     listen_port: int
     mtu: int
-    gossip_ports: tuple[int, ...] = ()
-    """TCP ports. Packets from or to one of them never use the routes in `Table.UNMARKED`."""
-    behind: tuple[IPv6Network, ...] = ()
-    """As in `DeviceState`, when the interface is opened."""
 
 
 @runtime_checkable

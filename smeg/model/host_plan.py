@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Interface, IPv6Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
 
 from msgspec import Struct, field
 
@@ -112,6 +112,16 @@ class HostFacts(Struct, frozen=True):
     """By family, the priority of the diversion before which the meshes need rules: see `smeg/host/diversions.py`."""
     can_rewrite_packets: bool = True
     """Whether nftables may set the address of a packet. Some kernels forbid that in a user namespace."""
+    mesh_ipv6: tuple[tuple[int, IPv6Address], ...] = ()
+    """The IPv6 addresses of the mesh interfaces, each after the index of its interface."""
+    outside_ipv6: tuple[IPv6Interface, ...] = ()
+    """The host's other routable IPv6 addresses, also those on loopback."""
+    ipv6_tables: frozenset[int] = frozenset()
+    """The tables in which mesh interfaces have IPv6 routes."""
+
+    @property
+    def has_ipv6_policy_routing(self) -> bool:
+        return bool(self.other_rules.get(6, OtherRules()).listed)
 
 
 class Filter(Struct, frozen=True):

@@ -22,6 +22,8 @@ LOCAL_TABLE = 255
 UNMARKED_TABLE = DIRECT_MARK
 """The routes through the meshes to other networks and to exits. All meshes share this table, so that the longest match
 among all of their routes counts."""
+OVERLAY_TABLE = DIRECT_MARK + (1 << 24)
+"""The routes into the meshes themselves, while they must not be in the main table."""
 METRIC = 512
 """The metric of the routes. Routes to directly connected networks (256) take precedence over them, and they take
 precedence over default routes from router advertisements (1024)."""
@@ -30,7 +32,7 @@ DEAD_END = "smeg_dead_end"
 DEAD_END_METRIC = 4_100_000_000
 """The metric of the default route to that interface. The route to an exit comes before it."""
 INTERFACE_RULES = range(21245, 21254)
-"""The priorities of the IPv6 rules that come and go with the routes of a mesh interface."""
+"""The priorities of the IPv6 rules that lead to the routes of the mesh interfaces."""
 ANY = -1
 TCP, UDP = 6, 17
 
@@ -78,6 +80,9 @@ class RoutingRule(Struct, frozen=True, order=True):
     @property
     def does_nothing(self) -> bool:
         return not (self.table or self.goto or self.refuses)
+
+
+TO_OVERLAY_TABLE = RoutingRule(21247, OVERLAY_TABLE, unmarked=True)
 
 
 class ListedRoute(Struct, frozen=True):

@@ -6,6 +6,7 @@ from contextlib import closing
 
 import dns.message
 import dns.rcode
+import pytest
 
 from actors.exit_dns import ExitDnsActor
 from actors.threads import ThreadedRuntime
@@ -34,5 +35,7 @@ def test_a_device_whose_exit_is_gone_gets_a_failure_at_once() -> None:
                 m.HostForDevices(MESH, exit_interface="", is_direct=False),
             ):
                 actor.handle(message, 0.0)
-            actor._answer_device(ReceivedQuery(query, overlay_address(MESH, KEY), False, answers.append), MESH, 0.0)
+            actor._answer_device(
+                ReceivedQuery(query, overlay_address(MESH, KEY), False, answers.append, pytest.fail), MESH, 0.0
+            )
     assert [dns.message.from_wire(each).rcode() for each in answers] == [dns.rcode.SERVFAIL]

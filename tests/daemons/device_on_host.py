@@ -11,7 +11,6 @@ import json
 import os
 import signal
 import sys
-from collections.abc import Iterable
 from ipaddress import IPv6Interface, IPv6Network
 from typing import Any, NoReturn
 
@@ -21,14 +20,10 @@ from smeg.documents.keys import Secret
 from smeg.edges.wireguard.backends import open_backend
 from smeg.model.device import DeviceState, InterfaceSpec, WgPeer
 from smeg.replacing import replace
+from tests.edges.devices import set_rules
 
 PORT = 51820
 GOSSIP_PORT = 51800
-
-
-def spec(seed: int, behind: Iterable[str] = ()) -> InterfaceSpec:
-    offered = tuple(sorted(IPv6Network(text) for text in behind))
-    return InterfaceSpec("smeg-test", Secret(bytes([seed]) * 32), PORT, 1420, (GOSSIP_PORT,), offered)
 
 
 def desired_state(now: DeviceState, given: dict[str, Any]) -> DeviceState:
@@ -51,15 +46,20 @@ def desired_state(now: DeviceState, given: dict[str, Any]) -> DeviceState:
 
 
 def set_up(kind: str, given: dict[str, Any]) -> NoReturn:
-    backend = open_backend(kind, "wireguard-go", spec(given["seed"], given.get("behind", ())))
+    backend = open_backend(
+        kind, "wireguard-go", InterfaceSpec("smeg-test", Secret(bytes([given["seed"]]) * 32), PORT, 1420)
+    )
     now = backend.read()
     goal = desired_state(now, given)
     backend.apply(difference(now, goal, {}))
+    set_rules(*given.get("behind", ()), gossip_port=GOSSIP_PORT)
+    backend.apply(difference(backend.read(), goal, {}))
     assert backend.read() == goal, (backend.read(), goal)
     if not given.get("end"):
         os.kill(os.getpid(), signal.SIGKILL)
     assert list(map(str, now.unmarked_routes)) == given["adopted"]
     backend.close()
+    set_rules()
     sys.exit()
 
 

@@ -8,15 +8,22 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable
+from contextlib import closing
 from ipaddress import IPv6Interface, IPv6Network
 from pathlib import Path
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, x25519_public
+from smeg.edges.host_setup.facts import read_facts
+from smeg.edges.host_setup.routing import HostRouting
 from smeg.edges.wireguard.backends import open_backend
 from smeg.edges.wireguard.routes import PROTOCOL
+from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
+from smeg.host.plan import plan_host
 from smeg.model.device import Backend, DeviceState, InterfaceSpec, WgPeer
+from smeg.model.host_plan import HostSettings
+from smeg.model.route_policy import RoutePolicy
 from smeg.replacing import replace
 
 NAME = "smeg-test"
@@ -33,7 +40,7 @@ HERE, THERE = Endpoint("192.0.2.1", 51820), Endpoint("2001:db8::1", 4242)
 
 
 def spec(port: int = 0, name: str = NAME, key: Secret = KEY) -> InterfaceSpec:
-    return InterfaceSpec(name, key, port, 1420, (GOSSIP_PORT,))
+    return InterfaceSpec(name, key, port, 1420)
 
 
 def opened(kind: str, given: InterfaceSpec | None = None) -> Backend:
@@ -84,13 +91,24 @@ def assert_nothing_left() -> None:
     assert not SOCKET.exists()
     assert processes() == []
     assert f"proto {PROTOCOL}" not in run("ip", "-6", "route", "show", "table", "all")
-    assert rules() == []
+    assert set_rules() == []
 
 
 def rules() -> list[str]:
     """The routing rules of smegmesh as `ip` shows them, in the order in which the kernel follows them."""
     lines = run("ip", "-6", "rule").splitlines()
     return [line.replace("\t", " ").strip() for line in lines if f"proto {PROTOCOL}" in line]
+
+
+def set_rules(*behind: str, gossip_port: int = GOSSIP_PORT, own: str = "") -> list[str]:
+    """Apply the routing rules of the host's plan, and return them. With `own`, the other interfaces belong to another
+    daemon."""
+    settings = HostSettings(RoutePolicy(frozenset(map(IPv6Network, behind))))
+    with closing(RouteSocket()) as ip:
+        facts = read_facts(ip)
+        _, plan = plan_host(settings, (), facts, gossip_ports=[gossip_port])
+        assert HostRouting(ip).apply(plan, [own] if own else facts.mesh_indexes) == ()
+    return rules()
 
 
 def first_wish(now: DeviceState) -> DeviceState:

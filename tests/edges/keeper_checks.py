@@ -67,7 +67,8 @@ class Keeper(HostKeeper):
         super().__init__(folder, lambda name, before, value, is_repair: self.repaired.extend([name] * is_repair))
 
     def set_up(self, case: Case) -> Applied:
-        case = replace(case, facts=self.read())
+        can_rewrite = case.facts.can_rewrite_packets and self.tables.can_rewrite_packets()
+        case = replace(case, facts=replace(self.read(), can_rewrite_packets=can_rewrite))
         names = [HOME.interface, WORK.interface]
         applied = self.apply(case.plan(), lambda: case.plan(is_filtered=False), case.facts, names, True)
         assert applied == Applied(sysctls=applied.sysctls), (applied, case)

@@ -1,4 +1,4 @@
-"""Checks of the routes and routing rules that a backend sets on a real host. `backend_conformance.py` runs them."""
+"""Checks of a backend's routes, and of the rules that lead to them. `backend_conformance.py` runs them."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from smeg.model.device import (
     AddRoute,
     RemoveAddress,
     RemoveRoute,
-    SetInterface,
     Table,
 )
+from smeg.model.kernel_routing import OVERLAY_TABLE
 from smeg.replacing import replace
 from tests.edges.devices import (
     GOSSIP_PORT,
@@ -25,8 +25,8 @@ from tests.edges.devices import (
     assert_nothing_left,
     first_wish,
     opened,
-    rules,
     run,
+    set_rules,
     spec,
 )
 
@@ -69,23 +69,24 @@ def rules_lead_to_the_tables_that_hold_routes_in_the_order_that_counts(kind: str
     backend = opened(kind)
     index = socket.if_nametoindex(NAME)
     backend.apply((AddAddress(IPv6Interface("fd00::1/64")), AddRoute(PREFIXES[0])))
-    assert rules() == []
+    assert set_rules() == []
     backend.apply((AddRoute(IPv6Network("::/0"), Table.UNMARKED), AddRoute(PREFIXES[1], Table.OWN)))
     shared = [
+        f"21247: not from all fwmark {DIRECT_MARK:#x} lookup {OVERLAY_TABLE} proto 83",
         "21248: from all lookup main suppress_prefixlength 0 proto 83",
         "21249: from all tos 0x0c lookup main proto 83",
         f"21249: from all ipproto tcp sport {GOSSIP_PORT} lookup main proto 83",
         f"21249: from all ipproto tcp dport {GOSSIP_PORT} lookup main proto 83",
         f"21252: not from all fwmark {DIRECT_MARK:#x} lookup {DIRECT_MARK} proto 83",
     ]
-    assert sorted(rules()) == sorted([f"21246: from fd00::1 lookup {DIRECT_MARK + index} proto 83", *shared])
+    assert sorted(set_rules()) == sorted([f"21246: from fd00::1 lookup {DIRECT_MARK + index} proto 83", *shared])
     backend.apply((RemoveAddress(IPv6Interface("fd00::1/64")), AddAddress(IPv6Interface("fd00::2/64"))))
-    assert f"21246: from fd00::2 lookup {DIRECT_MARK + index} proto 83" in rules()
-    assert len(rules()) == 6
+    assert f"21246: from fd00::2 lookup {DIRECT_MARK + index} proto 83" in set_rules()
+    assert len(set_rules()) == 7
     backend.apply((RemoveRoute(PREFIXES[1], Table.OWN),))
-    assert sorted(rules()) == sorted(shared)
+    assert sorted(set_rules()) == sorted(shared)
     backend.apply((RemoveRoute(IPv6Network("::/0"), Table.UNMARKED),))
-    assert rules() == []
+    assert set_rules() == []
     backend.close()
 
 
@@ -94,12 +95,14 @@ def rules_that_another_device_needs_stay(kind: str) -> None:
     near.apply((AddRoute(IPv6Network("::/0"), Table.UNMARKED),))
     far.apply((AddAddress(IPv6Interface("fd00::1/64")), AddRoute(PREFIXES[1], Table.OWN)))
     far.apply((AddRoute(PREFIXES[0], Table.UNMARKED),))
-    assert len(rules()) == 6
+    assert len(set_rules()) == 7
+    with_two_daemons = set_rules(gossip_port=7, own="smeg-far")
+    assert (len(with_two_daemons), set_rules(own=NAME)) == (9, with_two_daemons)
     near.close()
-    assert len(rules()) == 6
+    assert len(set_rules()) == 7
     assert far.read().unmarked_routes == (PREFIXES[0],)
     far.apply((RemoveRoute(PREFIXES[0], Table.UNMARKED),))
-    assert len(rules()) == 1
+    assert len(set_rules()) == 1
     far.close()
     assert_nothing_left()
 
@@ -109,10 +112,10 @@ def addresses_outside_meshes_pass_by_the_tables_of_meshes(kind: str) -> None:
     run("ip", "link", "set", "wan", "up")
     for address in ("2001:db8::1", "2001:db8:b::1"):
         run("ip", "address", "add", f"{address}/64", "dev", "wan")
-    backend = opened(kind, replace(spec(), behind=(IPv6Network("2001:db8:b::/48"),)))
-    wish = replace(backend.read(), unmarked_routes=(IPv6Network("::/0"),))
-    backend.apply(difference(backend.read(), wish, {}))
-    around = [rule for rule in rules() if rule.partition(":")[0] in ("21245", "21250", "21251", "21253")]
+    backend = opened(kind)
+    offered = "2001:db8:b::/48"
+    backend.apply((AddRoute(IPv6Network("::/0"), Table.UNMARKED),))
+    around = [rule for rule in set_rules(offered) if rule.partition(":")[0] in ("21245", "21250", "21251", "21253")]
     assert around == [
         "21245: from 2001:db8::/64 goto 21253 proto 83",
         f"21250: not from all fwmark {DIRECT_MARK:#x} lookup {DIRECT_MARK} suppress_prefixlength 0 proto 83",
@@ -123,16 +126,11 @@ def addresses_outside_meshes_pass_by_the_tables_of_meshes(kind: str) -> None:
     # members.
     for address, source in (("fd00:c::1/64", "fd00:c::1"), ("2001:db8:a::1/32", "2001:db8:a::1")):
         run("ip", "address", "add", address, "dev", "wan")
-        assert backend.read() == replace(wish, has_policy_rules=False)
-        backend.apply(difference(backend.read(), wish, {}))
-        assert f"21245: from {source} goto 21253 proto 83" in rules()
+        assert f"21245: from {source} goto 21253 proto 83" in set_rules(offered)
     run("ip", "link", "del", "wan")
-    backend.apply((SetInterface(0, 1420, wish.behind),))
-    assert backend.read() == wish
-    assert not any("goto" in rule or "nop" in rule for rule in rules())
+    assert not any("goto" in rule or "nop" in rule for rule in set_rules())
     run("ip", "-batch", "-", given="".join(f"address add 2001:db8::{number:x}/128 dev lo\n" for number in range(200)))
-    backend.apply((SetInterface(0, 1420, ()),))
-    assert [rule for rule in rules() if "goto" in rule] == ["21245: from 2001:db8::/64 goto 21253 proto 83"]
+    assert [rule for rule in set_rules() if "goto" in rule] == ["21245: from 2001:db8::/64 goto 21253 proto 83"]
     backend.close()
     assert_nothing_left()
 
@@ -152,22 +150,25 @@ def while_a_member_offers_a_network_that_this_host_is_in_its_address_there_knows
         words = run("ip", "-6", "route", "get", "fd00:1::8", *options).split()
         return words[words.index("dev") + 1]
 
-    plain = rules()
+    backend.apply((AddRoute(office, Table.UNMARKED),))
+    assert way() == NAME, "the routes stay in the main table until a rule leads to the other table"
+    plain = set_rules()
+    assert backend.read().has_misplaced_routes
     assert way("from", "fd07::5") == NAME
     for _ in range(2):
         backend.apply((AddRoute(office, Table.UNMARKED),))
         assert [way("from", "fd07::5"), way("from", "fd00::1"), way()] == ["lan", NAME, NAME]
         assert "mtu 1300" in run("ip", "-6", "route", "get", "fd00:1::8")
         state = backend.read()
-        assert (state.routes, state.has_policy_rules) == ((into,), True)
+        assert (state.routes, state.has_misplaced_routes) == ((into,), False)
         backend.apply((AddRoute(PREFIXES[2]), RemoveRoute(PREFIXES[2])))
         assert backend.read() == state
         run("ip", "address", "del", "fd07::5/64", "dev", "lan")
-        assert not backend.read().has_policy_rules, "the main table is as good again"
+        assert backend.read().has_misplaced_routes, "the main table is as good again"
         run("ip", "address", "add", "fd07::5/64", "dev", "lan")
-        assert backend.read().has_policy_rules
+        assert not backend.read().has_misplaced_routes
         backend.apply((RemoveRoute(office, Table.UNMARKED),))
-        assert rules() == plain
+        assert set_rules() == plain
         assert way("from", "fd07::5") == NAME
     backend.close()
     assert_nothing_left()
@@ -177,13 +178,10 @@ def a_rule_that_somebody_removed_is_missed_and_comes_back(kind: str) -> None:
     backend = opened(kind)
     wish = first_wish(backend.read())
     backend.apply(difference(backend.read(), wish, {}))
-    whole = rules()
+    whole = set_rules()
     for priority in (21252, 21246, 21248):
         run("ip", "-6", "rule", "del", "priority", str(priority))
-        assert backend.read() == replace(wish, has_policy_rules=False)
-        backend.apply(difference(backend.read(), wish, {}))
-        assert backend.read() == wish
-        assert sorted(rules()) == sorted(whole)
+        assert sorted(set_rules()) == sorted(whole)
     run("ip", "-6", "route", "del", "default", "table", str(DIRECT_MARK))
     assert backend.read().unmarked_routes == (PREFIXES[2],)
     backend.close()
@@ -207,7 +205,7 @@ def rules_that_a_killed_daemon_left_go_when_the_next_begins(kind: str) -> None:
         run("ip", "-6", "rule", "add", "from", "fd00::77", *place)
     run("ip", "-6", "rule", "add", "from", "fd00::78", "table", "4711", "priority", "21249")
     backend = opened(kind)
-    assert rules() == []
+    assert set_rules() == []
     assert "fd00::78" in run("ip", "-6", "rule"), "what is not ours stays"
     backend.close()
 

@@ -94,7 +94,7 @@ from smeg.edges.wireguard.userspace import UserspaceBackend
 from smeg.model.device import InterfaceSpec
 
 backend = UserspaceBackend(sys.argv[1])
-backend.open(InterfaceSpec("smeg-x", Secret(bytes([1] * 32)), 0, 1420, ()))
+backend.open(InterfaceSpec("smeg-x", Secret(bytes([1] * 32)), 0, 1420))
 os.environ["PATH"] = sys.argv[2] + ":" + os.environ["PATH"]
 print(json.dumps(slow_version("wireguard-go", ["smeg-x", "smeg-none"])))
 backend.close()

@@ -99,6 +99,7 @@ def random_case(random: Random) -> Case:
                 else {}
             ),
             has_older_exit=maybe(),
+            has_dns_stand_in=maybe(),
             forwards_between_members=maybe(),
             is_bridged=maybe(),
             forbidden=some(LAN, LAN_6, DEFAULT) if maybe() else (),
@@ -110,6 +111,7 @@ def random_case(random: Random) -> Case:
         mesh_addresses=some(ip_address("fd0a::1")),
         servers=some(ip_address("192.168.7.1"), ip_address("2001:db8:7::53")),
         sysctls=sysctls(maybe(), random.randrange(3), maybe()),
+        can_rewrite_packets=maybe(),
     )
     return Case(
         ExitSwitch(maybe() or None, "", maybe() and maybe(), maybe(), maybe()),

@@ -10,7 +10,7 @@ from contextlib import closing
 from ipaddress import IPv4Interface, IPv6Interface, ip_network
 
 from smeg.edges.system.host_routes import routed_ipv4
-from smeg.edges.system.interfaces import MESH_PREFIX, is_container_bridge, is_tunnel
+from smeg.edges.system.interfaces import MESH_PREFIX, is_container_bridge, is_tunnel, outside_ipv6
 from smeg.edges.system.nameservers import nameservers
 from smeg.edges.system.route_listing import routes_to
 from smeg.edges.system.sysctls import first_ephemeral_port
@@ -67,6 +67,9 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         first_ephemeral_port=first_ephemeral_port(),
         user=os.geteuid(),
         other_rules={family: _other_rules(ip.other_rules(family), wide, family) for family in (4, 6)},
+        mesh_ipv6=tuple((at, each.ip) for at in indexes.values() for each in addresses[at] if each.version == 6),
+        outside_ipv6=outside_ipv6(),
+        ipv6_tables=frozenset(route.table for route in ip.routes(6) if route.index in indexes.values()),
     )
 
 

@@ -1,7 +1,7 @@
 """Compares the addresses, routes and routing rules of a host with its plan, and changes those that differ.
 
-Only things with smegmesh's protocol number are changed. The IPv6 routes through the mesh interfaces, and the rules that
-lead to them, are left to each interface (`smeg/edges/wireguard/routes.py`).
+Only things with smegmesh's protocol number are changed. The IPv6 routes through the mesh interfaces are left to each
+interface (`smeg/edges/wireguard/routes.py`).
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from smeg.model.kernel_routing import (
     DEAD_END,
     DEAD_END_METRIC,
     INTERFACE_RULES,
+    MAIN_TABLE,
     UNMARKED_TABLE,
     KernelRoute,
     RoutingRule,
@@ -69,7 +70,10 @@ class HostRouting:
         Routes(self._ip).remove_exit_routes()
         if link := self._ip.find_link(DEAD_END):
             self._ip.remove_link(link.index)
-        Routes(self._ip).remove_unused_rules()
+        if all(route.table == MAIN_TABLE for route in self._ip.routes(6)):
+            for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
+                if _leads_to_interfaces(rule):
+                    self._ip.remove_rule(rule)
 
     def keeps_in(self) -> bool:
         """Whether a route blocks internet traffic while there is no exit. Raises `LocalError`."""
@@ -102,7 +106,8 @@ class HostRouting:
         """`others` are the interfaces of another daemon."""
         for family in {rule.family for rule in plan.rules}:
             self._ip.check_policy_routing(family)
-        ipv6 = (route for route in self._ip.routes(6) if route.metric >= DEAD_END_METRIC)
+        all_ipv6 = self._ip.routes(6)
+        ipv6 = (route for route in all_ipv6 if route.metric >= DEAD_END_METRIC)
         routes = {route for route in (*self._ip.routes(4), *ipv6) if route.index not in others}
         rules = self._own_rules()
         wanted = {_in_kernel(each, indexes): each for each in plan.routes if each.interface in ("", *indexes)}
@@ -112,18 +117,18 @@ class HostRouting:
         for rule in sorted(plan.rules - rules, key=order_of_adding):
             with self._step():
                 self._ip.add_rule(rule)
+        if any(route.index in others and route.table != MAIN_TABLE for route in all_ipv6):
+            # The other daemon needs rules for its own gossip port.
+            rules = {rule for rule in rules if not _leads_to_interfaces(rule)}
         for rule in sorted(rules - plan.rules, key=order_of_adding, reverse=True):
             with self._step():
                 self._ip.remove_rule(rule)
         for route in routes - wanted.keys():
             with self._step():
                 self._ip.remove_route(route)
-        if any(route.prefix.version == 6 for route in routes - wanted.keys()):
-            Routes(self._ip).remove_unused_rules()
 
     def _own_rules(self) -> set[RoutingRule]:
-        ipv6 = (rule for rule in self._ip.rules(6) or () if rule.priority not in INTERFACE_RULES)
-        return {*(self._ip.rules(4) or ()), *ipv6}
+        return {rule for family in (4, 6) for rule in self._ip.rules(family) or ()}
 
     @contextmanager
     def _step(self) -> Iterator[None]:
@@ -133,6 +138,10 @@ class HostRouting:
         except LocalError as error:
             if error.problem.code != "device-gone":
                 self._problems.append(error.problem)
+
+
+def _leads_to_interfaces(rule: RoutingRule) -> bool:
+    return rule.family == 6 and rule.priority in INTERFACE_RULES
 
 
 def _in_kernel(route: HostRoute, indexes: Mapping[str, int]) -> KernelRoute:

@@ -91,8 +91,8 @@ class FilterChain:
 
     @property
     def for_changes(self) -> FilterChain:
-        """The chain under the program that may add any rule to it. Where iptables is not installed, as in a container, nft
-        shows the chains of the host's iptables. After a rule with `ct state`, iptables cannot read them."""
+        """The chain under the program that may add any rule to it. Where iptables is not installed, as in a container,
+        nft shows the chains of the host's iptables. After a rule with `ct state`, iptables cannot read them."""
         table, _, name = self.name.rpartition(" ")
         program = {"ip filter": "iptables", "ip6 filter": "ip6tables"}.get(table)
         if program and name in ("FORWARD", "INPUT") and (self._mentions('"xt"') or self.manager in ("Docker", "ufw")):

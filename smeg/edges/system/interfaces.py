@@ -11,7 +11,7 @@ import socket
 import struct
 from contextlib import suppress
 from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Interface, IPv6Network, ip_address, ip_network
 from pathlib import Path
 from typing import Generic, TypeVar
 
@@ -76,6 +76,12 @@ def ipv4_addresses() -> list[HostAddress[IPv4Address]]:
 def ipv6_addresses() -> list[HostAddress[IPv6Address]]:
     """All IPv6 addresses. A line of `/proc/net/if_inet6` has address, index, prefix length, scope, flags and name."""
     return [_ipv6_address(line.split()) for line in read_kernel_file("/proc/net/if_inet6").splitlines()]
+
+
+def outside_ipv6() -> tuple[IPv6Interface, ...]:
+    """The routable IPv6 addresses that this host has outside the meshes."""
+    found = (each for each in ipv6_addresses() if each.is_routable and not each.in_mesh)
+    return tuple(sorted(IPv6Interface((each.address, each.length)) for each in found))
 
 
 def _ipv6_address(row: list[str]) -> HostAddress[IPv6Address]:

@@ -1,4 +1,4 @@
-"""The common part of backends with real interfaces: the link with its addresses, routes and rules."""
+"""The common part of backends with real interfaces: the link with its addresses and routes."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class OpenInterface(Struct):
     def remove(self) -> None:
         """Remove the interface, and undo the changes that were made for it."""
         self.ip.remove_link(self.index)
-        self.routes.settle(self.index, self.spec)
+        self.routes.settle()
 
 
 class HostBackend(ABC):
@@ -86,7 +86,7 @@ class HostBackend(ABC):
             self._interface = interface = OpenInterface(spec, link.index, ip, Routes(ip))
             self._cleanup.callback(interface.remove)
             self._configure(spec.listen_port, spec.mtu)
-            interface.routes.settle(link.index, spec)
+            interface.routes.settle()
             self._watch = self._cleanup.enter_context(closing(HostWatch()))
         except BaseException:
             self.close()
@@ -116,18 +116,16 @@ class HostBackend(ABC):
             peers={},
             unmarked_routes=routes[Table.UNMARKED],
             own_routes=routes[Table.OWN],
-            behind=interface.spec.behind,
-            has_policy_rules=interface.routes.is_settled(link.index, addresses, routes, interface.spec),
+            has_misplaced_routes=not interface.routes.is_settled(),
         )
 
     def apply(self, operations: tuple[Operation, ...]) -> None:
         interface = self._opened()
         for batch in batches(operations):
             match batch[0]:
-                case SetInterface(listen_port, mtu, behind):
+                case SetInterface(listen_port, mtu):
                     check_mtu(interface.spec.name, mtu)
                     self._configure(listen_port, mtu)
-                    interface.spec = replace(interface.spec, behind=behind)
                 case AddAddress(address):
                     interface.ip.add_address(interface.link(), address)
                 case RemoveAddress(address):
@@ -139,7 +137,7 @@ class HostBackend(ABC):
                 case SetPeer() | RemovePeer():
                     self._change_peers(each for each in batch if isinstance(each, SetPeer | RemovePeer))
         if not all(isinstance(operation, SetPeer | RemovePeer) for operation in operations):
-            interface.routes.settle(interface.link().index, interface.spec)
+            interface.routes.settle()
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         interface = self._opened()

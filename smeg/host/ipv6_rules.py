@@ -1,0 +1,106 @@
+"""The routing rules that lead to the tables in which the mesh interfaces keep their IPv6 routes.
+
+`docs/routing.md` explains each rule, and `smeg/edges/wireguard/routes.py` has the routes. Another actor adds those
+routes. So a rule exists as soon as routes are expected, and stays until the kernel's table is empty.
+
+The host's own traffic does not change. If a packet has a source address of this host outside the meshes, or if the host
+forwards it for a network with public addresses, a `goto` skips all of these rules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from ipaddress import IPv6Interface, IPv6Network
+
+from smeg.host.layout import Layout
+from smeg.model.exits import GOSSIP_DSCP
+from smeg.model.kernel_routing import (
+    MAIN_TABLE,
+    OVERLAY_TABLE,
+    TCP,
+    TO_OVERLAY_TABLE,
+    UNMARKED_TABLE,
+    RoutingRule,
+    own_table,
+)
+
+# The priorities of the rules, in the order in which the kernel applies them. The host's own rules follow.
+OUTSIDE_RULE = 21245
+OWN_RULE = 21246
+HOST_RULE = 21248
+GOSSIP_RULE = 21249
+SPECIFIC_RULE = 21250
+OFFERED_RULE = 21251
+UNMARKED_RULE = 21252
+END_RULE = 21253
+
+MAX_SOURCES = 64
+"""Source addresses in the rules. If there are more, shorter prefixes that contain them are used, because the kernel
+checks every rule for each packet."""
+
+_PUBLIC = IPv6Network("2000::/3")
+
+
+def ipv6_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
+    facts = layout.facts
+    # Only a host with several mesh interfaces has routes for its own addresses.
+    expects_own_routes = len(facts.mesh_indexes) > 1 and facts.has_ipv6_policy_routing
+    for index, address in facts.mesh_ipv6:
+        if expects_own_routes or own_table(index) in facts.ipv6_tables:
+            yield RoutingRule(OWN_RULE, own_table(index), source=f"{address}/128")
+    expects_routes = layout.keeps_in or any(network.version == 6 for network in layout.shared)
+    if expects_routes or facts.ipv6_tables & {UNMARKED_TABLE, OVERLAY_TABLE}:
+        yield TO_OVERLAY_TABLE
+        yield from _shared_rules(gossip_ports, facts.outside_ipv6, layout.settings.routes.behind)
+
+
+def _shared_rules(
+    gossip_ports: Iterable[int], outside: Iterable[IPv6Interface], behind: Iterable[IPv6Network]
+) -> set[RoutingRule]:
+    """The rules that lead to `UNMARKED_TABLE`, and those that skip it. `outside` are the host's addresses outside the
+    meshes, `behind` the networks behind this host that it offers to members.
+
+    Gossip connections do not go through the meshes. The rules recognise them by their traffic class and by their port,
+    because ZeroMQ cannot mark them.
+    """
+    rules = {
+        RoutingRule(HOST_RULE, MAIN_TABLE, suppress=0),
+        RoutingRule(GOSSIP_RULE, MAIN_TABLE, tos=GOSSIP_DSCP << 2),
+        RoutingRule(UNMARKED_RULE, UNMARKED_TABLE, unmarked=True),
+    }
+    for port in gossip_ports:
+        rules |= {
+            RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, source_port=port),
+            RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, destination_port=port),
+        }
+    prefixes = tuple(behind)
+    origins = {_origin(address, prefixes) for address in outside}
+    offered = {origin for origin in origins if any(origin.subnet_of(prefix) for prefix in prefixes)}
+    skipping = {RoutingRule(OUTSIDE_RULE, source=source, goto=END_RULE) for source in _sources(origins - offered)}
+    # Members accept packets from these addresses, and may have sent the request through a mesh. So only default routes,
+    # such as that of an exit, are skipped.
+    skipping |= {RoutingRule(OFFERED_RULE, source=source, goto=END_RULE) for source in _sources(offered)}
+    if offered:
+        rules.add(RoutingRule(SPECIFIC_RULE, UNMARKED_TABLE, suppress=0, unmarked=True))
+    return rules | skipping | ({RoutingRule(END_RULE)} if skipping else set())
+
+
+def _origin(address: IPv6Interface, behind: tuple[IPv6Network, ...]) -> IPv6Network:
+    """The source prefix of packets that have nothing to do with the meshes: the network of `address` if it is public
+    and not only a part of it is offered to members, and otherwise the address alone.
+
+    Hosts in a public network have public addresses too, and members would refuse their packets. In other networks, for
+    example of containers, the packets mostly leave with this host's address.
+    """
+    network = address.network
+    is_split = any(network != prefix and network.supernet_of(prefix) for prefix in behind)
+    return network if network.subnet_of(_PUBLIC) and not is_split else IPv6Network(address.ip)
+
+
+def _sources(origins: set[IPv6Network]) -> set[str]:
+    """Prefixes that contain all of these networks. They are as long as `MAX_SOURCES` allows."""
+    for length in (128, 64, 48):
+        found = {str(each if each.prefixlen <= length else each.supernet(new_prefix=length)) for each in origins}
+        if len(found) <= MAX_SOURCES:
+            break
+    return found
