@@ -11,7 +11,7 @@ from ipaddress import IPv4Interface, IPv6Interface, ip_network
 
 from smeg.edges.system.host_routes import routed_ipv4
 from smeg.edges.system.interfaces import MESH_PREFIX, is_container_bridge, is_tunnel, outside_ipv6
-from smeg.edges.system.nameservers import nameservers
+from smeg.edges.system.nameservers import asked_nameservers, nameservers
 from smeg.edges.system.route_listing import routes_to
 from smeg.edges.system.sysctls import first_ephemeral_port
 from smeg.edges.wireguard.rtnetlink import RouteSocket
@@ -41,7 +41,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         # Each container has an interface with only a link-local address, and they come and go all the time.
         if address.version == 4 or not address.is_link_local:
             addresses[index].append(address)
-    resolvers = nameservers()
+    resolvers = asked_nameservers()
     routes = routes_to({*networks, *PRIVATE, *ALWAYS_ASKED, *map(ip_network, resolvers)})
     wide = [route for route in routes if route.is_wide and route.kind == "unicast" and not route.is_own]
     defaults = [route for route in wide if not route.prefix.prefixlen]
@@ -63,7 +63,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         ipv4_routes=tuple(routed_ipv4(routes)),
         routes=tuple(routes),
         resolvers=tuple(resolvers),
-        servers=(*gateways, *resolvers),
+        servers=(*gateways, *nameservers()),
         first_ephemeral_port=first_ephemeral_port(),
         user=os.geteuid(),
         other_rules={family: _other_rules(ip.other_rules(family), wide, family) for family in (4, 6)},

@@ -22,7 +22,7 @@ import dns.exception
 import dns.message
 from msgspec import Struct
 
-from smeg.edges.system.nameservers import nameservers
+from smeg.edges.system.nameservers import asked_nameservers
 from smeg.edges.system.route_lookup import way_to
 from smeg.edges.system.sockets import family_of, is_readable
 from smeg.errors import LocalError, Problem
@@ -97,7 +97,7 @@ class ExitProbe:
 
     def _check_own_resolvers(self) -> None:
         """Raises `LocalError` if the queries of programs go neither to the exit nor to a server that answers."""
-        servers = [each for each in nameservers() if not (each.is_loopback or each.is_link_local)]
+        servers = [each for each in asked_nameservers() if not (each.is_loopback or each.is_link_local)]
         ways = {each: way for each in servers if (way := way_to(each, EXIT_MARK)) is not None and not way.in_mesh}
         if not ways or len(ways) < len(servers):
             return

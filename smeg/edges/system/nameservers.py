@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
+from itertools import islice
 from pathlib import Path
 
 _FILES = (Path("/etc/resolv.conf"), Path("/run/systemd/resolve/resolv.conf"))
@@ -12,6 +13,8 @@ _FILES = (Path("/etc/resolv.conf"), Path("/run/systemd/resolve/resolv.conf"))
 _NETWORK_MANAGER = Path("/run/NetworkManager/no-stub-resolv.conf")
 """The servers that the network has announced, whatever cache is in use."""
 PORT = 53
+_MAX_ASKED = 3
+"""The C library ignores any further servers in /etc/resolv.conf."""
 
 Server = tuple[str, int]
 """An address, perhaps with a zone, and a port."""
@@ -21,6 +24,12 @@ def nameservers() -> list[IPv4Address | IPv6Address]:
     """The DNS servers that this host is set to ask. Servers on other hosts come before those on this one."""
     found = [address for file in _FILES for address in _listed(file)]
     return sorted(dict.fromkeys(found), key=lambda address: address.is_loopback)
+
+
+def asked_nameservers(files: tuple[Path, Path] = _FILES) -> list[IPv4Address | IPv6Address]:
+    """The servers on which the names of this host depend."""
+    of_programs, of_resolved = files
+    return list(dict.fromkeys((*islice(_listed(of_programs), _MAX_ASKED), *_listed(of_resolved))))
 
 
 def program_resolvers(file: Path = _FILES[0]) -> list[Server]:
