@@ -42,16 +42,20 @@ _PUBLIC = IPv6Network("2000::/3")
 
 
 def ipv6_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
-    facts = layout.facts
-    # Only a host with several mesh interfaces has routes for its own addresses.
-    expects_own_routes = len(facts.mesh_indexes) > 1 and facts.has_ipv6_policy_routing
-    for index, address in facts.mesh_ipv6:
-        if expects_own_routes or own_table(index) in facts.ipv6_tables:
-            yield RoutingRule(OWN_RULE, own_table(index), source=f"{address}/128")
+    yield from own_address_rules(layout)
     expects_routes = layout.keeps_in or any(network.version == 6 for network in layout.shared)
-    if expects_routes or facts.ipv6_tables & {UNMARKED_TABLE, OVERLAY_TABLE}:
+    if expects_routes or layout.facts.ipv6_tables & {UNMARKED_TABLE, OVERLAY_TABLE}:
         yield TO_OVERLAY_TABLE
-        yield from _shared_rules(gossip_ports, facts.outside_ipv6, layout.settings.routes.behind)
+        yield from _shared_rules(gossip_ports, layout.facts.outside_ipv6, layout.settings.routes.behind)
+
+
+def own_address_rules(layout: Layout) -> Iterator[RoutingRule]:
+    """Only a host with several mesh interfaces gets routes for its own addresses."""
+    facts = layout.facts
+    expects_routes = len(facts.mesh_indexes) > 1 and facts.has_ipv6_policy_routing
+    for index, address in facts.mesh_ipv6:
+        if expects_routes or own_table(index) in facts.ipv6_tables:
+            yield RoutingRule(OWN_RULE, own_table(index), source=f"{address}/128")
 
 
 def _shared_rules(

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from itertools import product
 
-from smeg.host.ipv6_rules import ipv6_rules
+from smeg.host.ipv6_rules import ipv6_rules, own_address_rules
 from smeg.host.layout import Layout
 from smeg.host.nft_text import collapsed
 from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
@@ -23,6 +23,7 @@ from smeg.model.kernel_routing import (
     INTERFACE_RULES,
     LOCAL_TABLE,
     MAIN_TABLE,
+    OVERLAY_TABLE,
     TCP,
     UDP,
     UNMARKED_TABLE,
@@ -136,19 +137,21 @@ def _share_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
 
 
 def _overtaking_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
-    """Each rule names a destination in the meshes or in a shared network, so no other packet bypasses the other VPN."""
+    """These rules lead only into the meshes and to shared networks, so no other packet bypasses the other VPN."""
     diverted_at = layout.facts.overtaken.get(family)
     if diverted_at is None:
         return
     first = min(diverted_at - OVERTAKING_PRIORITIES, _HIDDEN)
     meshes, shared = collapsed(layout.networks()["meshes"], family), collapsed(layout.shared, family)
     # The rules of the interfaces choose among bridges, and keep their turn where they still come before the diversion.
-    to_main = first if diverted_at <= INTERFACE_RULES.stop else diverted_at - 1
+    to_main = first + 1 if diverted_at <= INTERFACE_RULES.stop else diverted_at - 1
     yield from (RoutingRule(to_main, MAIN_TABLE, suppress=0, destination=str(each)) for each in meshes)
     if diverted_at > INTERFACE_RULES.stop:
         return
     rules = [rule for rule in _share_rules(layout, family) if rule.priority != _LAST]
     if family == 6:
+        yield from (replace(rule, priority=first) for rule in (*_device_rules(layout), *own_address_rules(layout)))
+        yield from (RoutingRule(to_main, OVERLAY_TABLE, destination=str(each)) for each in meshes if shared)
         rules += [replace(rule, mark=0) for rule in rules if rule.mark == SHARED_MARK]
         rules.append(RoutingRule(_HIDDEN, MAIN_TABLE, tos=_GOSSIP_CLASS))
     for rule, network in product(rules, shared):

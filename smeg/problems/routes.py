@@ -52,6 +52,12 @@ ADVERTISE_REFUSED = ProblemKind(
     "The node's certificate does not allow one of its offers.",
     "run `smeg-cli grant NODE {option}` on an admin, with the name of this node",
 )
+OFFER_LIMITED = ProblemKind(
+    "offer-limited",
+    Gravity.NOTE,
+    "The node may make one of its offers only in some of its meshes.",
+    "if that mesh needs the offer, run `smeg-cli grant NODE {option}` on its admin, with the name of this node",
+)
 ROUTE_REFUSED = ProblemKind(
     "route-refused",
     Gravity.PROBLEM,

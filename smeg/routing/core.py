@@ -30,7 +30,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
 from smeg.model.device_evictions import evicted_by_settings
-from smeg.model.ipv4 import network_of
+from smeg.model.ipv4 import mapped, network_of, plain
 from smeg.model.load_sharing import DEFAULT, part_of
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached
@@ -38,7 +38,7 @@ from smeg.routing.across_meshes import ambiguous_names, bridged_by_others, hop_p
 from smeg.routing.advertisement_labels import advertised, read_advertisement
 from smeg.routing.own_offers import LOOP, NO_EXIT, Reached
 from smeg.routing.path_vector import PathVector
-from smeg.routing.problems import advertise_refused, bridged_around, exit_loop, name_doubled
+from smeg.routing.problems import advertise_refused, bridged_around, exit_loop, name_doubled, offer_limited
 from smeg.routing.received_advertisements import AFTER_START
 from smeg.routing.routed_mesh import RoutedMesh
 from smeg.schedule import Schedule, Scheduled
@@ -358,8 +358,10 @@ class RoutingTable(Scheduled):
     def _problems_in(self, mesh: str) -> list[Problem]:
         """The present problems, but no more than a person would read."""
         routed = self._meshes[mesh]
-        found = [*routed.ipv4.problems(), *map(advertise_refused, sorted(routed.refused))]
-        found += [advertise_refused(network) for network in sorted(routed.ipv4.refused)]
+        found = list(routed.ipv4.problems())
+        for prefix in (*sorted(routed.refused), *map(mapped, sorted(routed.ipv4.refused))):
+            is_offered = any(other.may_offer(prefix) for other in self._meshes.values() if other is not routed)
+            found.append(offer_limited(plain(prefix), routed.name) if is_offered else advertise_refused(plain(prefix)))
         found += [
             self._bridge_problem(apart, other) for apart, other in sorted(self._bridged_by_others) if apart == mesh
         ]

@@ -17,6 +17,7 @@ from smeg.problems.routes import (
     IPV4_FULL,
     NAME_DOUBLED,
     NETWORK_LOST,
+    OFFER_LIMITED,
     RANGE_CHANGED,
     RANGE_TAKEN,
     UPLINK_LOST,
@@ -28,9 +29,18 @@ NO_TARGET_ANSWERS = UPLINK_LOST.problem(
 
 
 def advertise_refused(prefix: IPv4Network | IPv6Network) -> Problem:
-    option = "--exit" if prefix == DEFAULT else f"--prefix {prefix}"
     message = f"this node is set to advertise {prefix}, but its certificate in the mesh does not allow it"
-    return ADVERTISE_REFUSED.problem(message, option=option)
+    return ADVERTISE_REFUSED.problem(message, option=_grant_option(prefix))
+
+
+def offer_limited(prefix: IPv4Network | IPv6Network, mesh_name: str) -> Problem:
+    offer = "its exit" if prefix == DEFAULT else prefix
+    message = f"this node does not offer {offer} in {mesh_name}, because its certificate there does not allow that"
+    return OFFER_LIMITED.problem(message, option=_grant_option(prefix))
+
+
+def _grant_option(prefix: IPv4Network | IPv6Network) -> str:
+    return "--exit" if prefix == DEFAULT else f"--prefix {prefix}"
 
 
 def networks_lost(networks: Iterable[IPv6Network]) -> Problem:

@@ -188,18 +188,18 @@ class RoutedMesh:
         """Decide which offers to hold back: see `OwnOffers.update`. Returns the IPv6 prefixes whose advertisements have
         to be updated."""
         changed = self.offers.update(policy, reached, exit_failure)
-        forbidden = frozenset(each for each in policy.offers if not self._may_offer(each))
+        forbidden = frozenset(each for each in policy.offers if not self.may_offer(each))
         self._routes_changed |= forbidden != self._forbidden
         self._forbidden = forbidden
         before = self.withheld, self.chain
         faults = {**self.offers.impaired, **self.offers.failures}
-        self.withheld = {prefix: why for prefix, why in faults.items() if self._may_offer(prefix)}
-        self.chain = chain if self._may_offer(DEFAULT) else ExitChain()
+        self.withheld = {prefix: why for prefix, why in faults.items() if self.may_offer(prefix)}
+        self.chain = chain if self.may_offer(DEFAULT) else ExitChain()
         if self.ipv4.hold_back(self.offers.held_back) or before != (self.withheld, self.chain):
             self.must_publish = True
         return changed & policy.behind
 
-    def _may_offer(self, prefix: IPv6Network) -> bool:
+    def may_offer(self, prefix: IPv6Network) -> bool:
         granted = self.grant(self._own)
         is_exported = prefix == DEFAULT or self.policy.exports.passes(plain(prefix))
         return is_exported and granted is not None and may_advertise(granted, prefix)

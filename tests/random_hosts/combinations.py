@@ -35,6 +35,8 @@ class Combination:
     rules: Literal["", "outwards", "inwards", "mixed"] = ""
     firewall: Literal["", "iptables", "inet"] = ""
     rp_filter: Literal["0", "1", "2"] = "0"
+    vpn: Literal["", "before", "after"] = ""
+    """Another VPN takes all traffic, and starts before or after the daemon. Such a host cannot use an exit."""
 
     @property
     def phone_has_exit(self) -> bool:
@@ -56,6 +58,8 @@ def draw(seed: int, number: int) -> Combination:
     drawn = {name: random.choices(values, _WEIGHTS.get(name))[0] for name, values in CHOICES.items()}
     if not drawn["share"]:
         drawn["both_ways"] = ""
+    if drawn["uses_exit"]:
+        drawn["vpn"] = ""
     return Combination(**drawn)
 
 
@@ -70,4 +74,6 @@ def read(text: str) -> Combination:
             raise ValueError(f"{word} is not among the choices: {CHOICES}")
     if chosen.get("both_ways") and not chosen.get("share"):
         raise ValueError("both_ways needs share")
+    if chosen.get("vpn") and chosen.get("uses_exit"):
+        raise ValueError("vpn excludes uses_exit")
     return Combination(**chosen)

@@ -11,6 +11,7 @@ from tests.nodes import Node, all_at_once, wait_for, wait_for_value, wait_until_
 from tests.random_hosts.combinations import Combination
 from tests.random_hosts.model import RULES
 from tests.random_hosts.network import CONTAINERS, FIXED, LAN, OFFICE, PRIVATE_UPLINK, Addresses, shell
+from tests.random_hosts.other_vpn import start_vpn, stop_vpn
 from tests.random_hosts.owner import change_host
 
 HOME, WORK = "home", "work"
@@ -25,6 +26,7 @@ class Meshes:
         names = ("host", "far", "laptop", "partner")
         nodes = [Node(world.hosts[name], backend, publicEndpoint=FIXED[name, 4]) for name in names]
         self.host, self.far, self.laptop, self.partner = self.nodes = nodes
+        self._world = world
         self._phone = world.hosts["phone"]
         self.now = Combination()
         change_host(self.host.host, None, self.now)
@@ -48,6 +50,8 @@ class Meshes:
         # A phone knows the host's key, and the rules know the phone's.
         phone_changes = bool(old.phone or new.phone) and differs("phone", "phone_has_exit", "replaced_key")
         rules_change = exits_change or phone_changes or differs("rules", "share")
+        if old.vpn:
+            stop_vpn(self._world)
         change_host(self.host.host, old, new)
         if old.rules and rules_change:
             self.far.cli_in_process("rules", "remove")
@@ -69,6 +73,12 @@ class Meshes:
         if new.rules and rules_change:
             self._converge()
             self.far.cli_in_process("rules", "apply", "-", "--yes", input=_rules(new, self.partner.address(WORK)))
+        if new.vpn == "before":
+            self.host.stop()
+        if new.vpn:
+            start_vpn(self._world)
+        if new.vpn == "before":
+            self.host.start()
         self._aim_laptop_at_host()
         self._converge()
 

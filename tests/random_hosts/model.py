@@ -159,3 +159,8 @@ def routes_lan(c: Combination) -> bool:
 
 def allows(c: Combination, source: str, destination: str) -> bool:
     return not c.rules or destination in RULES[c.rules].get(source, "").split()
+
+
+def first_problem(c: Combination) -> list[str]:
+    """The code that `status` shows first on the host, if any. Everything else that fails was forbidden by somebody."""
+    return ["exit-gone"] if c.uses_exit == "gone" else []

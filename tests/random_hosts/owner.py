@@ -38,7 +38,7 @@ def change_host(host: Host, old: Combination | None, new: Combination) -> None:
 def _iptables(c: Combination, family: int) -> str:
     """Address translation for the LAN and the container. With the firewall `iptables`, also Docker's filter."""
     container = FIXED["container", family]
-    nat = [f"-A POSTROUTING -s {LAN[0]} -o eth0 -j MASQUERADE"] if family == 4 else []
+    nat = [f"-A POSTROUTING -s {LAN[0]} -o {each} -j MASQUERADE" for each in ("eth0", "vpn0") if family == 4]
     passing = ["-m conntrack --ctstate RELATED,ESTABLISHED", *(["-i lan0"] if c.router else [])]
     if c.container:
         nat.append(f"-A POSTROUTING -s {CONTAINERS[family == 6]} ! -o docker0 -j MASQUERADE")

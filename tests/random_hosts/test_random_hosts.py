@@ -16,7 +16,7 @@ from tests.nodes import make_world, wait_for, wait_for_value
 from tests.random_hosts.agents import Agents, Comparison
 from tests.random_hosts.combinations import CHOICES, Combination, draw, read
 from tests.random_hosts.meshes import Meshes
-from tests.random_hosts.model import expected
+from tests.random_hosts.model import expected, first_problem
 from tests.random_hosts.network import build
 from tests.random_hosts.owner import changed_forwarding
 from tests.random_hosts.probes import probes
@@ -76,6 +76,11 @@ def _compare(meshes: Meshes, agents: Agents) -> None:
     except pytest.fail.Exception as failure:
         problems = {node.name: node.problems() for node in meshes.nodes}
         raise AssertionError(f"{failure.msg}\n{comparison.report()}\nproblems in `status`: {problems}") from None
+
+    def codes():
+        return [each["code"] for each in meshes.host.call("status")["problems"][:1]]
+
+    wait_for_value("the first problem of the host", codes, first_problem(c), 10)
     if c == _without_forwarding(c):
         wait_for_value("forwarding is as before", lambda: list(changed_forwarding(meshes.host.host, c)), [], 10)
 
@@ -105,9 +110,13 @@ def test_a_host_that_offers_nothing_any_more_forwards_as_before(bench: Bench) ->
 
 def test_the_200_combinations_have_every_choice_together_with_every_other() -> None:
     drawn = [asdict(draw(1, number)) for number in range(200)]
+    impossible = {
+        ("share", "both_ways"): {("", "yes")},
+        ("uses_exit", "vpn"): set(product(CHOICES["uses_exit"][1:], CHOICES["vpn"][1:])),
+    }
     for one, other in combinations(CHOICES, 2):
         missing = set(product(CHOICES[one], CHOICES[other])) - {(each[one], each[other]) for each in drawn}
-        assert missing == ({("", "yes")} if (one, other) == ("share", "both_ways") else set()), (one, other)
+        assert missing == impossible.get((one, other), set()), (one, other)
 
 
 def test_the_text_in_a_failure_leads_to_the_same_combination() -> None:
