@@ -28,7 +28,7 @@ class ActorKind(StrEnum):
     MESH = "mesh"
     MEMBERSHIP = "membership"
     HEARTBEAT = "heartbeat"
-    DEVICE = "device"
+    WIREGUARD_DEVICE = "device"
     PATHS = "paths"
 
 

@@ -12,17 +12,17 @@ from msgspec import Struct, field
 
 from actors.address import ActorKind
 from actors.base import Actor
-from actors.device import DeviceActor
 from actors.store import Disk
+from actors.wireguard_device import WireGuardDeviceActor
 from smeg.config.configuration import Config
-from smeg.device.interface import OpenBackend
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk.configured_token import Marks
 from smeg.gossip_versions import VERSION
+from smeg.interface.interface import OpenBackend
+from smeg.interface.underlay import Underlay
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
 from smeg.paths.ml_kem import INSTALLED, MlKem
-from smeg.tunnels.underlay import Underlay
 
 MakeEdge = Callable[[Keys], Actor]
 """Makes an actor that touches the outside world."""
@@ -54,7 +54,7 @@ class ActorEnvironment(Struct, frozen=True):
     """Makes a verifier for each actor that verifies documents. In the simulator, all nodes share one."""
     ledger: Callable[[str], Ledger] = new_ledger
     """Makes the first ledger of a mesh from the mesh id. In the simulator, it has what all nodes of the mesh know."""
-    device: type[DeviceActor] = DeviceActor
+    device: type[WireGuardDeviceActor] = WireGuardDeviceActor
     optional: Mapping[ActorKind, OptionalActor] = field(default_factory=dict)
     handshake_interval: float = 0.0
     """Seconds between two polls of WireGuard. 0 for a backend without handshakes."""

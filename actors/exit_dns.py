@@ -98,7 +98,7 @@ class ExitDnsActor(Actor):
         self._closed: tuple[Network, ...] | None = None
         self._logged_errors: set[int | None] = set()
         self._silence = ResolverSilence()
-        self._devices: dict[str, m.DeviceReady] = {}
+        self._ready_interfaces: dict[str, m.InterfaceReady] = {}
         """By mesh id."""
         self._served: dict[int, _Served] = {}
         """By the index of the interface, which differs when the interface has been made again."""
@@ -114,11 +114,11 @@ class ExitDnsActor(Actor):
                     for received in served.listener.receive(now):
                         self._answer(received, served, now)
                 return []
-            case m.DeviceReady(mesh):
-                self._devices[mesh] = message
+            case m.InterfaceReady(mesh):
+                self._ready_interfaces[mesh] = message
                 self._check_at = now
             case m.MeshStopped(mesh):
-                for by_mesh in (self._devices, self._clients, self._hosts):
+                for by_mesh in (self._ready_interfaces, self._clients, self._hosts):
                     by_mesh.pop(mesh, None)
                 self._check_at = now
             case m.StaticClientsServed(mesh, clients):
@@ -180,9 +180,10 @@ class ExitDnsActor(Actor):
         return m.ExitDnsServed(frozenset(wanted[index][1] for index in self._served), problem)
 
     def _interfaces(self) -> dict[int, tuple[str, str]]:
-        """The mesh id and the name of each interface, by its index. The Device actor reports a missing one."""
+        """The mesh id and the name of each interface, by its index. The WireGuard device actor reports a missing
+        one."""
         found = {}
-        for mesh, device in self._devices.items():
+        for mesh, device in self._ready_interfaces.items():
             for name in filter(None, (device.interface, device.former_interface)):
                 with suppress(OSError):
                     found[socket.if_nametoindex(name)] = (mesh, name)
@@ -293,7 +294,7 @@ def check_port(interface: str) -> None:
     try:
         ExitDnsListener(interface, DNS_PORT).close()
     except OSError as error:
-        # The Device actor reports a missing interface.
+        # The WireGuard device actor reports a missing interface.
         if error.errno != errno.ENODEV:
             problem = _cannot_listen(interface, DNS_PORT, error, is_exit=False)
             raise LocalError(problem.code, problem.message, problem.hint) from error

@@ -1,6 +1,6 @@
 """Makes the actors of a daemon and of its meshes from the configuration. `Node` starts and stops them.
 
-After a reload, the Mesh and Device actors get their new values by the messages that are made here.
+After a reload, the Mesh and WireGuard device actors get their new values by the messages that are made here.
 """
 
 from __future__ import annotations
@@ -9,12 +9,12 @@ from collections.abc import Iterator
 
 from actors.address import ActorKind
 from actors.base import Actor, CoreActor
-from actors.device import DeviceActor, DeviceSettings
 from actors.environment import ActorEnvironment
 from actors.paths import PathsActor
 from actors.routing_table import RoutingTableActor
 from actors.runtime import Runtime
 from actors.store import StoreActor
+from actors.wireguard_device import InterfaceSettings, WireGuardDeviceActor
 from smeg import messages as m
 from smeg.config.configuration import Config
 from smeg.config.values import PublicEndpoint
@@ -26,9 +26,9 @@ from smeg.liveness.detection import Detection
 from smeg.local.core import Mesh
 from smeg.local.settings import Keys, Origin
 from smeg.membership.core import Membership
-from smeg.model.device import InterfaceSpec
 from smeg.model.forwarding import Mode
 from smeg.model.host_plan import HostSettings
+from smeg.model.interface import InterfaceSpec
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.stored import StoredMesh
 from smeg.paths.core import Paths
@@ -82,21 +82,23 @@ class ActorFactory:
         return environment.optional[kind].make(self._keys)
 
     def make_cores(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Iterator[Actor]:
-        """All actors of a mesh but its Device actor."""
+        """All actors of a mesh but its WireGuard device actor."""
         runtime, mesh = self._runtime, stored.id
         yield self._paths(mesh)
         yield CoreActor(runtime, mesh, self._membership(stored, origin), ActorKind.MEMBERSHIP)
         yield CoreActor(runtime, mesh, self._heartbeat(stored), ActorKind.HEARTBEAT)
         yield CoreActor(runtime, mesh, self._mesh(stored, origin, token), ActorKind.MESH)
 
-    def make_device(self, stored: StoredMesh, ports: tuple[int, ...], origin: Origin = Origin.RESUMED) -> DeviceActor:
+    def make_device(
+        self, stored: StoredMesh, ports: tuple[int, ...], origin: Origin = Origin.RESUMED
+    ) -> WireGuardDeviceActor:
         """`ports`: the UDP ports to try in turn."""
         environment = self.environment
-        configured = self.device_configured(stored)
+        configured = self.interface_configured(stored)
         spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu)
         # A new member needs its address when the command returns, and nobody knows its key before the join.
         awaits_guard = origin is Origin.RESUMED and ActorKind.HOST in environment.optional
-        device = DeviceSettings(
+        device = InterfaceSettings(
             ports, configured, environment.handshake_interval, stored.former, stored.worked, awaits_guard
         )
         return environment.device(
@@ -106,10 +108,10 @@ class ActorFactory:
     def self_configured(self, stored: StoredMesh) -> m.SelfConfigured:
         return m.SelfConfigured(stored.id, self._mesh_settings(stored))
 
-    def device_configured(self, stored: StoredMesh) -> m.DeviceConfigured:
+    def interface_configured(self, stored: StoredMesh) -> m.InterfaceConfigured:
         config = self.config
         variables = {"SMEG_MESH": stored.name, "SMEG_MESH_ID": stored.id, "SMEG_NODE": config.name}
-        return m.DeviceConfigured(
+        return m.InterfaceConfigured(
             stored.id,
             config.mtu,
             config.keep_alive_wg,

@@ -188,7 +188,7 @@ class GossipActor(Actor):
                 self.transport.admit(self._switchboard.curves)
                 self._tunnels.stop(mesh)
                 self._reached_hosts.pop(mesh, None)
-            case m.DeviceReady():
+            case m.InterfaceReady():
                 self._tunnels.set_port(message.mesh, message.listen_port)
             case m.PathsChanged():
                 self._tunnels.set_members(message.mesh, message.by_tcp, now)

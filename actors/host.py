@@ -110,7 +110,7 @@ class HostActor(Actor):
                 self._check_at = now
             case m.Readable() if any([self._watch.has_changed(), self._route_changes.has_changed(now)]):
                 self._check_at = min(self._check_at, max(now, self._paused_until))
-            case m.DeviceReady() | m.ForwardingNeeded():
+            case m.InterfaceReady() | m.ForwardingNeeded():
                 # The interface may be a new one, or have got its addresses.
                 self._check_at = now
             case m.FilterWanted(mesh):

@@ -23,11 +23,11 @@ from smeg.answers.mesh_view import find_mesh
 from smeg.commands.meshes import LeftMesh, MadeMesh
 from smeg.commands.values import MeshName
 from smeg.core import Message
-from smeg.device.interface_names import interface_name
 from smeg.dns_labels import label_or_text
 from smeg.documents.keys import new_secret
 from smeg.documents.tokens import Token
 from smeg.errors import LocalError, Problem
+from smeg.interface.interface_names import interface_name
 from smeg.local import authority
 from smeg.local.settings import Keys, Origin
 from smeg.model.ipv4 import network_of
@@ -71,7 +71,7 @@ class MeshEntry(Struct):
     """Whether its actors have ever sent `MeshStarted`."""
     is_ephemeral: bool = False
     had_extra_device: bool = False
-    """Whether a Device actor was started only to remove the interface."""
+    """Whether a WireGuard device actor was started only to remove the interface."""
     port: int = 0
     """The UDP port of its interface, or the one that the interface will try first. 0 if there is none yet."""
     problem: Problem | None = None
@@ -312,9 +312,9 @@ class Meshes(dict[str, MeshEntry]):
                 self._remove_interface(entry, deadline)
 
     def _remove_interface(self, entry: MeshEntry, deadline: float) -> None:
-        """Let the Device actor remove the interface and run the hooks. If it has ended without doing so, one more is
-        started for this. Call this repeatedly until the slot is empty, because the actor may still fail."""
-        supervisor, slot = self._supervisor, (ActorKind.DEVICE, entry.stored.id)
+        """Let the WireGuard device actor remove the interface and run the hooks. If it has ended without doing so, one
+        more is started for this. Call this repeatedly until the slot is empty, because the actor may still fail."""
+        supervisor, slot = self._supervisor, (ActorKind.WIREGUARD_DEVICE, entry.stored.id)
         if supervisor.have_ended([slot]) and not supervisor.was_released(slot) and not entry.had_extra_device:
             entry.had_extra_device = True
             self._start_device(entry)

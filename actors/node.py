@@ -128,7 +128,7 @@ class Node(Actor):
             case m.DiskFailed(mesh, problem):
                 self._problems.add(problem, now + STORE_FAILURE_SHOWN_FOR)
                 self._meshes.load_failed(mesh, now)
-            case m.DeviceReady(mesh) if mesh in self._meshes:
+            case m.InterfaceReady(mesh) if mesh in self._meshes:
                 self._meshes[mesh].port = message.listen_port
             case m.MeshStarted():
                 self._configured_join.entered(message.mesh)

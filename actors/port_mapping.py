@@ -63,7 +63,7 @@ class PortMappingActor(Actor):
         match message:
             case m.GossipReady():
                 self._gossip = ("TCP", message.port)
-            case m.DeviceReady():
+            case m.InterfaceReady():
                 self._tunnels[message.mesh] = ("UDP", message.listen_port)
             case m.MeshStopped():
                 self._tunnels.pop(message.mesh, None)

@@ -161,7 +161,7 @@ class ReloadHandler:
         out: list[Message] = [m.Reconfigured(config.name, config.keep_alive_wg, config.routes, config.dns_zone)]
         out.append(m.ListenAt(*config.gossip_endpoint))
         for entry in self._meshes.values():
-            out += [self._factory.self_configured(entry.stored), self._factory.device_configured(entry.stored)]
+            out += [self._factory.self_configured(entry.stored), self._factory.interface_configured(entry.stored)]
         return out
 
 

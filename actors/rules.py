@@ -125,7 +125,7 @@ class RulesActor(Actor):
                 if mesh.admin_documents is not message.admin_documents or mesh.clock != message.clock:
                     mesh.admin_documents, mesh.clock = message.admin_documents, message.clock
                     mesh.paused_until = 0.0
-            case m.DeviceReady():
+            case m.InterfaceReady():
                 self._mesh(message.mesh).former_interface = message.former_interface
                 return self._open(self._mark_changed(message.mesh), message.interface)
             case m.MeshStarted():

@@ -18,7 +18,7 @@ MAX_INBOX_MESSAGES = 20_000
 NEVER_DROPPED = (
     *(Directory, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped),
     *(m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed),
-    *(m.Reconfigured, m.SelfConfigured, m.DeviceConfigured, m.HostConfigured, m.ListenAt),
+    *(m.Reconfigured, m.SelfConfigured, m.InterfaceConfigured, m.HostConfigured, m.ListenAt),
 )
 """The messages that run an actor, begin and end a mesh, or change the configuration. They are few, and nobody would
 send them again."""

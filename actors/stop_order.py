@@ -17,7 +17,7 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
     ((ActorKind.CONTROL,), 2.0),
     ((ActorKind.MESH, ActorKind.HEARTBEAT, ActorKind.PATHS), 2.0),
     ((ActorKind.MEMBERSHIP,), 2.0),
-    ((ActorKind.DEVICE,), 8.0),
+    ((ActorKind.WIREGUARD_DEVICE,), 8.0),
     (
         (
             ActorKind.ROUTING,
@@ -39,7 +39,7 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
 that the last messages of the others are still sent and saved."""
 LEAVE_TIMEOUT_SECONDS = 3.0
 """How long an ephemeral member may take to leave its meshes, before the first stage."""
-HOLD_TUNNELS = frozenset({ActorKind.DEVICE, ActorKind.PATHS})
+HOLD_TUNNELS = frozenset({ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS})
 """A stage with one of these actors gets no `Release` if the tunnels stay for the next daemon."""
 
 
@@ -73,7 +73,7 @@ class StagedStop:
                 self._supervisor.tell((kind, mesh), m.Restarting())
         if self._releases(kinds):
             self._supervisor.release(self._slots(kinds))
-            if ActorKind.DEVICE in kinds:
+            if ActorKind.WIREGUARD_DEVICE in kinds:
                 self._meshes.remove_interfaces(deadline)
         self._supervisor.stop(self._slots(kinds), deadline)
 

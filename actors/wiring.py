@@ -16,7 +16,7 @@ from smeg.core import Message
 Slot = tuple[ActorKind, str]
 """A kind of actor, and a mesh id that is empty for the daemon's own actors. A slot has one actor at a time."""
 
-MESH_ACTORS = (ActorKind.DEVICE, ActorKind.PATHS, ActorKind.MEMBERSHIP, ActorKind.HEARTBEAT, ActorKind.MESH)
+MESH_ACTORS = (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.MEMBERSHIP, ActorKind.HEARTBEAT, ActorKind.MESH)
 """The actors that every mesh has, in the order in which they are started."""
 
 _ZONE_KEEPERS = (ActorKind.DNS, ActorKind.HOSTS, ActorKind.EXIT_DNS)
@@ -32,15 +32,15 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.QueryKeys: (ActorKind.GOSSIP,),
     m.KeyQueried: (ActorKind.MESH,),
     m.ListenAt: (ActorKind.GOSSIP,),
-    m.MembersFoundAt: (ActorKind.GOSSIP, ActorKind.DEVICE, ActorKind.CONTROL),
+    m.MembersFoundAt: (ActorKind.GOSSIP, ActorKind.WIREGUARD_DEVICE, ActorKind.CONTROL),
     m.DialBack: (ActorKind.GOSSIP,),
     m.DialledBack: (ActorKind.MESH,),
     m.PortsOpened: (ActorKind.MESH,),
-    m.DialBacksExpected: (ActorKind.DEVICE,),
+    m.DialBacksExpected: (ActorKind.WIREGUARD_DEVICE,),
     m.MembersChanged: (
         ActorKind.HEARTBEAT,
         ActorKind.ROUTING,
-        ActorKind.DEVICE,
+        ActorKind.WIREGUARD_DEVICE,
         ActorKind.PATHS,
         # Control comes before Mesh, whose answer to `new-mesh` or `join-mesh` must not overtake the members.
         ActorKind.CONTROL,
@@ -53,16 +53,16 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.LivenessChanged: (
         ActorKind.MEMBERSHIP,
         ActorKind.ROUTING,
-        ActorKind.DEVICE,
+        ActorKind.WIREGUARD_DEVICE,
         ActorKind.PATHS,
         ActorKind.MESH,
         ActorKind.CONTROL,
         *_ZONE_KEEPERS,
     ),
     m.TunnelsSeen: (ActorKind.PATHS, ActorKind.MESH, ActorKind.CONTROL),
-    m.PathsChanged: (ActorKind.DEVICE, ActorKind.MESH, ActorKind.GOSSIP, ActorKind.CONTROL),
-    m.TcpTunnels: (ActorKind.DEVICE, ActorKind.PATHS, ActorKind.CONTROL),
-    m.PairMoved: (ActorKind.DEVICE,),
+    m.PathsChanged: (ActorKind.WIREGUARD_DEVICE, ActorKind.MESH, ActorKind.GOSSIP, ActorKind.CONTROL),
+    m.TcpTunnels: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.CONTROL),
+    m.PairMoved: (ActorKind.WIREGUARD_DEVICE,),
     m.DeathsDated: (ActorKind.CONTROL,),
     m.HearingChanged: (ActorKind.CONTROL,),
     m.FirstContact: (ActorKind.CONTROL,),
@@ -72,13 +72,13 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.Watched: (ActorKind.GOSSIP,),
     m.LinkRefused: (ActorKind.HEARTBEAT,),
     m.LinkSilent: (ActorKind.HEARTBEAT,),
-    m.LinkRestored: (ActorKind.DEVICE,),
+    m.LinkRestored: (ActorKind.WIREGUARD_DEVICE,),
     m.DigestChanged: (ActorKind.HEARTBEAT, ActorKind.CONTROL),
     m.RoleReason: (ActorKind.CONTROL,),
     m.RecordUpkeep: (ActorKind.MESH,),
     m.DateChanged: (ActorKind.MESH,),
     m.DigestDiffers: (ActorKind.MEMBERSHIP,),
-    m.StaticClientsServed: (ActorKind.NODE, ActorKind.EXIT_DNS, ActorKind.DEVICE, ActorKind.HOST),
+    m.StaticClientsServed: (ActorKind.NODE, ActorKind.EXIT_DNS, ActorKind.WIREGUARD_DEVICE, ActorKind.HOST),
     m.DevicesSeen: (ActorKind.MESH,),
     m.AnnexesChanged: (
         ActorKind.ROUTING,
@@ -97,12 +97,18 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.HistoryAsked: (ActorKind.MEMBERSHIP,),
     m.DocumentsLost: (ActorKind.MEMBERSHIP,),
     m.HistoryKnown: (ActorKind.MESH,),
-    m.DeviceConfigured: (ActorKind.DEVICE,),
-    m.RoutesChanged: (ActorKind.DEVICE, ActorKind.MESH, ActorKind.CONTROL, ActorKind.HOST, ActorKind.EXIT_DNS),
+    m.InterfaceConfigured: (ActorKind.WIREGUARD_DEVICE,),
+    m.RoutesChanged: (
+        ActorKind.WIREGUARD_DEVICE,
+        ActorKind.MESH,
+        ActorKind.CONTROL,
+        ActorKind.HOST,
+        ActorKind.EXIT_DNS,
+    ),
     m.ForwardingNeeded: (ActorKind.HOST,),
     m.FilterWanted: (ActorKind.HOST,),
     m.FilterLoaded: (ActorKind.RULES,),
-    m.InterfaceGuarded: (ActorKind.DEVICE,),
+    m.InterfaceGuarded: (ActorKind.WIREGUARD_DEVICE,),
     m.OffersChecked: (ActorKind.ROUTING,),
     m.ExitImpaired: (ActorKind.ROUTING,),
     m.ClosedToUsers: (ActorKind.EXIT_DNS,),
@@ -115,7 +121,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.MetricsServed: (ActorKind.CONTROL,),
     m.MetricsAsked: (ActorKind.CONTROL,),
     m.MetricsPage: (ActorKind.METRICS,),
-    m.DeviceReady: (
+    m.InterfaceReady: (
         ActorKind.NODE,
         ActorKind.MESH,
         ActorKind.GOSSIP,
@@ -125,20 +131,20 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.EXIT_DNS,
         ActorKind.RULES,
     ),
-    m.DeviceApplied: (ActorKind.PATHS, ActorKind.CONTROL),
-    m.DeviceFailed: (ActorKind.MESH, ActorKind.CONTROL),
+    m.InterfaceApplied: (ActorKind.PATHS, ActorKind.CONTROL),
+    m.InterfaceFailed: (ActorKind.MESH, ActorKind.CONTROL),
     m.EndpointsWorked: (ActorKind.STORE,),
-    m.PeerStatsNeeded: (ActorKind.DEVICE,),
-    m.HostProbeNeeded: (ActorKind.DEVICE,),
+    m.PeerStatsNeeded: (ActorKind.WIREGUARD_DEVICE,),
+    m.HostProbeNeeded: (ActorKind.WIREGUARD_DEVICE,),
     m.HostProbeAnswered: (ActorKind.HEARTBEAT,),
     m.PeerStatsRead: (ActorKind.PATHS, ActorKind.CONTROL),
     m.TunnelsUsed: (ActorKind.PATHS,),
     m.PathsInherited: (ActorKind.PATHS,),
     m.PathsMeasured: (ActorKind.PATHS, ActorKind.CONTROL),
-    m.PresharedWanted: (ActorKind.DEVICE,),
+    m.PresharedWanted: (ActorKind.WIREGUARD_DEVICE,),
     m.PresharedApplied: (ActorKind.PATHS,),
     m.PresharedKeys: (ActorKind.CONTROL,),
-    m.RestartTunnel: (ActorKind.DEVICE,),
+    m.RestartTunnel: (ActorKind.WIREGUARD_DEVICE,),
     m.ProblemsChanged: (ActorKind.CONTROL,),
     m.Learned: (ActorKind.STORE,),
     m.SaveMesh: (ActorKind.STORE,),
@@ -187,8 +193,8 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.GossipCounted: (ActorKind.CONTROL,),
     m.LinkFailed: (ActorKind.MESH, ActorKind.CONTROL),
     m.LinkAccepted: (ActorKind.MESH,),
-    m.LinesMeasured: (ActorKind.DEVICE, ActorKind.PATHS, ActorKind.HEARTBEAT, ActorKind.MESH),
-    m.HostsReached: (ActorKind.DEVICE,),
+    m.LinesMeasured: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.HEARTBEAT, ActorKind.MESH),
+    m.HostsReached: (ActorKind.WIREGUARD_DEVICE,),
 }
 
 BY_CHANNEL: Mapping[m.Channel, ActorKind] = {
@@ -242,8 +248,8 @@ STATES = frozenset(
         m.NamesServed,
         m.ShortNamesDecided,
         m.MetricsServed,
-        m.DeviceReady,
-        m.DeviceApplied,
+        m.InterfaceReady,
+        m.InterfaceApplied,
         m.ProblemsChanged,
         m.SupervisorReport,
         m.MeshStarted,
@@ -259,7 +265,7 @@ STATES = frozenset(
 """Messages that describe a state completely. An actor may emit one as often as it likes: it is sent if it differs from
 the last one of its kind, and again to an actor that replaces another. No inbox drops one (`inbox.py`)."""
 UNCOMPARED = frozenset(
-    {m.MembersChanged, m.AnnexesChanged, m.AuthorityChanged, m.DeviceApplied, m.DeviceReady, m.PathsChanged}
+    {m.MembersChanged, m.AnnexesChanged, m.AuthorityChanged, m.InterfaceApplied, m.InterfaceReady, m.PathsChanged}
 )
 """States that are sent whenever they are emitted. The first four grow with the mesh, so comparing them would cost too
 much. The other two are also news if they are equal, because the interface has been opened again."""

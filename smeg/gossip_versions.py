@@ -67,8 +67,8 @@ class Since:
     # Release 3 speaks version 6.
 
     END_TO_END: Final = 6
-    """Older members have no tunnel through a relay, so the relay decrypts their packets: `smeg/device/relays.py`,
-    `smeg/device/host_forwarding.py`, and all of `smeg/device/older/` and `smeg/paths/older/`. The same code serves
+    """Older members have no tunnel through a relay, so the relay decrypts their packets: `smeg/paths/relays.py`,
+    `smeg/interface/host_forwarding.py`, and all of `smeg/paths/older/`. The same code serves
     relays that lack the capability NET_RAW."""
     RULES: Final = 6
     """Older members are listed as not enforcing the rules: `smeg/answers/rules.py`."""

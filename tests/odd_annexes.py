@@ -33,22 +33,13 @@ from smeg.documents.signing import parse
 from smeg.errors import LocalError
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.local import renewing
-from smeg.model import (
-    device_details,
-    device_evictions,
-    device_sightings,
-    enforced_rules,
-    exit_chains,
-    ipv4,
-    new_keys,
-    restored,
-    seniority,
-    shares,
-    static_clients,
-    withheld_offers,
-)
+from smeg.model import enforced_rules, exit_chains, ipv4, new_keys, restored, seniority, shares, withheld_offers
 from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
-from smeg.model.device_files import FileFacts
+from smeg.model.devices import details as device_details
+from smeg.model.devices import evictions as device_evictions
+from smeg.model.devices import sightings as device_sightings
+from smeg.model.devices import static_clients
+from smeg.model.devices.files import FileFacts
 from smeg.names.zone import Zone
 from smeg.replacing import replace
 from smeg.requests import encode_reply

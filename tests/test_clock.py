@@ -10,7 +10,7 @@ from smeg.clock import EARLIEST, check_clock
 from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.authority import Authority, create_mesh
-from smeg.model.static_clients import with_client
+from smeg.model.devices.static_clients import with_client
 from tests.builders import VERIFIER, WALL, secret
 
 KEYS = (secret("identity"), secret("curve"), secret("wireguard"))

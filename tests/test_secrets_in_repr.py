@@ -10,7 +10,7 @@ from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret
 from smeg.local.codes import ActiveCode, Code
 from smeg.local.settings import Keys, Origin
-from smeg.model.device import InterfaceSpec
+from smeg.model.interface import InterfaceSpec
 from smeg.model.new_keys import KeptKey, PlannedKey
 from smeg.model.stored import StoredMesh
 from smeg.paths.preshared_pairs import KeyRequest, Pair

@@ -8,21 +8,21 @@ from contextlib import closing
 import pytest
 
 from smeg import messages as m
-from smeg.device.desired_state import View
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.tokens import Contact
 from smeg.documents.verifier import Verifier
 from smeg.edges.gossip import dial_back
 from smeg.edges.gossip.proven_endpoints import ProvenEndpoints
 from smeg.local.joining import JOIN_GIVE_UP_AFTER, Joining
-from smeg.model.device import PeerStats
+from smeg.model.interface import PeerStats
 from smeg.model.members import Members
+from smeg.paths.view import View
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.builders import WALL, grant, secret
-from tests.device.test_relays import MESH, NOBODY, everybody
 from tests.local.test_via import GONE, KEYS, TOKEN
-from tests.tunnels.test_udp_tests import OTHERS, OWN, Node
+from tests.paths.test_relays import MESH, NOBODY, everybody
+from tests.paths.test_udp_tests import OTHERS, OWN, Node
 
 _P = 2**255 - 19
 _OF_ORDER_8 = bytes.fromhex("e0eb7a7c3b41b8ae1656e3faf19fc46ada098deb9c32b1fd866205165f49b800")

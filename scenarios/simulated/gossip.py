@@ -132,7 +132,7 @@ class SimulatedGossip(Actor):
             case m.Watched():
                 self._watched[message.mesh] = message
                 self._watch()
-            case m.DeviceReady():
+            case m.InterfaceReady():
                 self._network.tcp.listens(message.mesh, self._station.name, message.listen_port)
             case m.PathsChanged() if message.by_tcp or self._by_tcp.get(message.mesh):
                 self._open_tcp_tunnels(message)

@@ -14,9 +14,9 @@ from scenarios.script.model import Group
 from scenarios.simulated.stand_ins import LiteralUnderlay, NoPort
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.documents.endpoints import Endpoint
+from smeg.interface.underlay import WireGuardPort
 from smeg.messages.paths import LOCALHOST
-from smeg.tunnels.relaying import INITIATION, RESPONSE, RESPONSE_BYTES
-from smeg.tunnels.underlay import WireGuardPort
+from smeg.relaying.table import INITIATION, RESPONSE, RESPONSE_BYTES
 
 MAPPING_TIMEOUT = 120.0
 """Seconds without a packet after which a mapping is forgotten (nf_conntrack_udp_timeout_stream)."""

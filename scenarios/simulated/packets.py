@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from ipaddress import IPv6Address, IPv6Network
 
-from smeg.model.device import DeviceState, WgPeer
+from smeg.model.interface import InterfaceState, WgPeer
 
 MOST_HOPS = 64
 """The hop limit of Linux."""
@@ -60,7 +60,7 @@ class PrefixTable:
 
 @dataclass(slots=True)
 class Interface:
-    state: DeviceState
+    state: InterfaceState
     allowed: PrefixTable
     """Prefix → the WireGuard key of the peer."""
     main: PrefixTable
@@ -72,7 +72,7 @@ class Interface:
     """The prefixes that are larger than a single address, and the WireGuard keys of their peers."""
 
     @classmethod
-    def of(cls, state: DeviceState) -> Interface:
+    def of(cls, state: InterfaceState) -> Interface:
         peers = [(prefix, key) for key, peer in state.peers.items() for prefix in peer.allowed_ips]
         routes = (state.routes, state.unmarked_routes, state.own_routes)
         main, unmarked, own = (PrefixTable((prefix, b"") for prefix in table) for table in routes)
@@ -86,17 +86,17 @@ class Packets:
 
     def __init__(self, find: Find | None = None) -> None:
         self._find = find
-        self.states: dict[str, dict[str, DeviceState]] = {}
+        self.states: dict[str, dict[str, InterfaceState]] = {}
         self.owners: dict[tuple[str, bytes], str] = {}
         """By mesh and WireGuard key: the host that has the key."""
         self._indexed: dict[tuple[str, str], Interface] = {}
 
-    def put(self, host: str, mesh: str, state: DeviceState) -> None:
+    def put(self, host: str, mesh: str, state: InterfaceState) -> None:
         """Set what the interface of a host in a mesh looks like now."""
         self.states.setdefault(host, {})[mesh] = state
         self.owners[mesh, state.public_key] = host
 
-    def moved(self, host: str, mesh: str, state: DeviceState) -> list[IPv6Network]:
+    def moved(self, host: str, mesh: str, state: InterfaceState) -> list[IPv6Network]:
         """Like `put`. Returns the prefixes that the interface now gives to another peer than before."""
         before = self._interface(host, mesh).beyond if mesh in self.states.get(host, {}) else frozenset()
         self.put(host, mesh, state)

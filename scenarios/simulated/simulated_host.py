@@ -25,7 +25,7 @@ from smeg.errors import LocalError
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
-from smeg.model.device import Backend, InterfaceSpec
+from smeg.model.interface import Backend, InterfaceSpec
 from smeg.model.members import Members
 from smeg.replacing import replace
 from smeg.rules.services import ICMP
@@ -215,16 +215,17 @@ class SimulatedHost(Host):
             self.world.runtime.call(self.world.runtime.time + RECONNECT_DELAY, self._check_connection, other)
 
     def packet_passed(self, *addresses: IPv6Address) -> None:
-        """A packet with these addresses has passed an interface. The first one after a while wakes the Device actor."""
+        """A packet with these addresses has passed an interface. The first one after a while wakes the WireGuard device
+        actor."""
         assert self.internet is not None
         recent = self.internet.sites[self.name].recent_addresses
-        for actor in () if recent else self.actors(ActorKind.DEVICE):
+        for actor in () if recent else self.actors(ActorKind.WIREGUARD_DEVICE):
             actor.address.tell(m.Readable())
         recent.update(addresses)
 
     def _check_connection(self, other: SimulatedHost) -> None:
         self._dialled.discard(other)
-        for actor in self.actors(ActorKind.DEVICE) if self.station.is_connected(other.station) else ():
+        for actor in self.actors(ActorKind.WIREGUARD_DEVICE) if self.station.is_connected(other.station) else ():
             actor.address.tell(m.LinkRestored(actor.mesh, other.key))
 
     def actors(self, kind: ActorKind) -> list[Addressable]:
@@ -267,7 +268,7 @@ class SimulatedHost(Host):
             case m.LivenessChanged(mesh):
                 view = self.mesh_views.setdefault(mesh, MeshReports())
                 view.silent, view.pruned, view.leader = message.offline, message.pruned, message.leader
-            case m.DeviceReady(mesh, interface):
+            case m.InterfaceReady(mesh, interface):
                 self._interface_names[mesh] = interface
             case m.MeshStopped(mesh):
                 self.mesh_views.pop(mesh, None)

@@ -13,10 +13,10 @@ from typing import Any
 
 from actors.address import Address
 from actors.base import Actor
-from actors.device import DeviceActor
 from actors.environment import ActorEnvironment
 from actors.node import Node
 from actors.virtual import WALL_START, VirtualHost, VirtualRuntime
+from actors.wireguard_device import WireGuardDeviceActor
 from scenarios.simulated.gossip import SimulatedGossip
 from scenarios.simulated.network import Network, Station
 from scenarios.simulated.stand_ins import Console, LiteralUnderlay, MemoryDisk, SimulatedMlKem
@@ -31,7 +31,7 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
-from smeg.model.device import Backend, InterfaceSpec
+from smeg.model.interface import Backend, InterfaceSpec
 from smeg.model.route_policy import RoutePolicy
 
 _OF_ENVIRONMENT = ("handshake_interval", "fast_detection", "protocol")
@@ -107,7 +107,7 @@ class Host:
             **special,
         )
 
-    _device: type[DeviceActor] = DeviceActor
+    _device: type[WireGuardDeviceActor] = WireGuardDeviceActor
 
     def _gossip(self, keys: Keys) -> Actor:
         return SimulatedGossip(self._runtime, self.world.network, self.station, self.address)

@@ -34,7 +34,7 @@ from smeg.errors import LocalError, Problem
 from smeg.gossip_versions import Since
 from smeg.membership.core import Membership
 from smeg.membership.ledger import Ledger
-from smeg.model.device import DeviceState
+from smeg.model.interface import InterfaceState
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 
@@ -202,8 +202,8 @@ class SimulatedStage:
         match message:
             case m.LivenessChanged():
                 self._liveness_changed(host.name, host.mesh_views.get(message.mesh) or MeshReports(), message)
-            case m.DeviceApplied():
-                self._device_applied(host.name, message.mesh, message.plan)
+            case m.InterfaceApplied():
+                self._interface_applied(host.name, message.mesh, message.plan)
             case m.MeshStopped(_, Problem(code)):
                 self._observer.noticed(host.name, code)
             case m.ProblemsChanged(mesh, source, problems) if source != ActorKind.NODE:
@@ -225,7 +225,7 @@ class SimulatedStage:
             self._add_to_trace(host, mesh, "-", *gone, "+", *back, "x", *pruned)
             self._observer.report_liveness(host, mesh, gone, back, pruned)
 
-    def _device_applied(self, host: str, mesh: str, plan: DeviceState) -> None:
+    def _interface_applied(self, host: str, mesh: str, plan: InterfaceState) -> None:
         self._add_to_trace(host, "applied", mesh, str(len(plan.peers)))
         packets = self._tracer.packets
         if not self._checks_loops or self.now < 0:

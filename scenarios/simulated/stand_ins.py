@@ -11,20 +11,20 @@ from typing import Protocol
 
 from actors.address import ActorKind
 from actors.base import Actor
-from actors.device import DeviceActor
 from actors.runtime import Runtime
+from actors.wireguard_device import WireGuardDeviceActor
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
+from smeg.interface.underlay import WireGuardPort
 from smeg.model.stored import Ended, StoredMesh
 from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
+from smeg.relaying.table import Flow
 from smeg.replacing import replace
 from smeg.routing.problems import NO_TARGET_ANSWERS
-from smeg.tunnels.relaying import Flow
-from smeg.tunnels.underlay import WireGuardPort
 
 
 class Listener(Protocol):
@@ -167,7 +167,7 @@ class Prober(Actor):
 
 
 class NoPort:
-    """A port of WireGuard at which nothing arrives. See `smeg.tunnels.underlay.WireGuardPort`."""
+    """A port of WireGuard at which nothing arrives. See `smeg.interface.underlay.WireGuardPort`."""
 
     opened = True
     descriptors = ()
@@ -196,7 +196,7 @@ class NoPort:
 
 class LiteralUnderlay:
     """An underlay in which all endpoints have literal addresses, so that nothing is resolved. See
-    `smeg.tunnels.underlay.Underlay`."""
+    `smeg.interface.underlay.Underlay`."""
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         return endpoints
@@ -235,11 +235,11 @@ class LiteralUnderlay:
         pass
 
 
-class NoDevice(DeviceActor):
+class NoDevice(WireGuardDeviceActor):
     """A device actor without an interface. Otherwise, each of thousands of nodes would plan thousands of peers."""
 
     def begin(self, now: float) -> Iterable[Message]:
-        return [m.DeviceReady(self.mesh, "none", "dry-run", 51820)]
+        return [m.InterfaceReady(self.mesh, "none", "dry-run", 51820)]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         return ()

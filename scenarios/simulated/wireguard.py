@@ -16,7 +16,7 @@ from scenarios.simulated.internet import Internet
 from scenarios.simulated.packets import Packets
 from scenarios.simulated.tunnels import REKEY_TIMEOUT, SimulatedInterface
 from smeg.documents.endpoints import Endpoint
-from smeg.model.device import DeviceState, InterfaceSpec, Operation, PeerStats, RemovePeer, SetPeer, WgPeer
+from smeg.model.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, RemovePeer, SetPeer, WgPeer
 from smeg.replacing import replace
 
 REKEY_AFTER = 120.0
@@ -102,7 +102,7 @@ class HandshakingInterface(SimulatedInterface):
         super().close()
         self.tunnels.clear()
 
-    def read(self) -> DeviceState:
+    def read(self) -> InterfaceState:
         """The state with the endpoints that were learned since it was set."""
         state = super().read()
         now = {key: replace(peer, endpoint=self.tunnels[key].endpoint) for key, peer in state.peers.items()}

@@ -11,14 +11,14 @@ from smeg.answers.mesh_view import MeshView
 from smeg.answers.plan_reports import applied_plan
 from smeg.answers.shares import ipv6_shares
 from smeg.commands.devices import FileTemplate
-from smeg.device.wg_quick import ALL_MESHES
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
-from smeg.model.device_details import DeviceDetails
-from smeg.model.device_files import MAX_NETWORKS, FileFacts
-from smeg.model.device_numbers import why_without_ipv4
+from smeg.interface.wg_quick import ALL_MESHES
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.files import MAX_NETWORKS, FileFacts
+from smeg.model.devices.numbers import why_without_ipv4
+from smeg.model.devices.static_clients import StaticClient
 from smeg.model.shares import held_range, holders, shares
-from smeg.model.static_clients import StaticClient
 
 Network = IPv4Network | IPv6Network
 _ALL_MESHES = IPv6Network(ALL_MESHES)

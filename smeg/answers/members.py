@@ -19,14 +19,14 @@ from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import Grant, Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
-from smeg.model.device import PeerStats
-from smeg.model.device_numbers import device_addresses, why_without_ipv4
-from smeg.model.device_sightings import sighting
+from smeg.model.devices.numbers import device_addresses, why_without_ipv4
+from smeg.model.devices.sightings import sighting
+from smeg.model.devices.static_clients import StaticClient, spare_of
+from smeg.model.interface import PeerStats
 from smeg.model.ipv4 import plain
 from smeg.model.role_reasons import role_reason
 from smeg.model.shares import Share, member_addresses, shares
 from smeg.model.standing import standings
-from smeg.model.static_clients import StaticClient, spare_of
 from smeg.model.tags import tags_of_device, tags_of_members
 from smeg.model.versions import version_of
 

@@ -18,7 +18,6 @@ from smeg.commands.exits import Advertiser
 from smeg.commands.members import MemberState
 from smeg.commands.values import MeshName, NodeName
 from smeg.core import Message
-from smeg.device.relays import Relays
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
@@ -29,16 +28,17 @@ from smeg.documents.removes import AdminDocument
 from smeg.errors import LocalError
 from smeg.membership.name_conflicts import name_keepers
 from smeg.messages.paths import LOCALHOST
-from smeg.model.device import DeviceState, PeerStats, Quality
-from smeg.model.device_evictions import evicted_by_settings
+from smeg.model.devices.evictions import evicted_by_settings
+from smeg.model.devices.static_clients import StaticClient, static_clients
 from smeg.model.enforced_rules import SETTING as RULES
 from smeg.model.former_members import FormerMembers
+from smeg.model.interface import InterfaceState, PeerStats, Quality
 from smeg.model.ipv4 import MeshNetwork, network_of
 from smeg.model.members import Members
 from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, unknown_node
 from smeg.model.rules_value import summary
 from smeg.model.standing import standing_of
-from smeg.model.static_clients import StaticClient, static_clients
+from smeg.paths.relays import Relays
 
 V = TypeVar("V")
 SHORT_ID_LENGTH = 12
@@ -53,9 +53,9 @@ class MeshView(Struct):
     own: NodeKey | None = None
     """This node, once the members are known."""
     is_member: bool = False
-    """Whether this node is among the members. Otherwise the Device actor has nothing to set up."""
-    device_reported: bool = False
-    """Whether the Device actor has set up the interface since its start, or has failed to."""
+    """Whether this node is among the members. Otherwise the WireGuard device actor has nothing to set up."""
+    interface_reported: bool = False
+    """Whether the WireGuard device actor has set up the interface since its start, or has failed to."""
     has_contact: bool = True
     """False from a start until another member is heard. Until then nothing is known about the others."""
     loaded_at: int | None = None
@@ -79,7 +79,7 @@ class MeshView(Struct):
     """The watched members whose replicas are equal to this node's, and the others."""
     advertisements: m.AdvertisementsChanged | None = None
     routes: m.RoutesChanged | None = None
-    plan: DeviceState | None = None
+    plan: InterfaceState | None = None
     """The configuration that the interface has."""
     busy_port: int = 0
     """The UDP port of the mesh, if another program uses it. Otherwise 0."""
@@ -115,7 +115,7 @@ class MeshView(Struct):
         match message:
             case m.MeshAnnounced():
                 self.phase = message.state
-                self.device_reported = False
+                self.interface_reported = False
                 # A node that joins is talking to a member.
                 self.has_contact = message.state not in ("starting", "restarting")
             case m.FirstContact():
@@ -158,15 +158,15 @@ class MeshView(Struct):
                 self.agreed = message
             case m.EpochSeen():
                 self.epoch = message.epoch
-            case m.DeviceReady():
+            case m.InterfaceReady():
                 self.interface = message.interface
                 self.backend = message.backend
                 self.busy_port = message.occupied_port
-            case m.DeviceApplied():
+            case m.InterfaceApplied():
                 self.plan = message.plan
-                self.device_reported = True
-            case m.DeviceFailed():
-                self.device_reported = True
+                self.interface_reported = True
+            case m.InterfaceFailed():
+                self.interface_reported = True
             case m.PeerStatsRead():
                 self.handshakes = dict(message.stats)
             case m.TunnelsSeen():
@@ -207,7 +207,7 @@ class MeshView(Struct):
     @property
     def awaits_snapshots(self) -> bool:
         """Whether the mesh has started, but its other actors have not reported the members and the interface yet."""
-        return self.phase == "started" and (self.members is None or (self.is_member and not self.device_reported))
+        return self.phase == "started" and (self.members is None or (self.is_member and not self.interface_reported))
 
     @property
     def table(self) -> Members:

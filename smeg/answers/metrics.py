@@ -27,7 +27,7 @@ from smeg.answers.path_reports import PathReport
 from smeg.commands.node import Status
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.model.device import KINDS, PeerStats
+from smeg.model.interface import KINDS, PeerStats
 
 LATENCY_BOUNDS = (0.5, 1, 2, 3, 4, 5, 6, 8, 10, 15, 30, 60)
 """The upper bounds of the histogram's buckets, in seconds."""
@@ -88,7 +88,7 @@ class MeshCounters(Struct):
                     self.latency.observe(seconds)
             case m.RoutesChanged() if view.routes is not None and message.routes != view.routes.routes:
                 self.route_changes += 1
-            case m.DeviceApplied():
+            case m.InterfaceApplied():
                 self.operations = message.operations
             case m.PeerStatsRead():
                 self._count_traffic(message.stats, view.handshakes)
@@ -252,7 +252,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
            labels=("mesh", "operation")):
         lambda daemon: daemon.counted_by_mesh(lambda counters: counters.operations),
     Family("smegmesh_device_failures_total", "counter", "How often a change to the interface failed.", labels=_MESH):
-        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.messages[m.DeviceFailed]),
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.messages[m.InterfaceFailed]),
     Family("smegmesh_wireguard_peers", "gauge", "Peers on the interface by their last handshake: recent, within three "
            "minutes; old; never.", labels=("mesh", "handshake")):
         lambda daemon: daemon.by_mesh(_peers_by_handshake),

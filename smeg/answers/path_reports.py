@@ -15,13 +15,13 @@ from smeg.commands.members import Condition, PathFields, PathKind
 from smeg.commands.routes import AttemptRow
 from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.core import Message
-from smeg.device.derived_paths import DerivedPaths
-from smeg.device.hops import Hops
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.messages.paths import LOCALHOST
-from smeg.model.device import PeerStats
+from smeg.model.interface import PeerStats
+from smeg.paths.derived_paths import DerivedPaths
+from smeg.paths.hops import Hops
 
 KINDS: tuple[PathKind, ...] = ("direct", "relay", "tcp", "none")
 STARTING_FOR = 10

@@ -7,17 +7,17 @@ from collections.abc import Mapping
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.commands.routes import InterfacePlan, OperationRow
-from smeg.device.desired_state import View, desired_state
-from smeg.device.plan import difference
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import LocalError
-from smeg.model.device import (
+from smeg.interface.desired_state import desired_state
+from smeg.interface.plan import difference
+from smeg.model.interface import (
     AddAddress,
     AddRoute,
-    DeviceState,
+    InterfaceState,
     Operation,
     RemoveAddress,
     RemovePeer,
@@ -26,6 +26,7 @@ from smeg.model.device import (
     SetPeer,
 )
 from smeg.model.ipv4 import plain
+from smeg.paths.view import View
 from smeg.replacing import replace
 
 
@@ -82,14 +83,14 @@ def changes(
     return [_operation_row(operation, applied, names) for operation in difference(applied, desired, endpoints)]
 
 
-def applied_plan(view: MeshView) -> DeviceState:
+def applied_plan(view: MeshView) -> InterfaceState:
     """Raises `LocalError`."""
     if view.plan is None:
         raise LocalError("no-plan", f"the interface of {view.name} is not set up yet", "see `smeg-cli status`")
     return view.plan
 
 
-def _rekeyed(view: MeshView, own: NodeKey, applied: DeviceState) -> frozenset[NodeKey]:
+def _rekeyed(view: MeshView, own: NodeKey, applied: InterfaceState) -> frozenset[NodeKey]:
     """The members whose former keys are still in use."""
     formers = ((key, former) for key in view.table.rekeyed if (former := view.table[key].certified.former) is not None)
     keeps_own_key = overlay_prefix(view.id) in applied.own_routes
@@ -108,7 +109,7 @@ def _names(view: MeshView) -> dict[bytes, str]:
     }
 
 
-def _operation_row(operation: Operation, applied: DeviceState, names: Mapping[bytes, str]) -> OperationRow:
+def _operation_row(operation: Operation, applied: InterfaceState, names: Mapping[bytes, str]) -> OperationRow:
     """One operation: its kind, its subject, and the prefixes that are gained and lost."""
     match operation:
         case SetInterface(listen_port, mtu):

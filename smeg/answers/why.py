@@ -20,7 +20,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.membership.device_names import find_device
-from smeg.model.device_numbers import device_addresses
+from smeg.model.devices.numbers import device_addresses
 from smeg.model.ipv4 import EVERYTHING, mapped, plain
 from smeg.model.load_sharing import DEFAULT, part_of
 from smeg.model.shares import shares

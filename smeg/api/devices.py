@@ -13,7 +13,7 @@ from smeg.commands.declaration import Http
 from smeg.commands.devices import DeviceWishes, TimedDevice
 from smeg.commands.routes import PLAN
 from smeg.commands.values import InMesh, Value
-from smeg.device.wg_quick import wg_quick
+from smeg.interface.wg_quick import wg_quick
 from smeg.steps.devices import NewClient, NewFiles, add_static_client, new_device
 
 router = APIRouter()

@@ -19,7 +19,7 @@ from smeg.cli.tables import Cell, ago, cell_text, local_time, show_rows
 from smeg.commands.devices import LIST_DEVICES, MAX_STATIC_LIFETIME, DeviceList, DeviceWishes
 from smeg.commands.members import DeviceRow
 from smeg.edges.system.user_files import PRIVATE, new_file
-from smeg.model.static_clients import NEVER
+from smeg.model.devices.static_clients import NEVER
 from smeg.steps.devices import NewFiles, new_device, remove_device
 
 _MAX_TUNNEL_NAME = 15

@@ -19,12 +19,12 @@ from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
 from smeg.commands.devices import DELETE_STATIC, MAX_STATIC_LIFETIME
 from smeg.commands.routes import PLAN, InterfacePlan
-from smeg.device.wg_quick import wg_quick
 from smeg.dns_labels import label_or_text
 from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.edges.disk.keyfiles import read_secret
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError, RemoteError
+from smeg.interface.wg_quick import wg_quick
 from smeg.steps.configuring import configured
 from smeg.steps.devices import add_static_client
 

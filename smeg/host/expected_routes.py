@@ -14,8 +14,8 @@ from itertools import islice
 from msgspec import Struct
 
 from smeg.host.layout import Layout
-from smeg.model.device import EXIT_MARK
 from smeg.model.host_plan import HostFacts, MeshOnHost
+from smeg.model.interface import EXIT_MARK
 from smeg.model.kernel_routing import Address, Network, Packet
 
 MAX_NETWORKS = 32

@@ -21,13 +21,13 @@ from smeg.host.misrouting import TunnelPackets
 from smeg.host.nft_text import collapsed
 from smeg.model import ipv4
 from smeg.model.annex_table import Annexes
-from smeg.model.device import DIRECT_MARK
+from smeg.model.devices.static_clients import StaticClient
 from smeg.model.exits import ANY_DNS_SERVER
 from smeg.model.host_plan import HostSettings, MeshOnHost
+from smeg.model.interface import DIRECT_MARK
 from smeg.model.kernel_routing import Packet
 from smeg.model.load_sharing import DEFAULT, OVERLAY_BITS, is_part_of_default
 from smeg.model.members import Members
-from smeg.model.static_clients import StaticClient
 from smeg.model.withheld_offers import withheld_offers
 from smeg.replacing import replace
 from smeg.routing.problems import exit_gone
@@ -89,7 +89,7 @@ class HostMeshes:
                 self._mesh(message.mesh).name = message.name
             case m.FilterWanted() if message.filter is not None:
                 self._update(self._mesh(message.mesh), message)
-            case m.DeviceReady() | m.RoutesChanged() | m.StaticClientsServed() | m.ForwardingNeeded():
+            case m.InterfaceReady() | m.RoutesChanged() | m.StaticClientsServed() | m.ForwardingNeeded():
                 self._update(self._mesh(message.mesh), message)
         self._decide_on_exit()
 
@@ -101,7 +101,7 @@ class HostMeshes:
     def _update(self, mesh: _Mesh, message: Message) -> None:
         mesh.awaited -= {type(message)}
         match message:
-            case m.DeviceReady():
+            case m.InterfaceReady():
                 mesh.on_host = replace(mesh.on_host, interface=message.interface)
                 self.interfaces |= {message.interface, message.former_interface} - {""}
             case m.RoutesChanged():

@@ -38,9 +38,9 @@ from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, Chains, TableForBothFamilies, collapsed, only
 from smeg.host.ranges import translate_ranges
-from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.exits import ANY_DNS_SERVER, DNS_PORT, GOSSIP_DSCP
 from smeg.model.host_plan import MeshOnHost
+from smeg.model.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.kernel_routing import DEAD_END
 from smeg.model.load_sharing import DEFAULT
 

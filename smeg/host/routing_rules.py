@@ -17,8 +17,8 @@ from itertools import product
 from smeg.host.ipv6_rules import ipv6_rules, own_address_rules
 from smeg.host.layout import Layout
 from smeg.host.nft_text import collapsed
-from smeg.model.device import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.exits import GOSSIP_DSCP
+from smeg.model.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.kernel_routing import (
     INTERFACE_RULES,
     LOCAL_TABLE,

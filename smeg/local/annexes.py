@@ -19,7 +19,7 @@ from smeg.documents.records import MAX_COUNTER
 from smeg.errors import LocalError, Problem
 from smeg.local.record import OwnRecordWriter
 from smeg.model import exit_chains, ipv4, seniority, shares, withheld_offers
-from smeg.model.device_evictions import LABEL as EVICTED
+from smeg.model.devices.evictions import LABEL as EVICTED
 from smeg.problems.routes import TOO_MANY_OFFERS
 from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies as bodies_of_advertisements

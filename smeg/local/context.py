@@ -17,8 +17,8 @@ from smeg.local.publishing import Publishing
 from smeg.local.saving import Saving
 from smeg.local.setting_signer import SettingSigner
 from smeg.local.settings import Keys
-from smeg.model.device_evictions import evicted
-from smeg.model.static_clients import Listing, StaticClient, listings, static_clients
+from smeg.model.devices.evictions import evicted
+from smeg.model.devices.static_clients import Listing, StaticClient, listings, static_clients
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 

@@ -85,10 +85,10 @@ class Mesh(Scheduled):
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match self._progress.state, message:
-            case State.WAITING, m.DeviceReady():
+            case State.WAITING, m.InterfaceReady():
                 self._update(message, now)
-                return self._device_ready(message, now)
-            case State.WAITING, m.DeviceFailed() if self._origin is not Origin.RESUMED:
+                return self._interface_ready(message, now)
+            case State.WAITING, m.InterfaceFailed() if self._origin is not Origin.RESUMED:
                 return self._end(message.problem)
             case State.WAITING, m.LinkFailed() | m.LinkAccepted() if self._token is not None:
                 self._early_links.append(message)
@@ -187,7 +187,7 @@ class Mesh(Scheduled):
 
     # Entering the mesh, in this order.
 
-    def _device_ready(self, ready: m.DeviceReady, now: float) -> list[Message]:
+    def _interface_ready(self, ready: m.InterfaceReady, now: float) -> list[Message]:
         stored = replace(self._saving.stored, interface=ready.interface)
         # While another program occupies the mesh's own port, the port that replaces it is not saved.
         if ready.occupied_port != stored.listen_port or not ready.occupied_port:

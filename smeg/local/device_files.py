@@ -8,8 +8,8 @@ from smeg.commands.devices import AddingWithDetails
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
-from smeg.model.device_details import DeviceDetails
-from smeg.model.device_files import FileFacts, best_endpoint
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.files import FileFacts, best_endpoint
 from smeg.replacing import replace
 
 

@@ -11,10 +11,10 @@ from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.saving import Change
 from smeg.model import tags
-from smeg.model.device_details import DeviceDetails
-from smeg.model.device_numbers import choose_address
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.numbers import choose_address
+from smeg.model.devices.static_clients import StaticClient, listed_by_anybody
 from smeg.model.ipv4 import network_of
-from smeg.model.static_clients import StaticClient, listed_by_anybody
 from smeg.replacing import replace
 
 

@@ -26,7 +26,7 @@ from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
 from smeg.documents.tokens import Contact
 from smeg.membership.presence import is_time_limited
 from smeg.membership.retired_tokens import RetiredTokens
-from smeg.model.device_evictions import NOBODY, evicted_by_settings
+from smeg.model.devices.evictions import NOBODY, evicted_by_settings
 from smeg.model.former_members import FormerMembers
 from smeg.model.members import Members
 from smeg.model.standing import NO_CLOCK, Standing, standing_of, standings

@@ -12,7 +12,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
-from smeg.model.static_clients import NEVER, StaticClient, listed_by_anybody
+from smeg.model.devices.static_clients import NEVER, StaticClient, listed_by_anybody
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

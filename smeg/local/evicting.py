@@ -6,7 +6,8 @@ command line and the API call these admitted members "guests".
 
 The documents are saved and published like every `Change`. Then the same happens on every node, this one included:
 `smeg/membership/core.py` checks them and passes them on, `smeg/membership/roster.py` drops the member, and
-`MembersChanged` makes the Device actor remove its tunnel. The evicted node ends the mesh with the problem `evicted`.
+`MembersChanged` makes the WireGuard device actor remove its tunnel. The evicted node ends the mesh with the problem
+`evicted`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""An admin evicts a device of any peer, in both forms of `smeg/model/device_evictions.py`."""
+"""An admin evicts a device of any peer, in both forms of `smeg/model/devices/evictions.py`."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from smeg.errors import LocalError
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
-from smeg.model.device_evictions import LABEL as EVICTED
-from smeg.model.device_evictions import MAX_EVICTED, evictions, read_evictions, setting_name
-from smeg.model.static_clients import LABEL, StaticClient, static_clients
+from smeg.model.devices.evictions import LABEL as EVICTED
+from smeg.model.devices.evictions import MAX_EVICTED, evictions, read_evictions, setting_name
+from smeg.model.devices.static_clients import LABEL, StaticClient, static_clients
 from smeg.schedule import Schedule
 
 

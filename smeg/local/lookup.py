@@ -14,8 +14,8 @@ from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.membership.device_names import Devices, describe_device, named_devices
+from smeg.model.devices.static_clients import Listing
 from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, unknown_node
-from smeg.model.static_clients import Listing
 
 
 class _Rank(IntEnum):

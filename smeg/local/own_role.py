@@ -37,16 +37,16 @@ class OwnRole(Behaviour):
         self._settings = settings
         self._reachability = Reachability(context.mesh, context.directory.own, context.random, context.entropy)
         self._dial_backs = DialBacks(context.mesh)
-        self._latest_device: m.DeviceReady | None = None
+        self._latest_interface: m.InterfaceReady | None = None
         self._port_mapping: m.PortsOpened | None = None
         """None until the attempt to open ports on the router is over."""
         self._nat_address: str | None = None
         """The address of a NAT that forwards this host's ports."""
 
     @property
-    def _device(self) -> m.DeviceReady:
-        assert self._latest_device is not None, "a node enters a mesh only when its interface is ready"
-        return self._latest_device
+    def _interface(self) -> m.InterfaceReady:
+        assert self._latest_interface is not None, "a node enters a mesh only when its interface is ready"
+        return self._latest_interface
 
     def wanted_grant(self, offered: Grant) -> Grant:
         """The rights that this node asks for when it joins, out of those that an invitation offers."""
@@ -61,8 +61,8 @@ class OwnRole(Behaviour):
 
     def update(self, message: Message, now: float) -> None:
         match message:
-            case m.DeviceReady():
-                self._latest_device = message
+            case m.InterfaceReady():
+                self._latest_interface = message
             case m.SelfConfigured():
                 self._settings = message.settings
                 self._reachability.endpoints_changed(now)
@@ -84,7 +84,9 @@ class OwnRole(Behaviour):
 
     def record_contents(self, allowed: Role) -> OwnRecord:
         """The name, role and endpoints for the record, if the certificate allows the role `allowed`."""
-        contents = replace(self._settings.own_record(allowed, self._device.listen_port), relays=self._device.relays)
+        contents = replace(
+            self._settings.own_record(allowed, self._interface.listen_port), relays=self._interface.relays
+        )
         if allowed is Role.CLIENT or self._settings.role.is_client:
             return contents
         if (forwarded := self._forwarded_endpoints()) is not None:
@@ -105,7 +107,7 @@ class OwnRole(Behaviour):
         contents, before = self.record_contents(writer.certified.role), writer.wanted
         endpoints_are_a_guess = self._settings.provisional and self._port_mapping is None
         if endpoints_are_a_guess and contents.gossip and before.gossip:
-            wireguard = tuple(Endpoint(endpoint.host, self._device.listen_port) for endpoint in before.wireguard)
+            wireguard = tuple(Endpoint(endpoint.host, self._interface.listen_port) for endpoint in before.wireguard)
             contents = replace(contents, gossip=before.gossip, wireguard=wireguard)
         writer.set_name_and_role(contents)
 
@@ -116,7 +118,7 @@ class OwnRole(Behaviour):
         address = self._nat_address
         if address is None or not self._is_behind(address):
             return None
-        return Endpoint(address, self._settings.gossip[0].port), Endpoint(address, self._device.listen_port)
+        return Endpoint(address, self._settings.gossip[0].port), Endpoint(address, self._interface.listen_port)
 
     def _is_behind(self, nat_address: str) -> bool:
         """Whether this host has addresses of the same IP version as `nat_address`, and all of them are private."""
@@ -127,7 +129,7 @@ class OwnRole(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         # In a dry run there is no interface that could answer a test.
-        can_be_tested = self._device.backend != "dry-run"
+        can_be_tested = self._interface.backend != "dry-run"
         self._reachability.enabled = can_be_tested and self._follows_tests(self._context.publishing.certified.role)
         out = self._reachability.act(schedule)
         if can_be_tested and self._settings.role is RoleSetting.AUTO:

@@ -14,18 +14,18 @@ from __future__ import annotations
 from smeg import messages as m
 from smeg.commands.members import ROTATE_KEY, Rotated, Rotating
 from smeg.core import Message
-from smeg.device.interface_names import interface_name
 from smeg.documents.addresses import overlay_address
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import new_secret, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
+from smeg.interface.interface_names import interface_name
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
+from smeg.model.devices.static_clients import still_valid
 from smeg.model.new_keys import LABEL, KeptKey, KeyRequest, PlannedKey
-from smeg.model.static_clients import still_valid
 from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -48,7 +48,7 @@ class Rekeying(Behaviour):
         self._check_at = 0.0
 
     def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.DeviceReady):
+        if isinstance(message, m.InterfaceReady):
             self._listen_port = message.listen_port
 
     def publish_request(self) -> None:

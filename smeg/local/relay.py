@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.relays import RelayChoice, Relays, direct_peers
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.local.record import OwnRecordWriter
 from smeg.model.members import Members
+from smeg.paths.relays import RelayChoice, Relays, direct_peers
 from smeg.schedule import Schedule
 
 

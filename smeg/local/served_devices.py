@@ -1,7 +1,7 @@
 """The devices to which this node offers a tunnel: its own, and those for which it is the spare.
 
 The node takes its turn when a device connects that the other peer serves, and publishes when each device was connected
-(`smeg/model/device_sightings.py`). The annex is also its memory across a restart. It changes when a device comes or
+(`smeg/model/devices/sightings.py`). The annex is also its memory across a restart. It changes when a device comes or
 goes, and otherwise once an hour.
 """
 
@@ -17,9 +17,9 @@ from smeg.errors import Problem
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.ended_devices import expired_here
 from smeg.local.spares import MAX_AS_SPARE, naming
-from smeg.model import device_sightings
-from smeg.model.device_sightings import MAX_TURN, NOT_SEEN, Sighting, sighting
-from smeg.model.static_clients import MAX_STATIC, StaticClient, holder
+from smeg.model.devices import sightings as device_sightings
+from smeg.model.devices.sightings import MAX_TURN, NOT_SEEN, Sighting, sighting
+from smeg.model.devices.static_clients import MAX_STATIC, StaticClient, holder
 from smeg.problems.members import DEVICE_CONTESTED, TOO_MANY_STATIC
 from smeg.schedule import Schedule
 

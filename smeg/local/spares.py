@@ -14,10 +14,10 @@ from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.local.context import MeshContext
 from smeg.local.lookup import find_member
-from smeg.model.device_details import DeviceDetails
-from smeg.model.device_proofs import is_proven
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.proofs import is_proven
+from smeg.model.devices.static_clients import StaticClient, spare_of
 from smeg.model.members import Members
-from smeg.model.static_clients import StaticClient, spare_of
 from smeg.replacing import replace
 
 MAX_AS_SPARE = 64

@@ -29,10 +29,9 @@ from smeg.local.device_identity import change_tags, with_address
 from smeg.local.saving import Change
 from smeg.local.served_devices import ServedDevices
 from smeg.local.spares import spare_answer, with_proof, with_spare
-from smeg.model.device_details import DeviceDetails
-from smeg.model.device_numbers import address_in_file
-from smeg.model.ipv4 import static_client_address
-from smeg.model.static_clients import (
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.numbers import address_in_file
+from smeg.model.devices.static_clients import (
     LABEL,
     LIFETIME,
     NEVER,
@@ -43,6 +42,7 @@ from smeg.model.static_clients import (
     with_client,
     without_client,
 )
+from smeg.model.ipv4 import static_client_address
 from smeg.replacing import replace
 
 _PEERS_SHOWN = 8

@@ -16,7 +16,7 @@ from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, Inv
 from smeg.local.directory import MemberDirectory
 from smeg.membership.settings_watch import TIMED
 from smeg.model import tags
-from smeg.model.device_evictions import evicted_by_settings
+from smeg.model.devices.evictions import evicted_by_settings
 
 MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
 """The most documents of a removed admin that can stay valid."""

@@ -5,8 +5,9 @@
 3. If the document is new, it goes to the Store actor (`Learned`), and to the neighbours on the rings (`rumours.py`). An
    eviction also goes directly to the evicted node.
 4. When the inbox is empty, `announcements.py` sends the other actors a snapshot of all that has changed. After an
-   eviction, `MembersChanged` lacks the member: the Device actor then removes its tunnel, and the Gossip actor treats it
-   as a stranger. On the evicted node itself, `own_verdict` in that message makes the Mesh actor drop the mesh.
+   eviction, `MembersChanged` lacks the member: the WireGuard device actor then removes its tunnel, and the Gossip actor
+   treats it as a stranger. On the evicted node itself, `own_verdict` in that message makes the Mesh actor drop the
+   mesh.
 
 A rumour can get lost, so replicas are also compared: at intervals (`repair_rounds.py`), and when heartbeats show that
 they differ (`DigestDiffers`). `repair.py` exchanges the differences. A node that is not known as a member may ask to

@@ -13,9 +13,9 @@ from ipaddress import IPv6Address
 from smeg.commands.values import ID_SHOWN
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
+from smeg.model.devices.static_clients import StaticClient
 from smeg.model.members import Members
 from smeg.model.naming import Named, Naming, ambiguous, named_members, names_of
-from smeg.model.static_clients import StaticClient
 
 Devices = Mapping[IPv6Address, tuple[NodeKey, StaticClient]]
 """Devices by address, each with the key of its peer."""

@@ -9,9 +9,9 @@ classes by itself, so that they can be written as `m.Tick`.
 
 # ruff: noqa: F403
 from smeg.messages.configuration import *
-from smeg.messages.device import *
 from smeg.messages.gossip import *
 from smeg.messages.host import *
+from smeg.messages.interface import *
 from smeg.messages.life import *
 from smeg.messages.liveness import *
 from smeg.messages.membership import *

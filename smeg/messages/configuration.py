@@ -27,7 +27,7 @@ class SelfConfigured(Struct, frozen=True):
     settings: MeshSettings
 
 
-class DeviceConfigured(Struct, frozen=True):
+class InterfaceConfigured(Struct, frozen=True):
     """The settings for the interface of a mesh."""
 
     mesh: str

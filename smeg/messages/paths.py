@@ -9,7 +9,7 @@ from msgspec import Struct, field
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
-from smeg.model.device import Quality
+from smeg.model.interface import Quality
 
 LOCALHOST = "127.0.0.1"
 """The address at which this host's WireGuard finds members whose packets go over TCP."""

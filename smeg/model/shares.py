@@ -28,7 +28,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model import ipv4, seniority
 from smeg.model.annex_table import labelled
-from smeg.model.device_numbers import has_numbered_devices
+from smeg.model.devices.numbers import has_numbered_devices
 from smeg.model.members import Members
 from smeg.replacing import replace
 

@@ -6,9 +6,9 @@ The kernel measures the round-trip time of every gossip connection (`round_trip.
 | Timeout | Grows by | File |
 |---|---|---|
 | until a member is suspected | twice the slack, up to 12 s in all | `smeg/liveness/probes.py` |
-| until a tunnel is restarted, or counts as silent | the slack; twice that at the higher key | `smeg/device/trials.py` |
-| until the node with the higher key starts a handshake | the slack | `smeg/tunnels/handshakes.py` |
-| until UDP counts as blocked | the least slack | `smeg/tunnels/udp_tests.py` |
+| until a tunnel is restarted or silent | the slack; twice that at the higher key | `smeg/paths/evidence/trials.py` |
+| until the node with the higher key starts a handshake | the slack | `smeg/interface/handshakes.py` |
+| until UDP counts as blocked | the least slack | `smeg/paths/evidence/udp_tests.py` |
 | for the agreement on a relay | the slacks of the relay and the other end | `smeg/paths/detours.py` |
 | for the agreement on TCP | the least slack | `smeg/paths/tcp_fallback.py` |
 """

@@ -11,8 +11,8 @@ from smeg.documents.keys import Secret
 from smeg.documents.profile import BLANK, NodeProfile
 from smeg.documents.tokens import Contact
 from smeg.errors import Problem
+from smeg.model.devices.static_clients import StaticClient
 from smeg.model.new_keys import KeptKey, PlannedKey
-from smeg.model.static_clients import StaticClient
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,8 +21,8 @@ from smeg.documents.keys import NodeKey, base32
 from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.errors import LocalError
+from smeg.model.devices.static_clients import StaticClient
 from smeg.model.standing import Standing, standings
-from smeg.model.static_clients import StaticClient
 from smeg.model.tag_merging import Merged, merge, read_tags, write_tags
 
 _PREFIX = "tags:"

@@ -8,9 +8,9 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.annex_table import Annexes
-from smeg.model.device_evictions import NOBODY
-from smeg.model.device_numbers import device_addresses
-from smeg.model.static_clients import static_clients
+from smeg.model.devices.evictions import NOBODY
+from smeg.model.devices.numbers import device_addresses
+from smeg.model.devices.static_clients import static_clients
 from smeg.names.index import Ipv4Names, MeshNames
 
 

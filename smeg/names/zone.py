@@ -34,7 +34,7 @@ from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import Service
-from smeg.model.device_evictions import evicted_by_settings
+from smeg.model.devices.evictions import evicted_by_settings
 from smeg.model.ipv4 import network_of
 from smeg.names.named_mesh import NamedMesh
 from smeg.replacing import replace

@@ -7,18 +7,18 @@ from collections.abc import Set as AbstractSet
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.relays import ClientRelays, Relays
-from smeg.device.trials import AFTER_RETURN
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.messages.paths import LOCALHOST
-from smeg.model.device import PeerStats
+from smeg.model.interface import PeerStats
 from smeg.model.members import Members
 from smeg.model.slack import Slack
+from smeg.paths.evidence.path_size import MIN_MTU
+from smeg.paths.evidence.trials import AFTER_RETURN
 from smeg.paths.path_messages import NOT_ABOUT_PATHS, Kind, PathMessage, nearby, write
+from smeg.paths.relays import ClientRelays, Relays
 from smeg.schedule import Schedule
-from smeg.tunnels.path_size import MIN_MTU
 
 
 class PathContext:

@@ -6,9 +6,9 @@
 - A client that does not answer is asked to test the tunnel with its relay (`silent_clients.py`).
 - The two ends of a tunnel in use agree on a preshared key for it (`preshared_keys.py`).
 
-The Device actor reports the state of the tunnels, and applies the result, `PathsChanged`. All other paths are derived
-by every node from the list of members. A peer also passes on the messages between other members, if it could relay
-their packets.
+The WireGuard device actor reports the state of the tunnels, and applies the result, `PathsChanged`. All other paths are
+derived by every node from the list of members. A peer also passes on the messages between other members, if it could
+relay their packets.
 """
 
 from __future__ import annotations
@@ -111,7 +111,7 @@ class Paths(Scheduled):
             case m.TunnelsUsed():
                 self._context.own_endpoints = message.own_endpoints
                 return [out for key in sorted(message.members) for out in self._used(key, now)]
-            case m.DeviceApplied():
+            case m.InterfaceApplied():
                 self._evictions.peers = message.plan.peers
             case m.Request():
                 return self._answer_request(message, now)

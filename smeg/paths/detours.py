@@ -2,7 +2,7 @@
 
 One end sends `RELAY` through a random peer that it reaches. That peer passes it on only if it reaches the other end,
 too. The other end uses it as relay and answers `AGREED`. Without an answer, the next peer is tried. Meanwhile the
-Device actor probes the direct path. When that works again, `DIRECT` ends the detour in the same way.
+WireGuard device actor probes the direct path. When that works again, `DIRECT` ends the detour in the same way.
 """
 
 from __future__ import annotations

@@ -3,11 +3,11 @@
 That is slow, so it is done only if nothing else is left: no member answers this node by UDP, no relay to a peer was
 found for a long time, or only small packets get through to it.
 
-1. The Device actor reports that (`smeg/tunnels/udp_tests.py`, `smeg/tunnels/meter.py`), and this node sends `TCP` to
-   some peers. The first one that agrees gets the tunnel, and relays to the others.
+1. The WireGuard device actor reports that (`smeg/paths/evidence/udp_tests.py`, `smeg/interface/meter.py`), and this
+   node sends `TCP` to some peers. The first one that agrees gets the tunnel, and relays to the others.
 2. `PathsChanged.by_tcp` makes the Gossip actor open a local port for that peer (`smeg/edges/gossip/datagrams.py`),
    which becomes the peer's endpoint. The peer only has to agree, because WireGuard answers where packets come from.
-3. The Device actor goes on testing UDP. When it reports `udp_restored`, the tunnel by TCP ends.
+3. The WireGuard device actor goes on testing UDP. When it reports `udp_restored`, the tunnel by TCP ends.
 """
 
 from __future__ import annotations

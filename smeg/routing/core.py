@@ -6,7 +6,7 @@
    advertisements of a member that counts as dead are left out, so the death of a bridge is like a withdrawal.
 2. The `PathVector` chooses the shortest routes. To prevent loops, it waits a second before it takes a longer one.
 3. `_update_offers` holds back those of this node's own networks that do not work (`own_offers.py`).
-4. `RoutesChanged` gives the routes to the Device actor, which sets them in WireGuard and the kernel.
+4. `RoutesChanged` gives the routes to the WireGuard device actor, which sets them in WireGuard and the kernel.
 5. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them.
 
 A node in several meshes has an address in each. Packets from its address in a mesh have to take the route that an
@@ -29,7 +29,7 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
-from smeg.model.device_evictions import evicted_by_settings
+from smeg.model.devices.evictions import evicted_by_settings
 from smeg.model.ipv4 import mapped, network_of, plain
 from smeg.model.load_sharing import DEFAULT, part_of
 from smeg.model.route_policy import RoutePolicy

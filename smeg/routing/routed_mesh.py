@@ -13,15 +13,15 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.documents.verifier import Verifier
 from smeg.model.advertised_routes import Advertisement, may_advertise
-from smeg.model.device_evictions import NOBODY
-from smeg.model.device_numbers import device_addresses
+from smeg.model.devices.evictions import NOBODY
+from smeg.model.devices.numbers import device_addresses
+from smeg.model.devices.static_clients import static_clients
 from smeg.model.exit_chains import ExitChain
 from smeg.model.exits import ANY_DNS_SERVER
 from smeg.model.ipv4 import mapped_host, network_of, plain
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
-from smeg.model.static_clients import static_clients
 from smeg.model.withheld_offers import Withheld
 from smeg.routing.faulty_exits import FaultyExits
 from smeg.routing.mesh_ipv4 import MeshIpv4

@@ -14,15 +14,15 @@ from smeg.documents.records import Member
 from smeg.documents.removes import AdminDocument
 from smeg.model import ipv4
 from smeg.model.annex_table import Annexes, authors
-from smeg.model.device_evictions import evicted_by_settings
-from smeg.model.device_numbers import device_addresses
+from smeg.model.devices.evictions import evicted_by_settings
+from smeg.model.devices.numbers import device_addresses
+from smeg.model.devices.static_clients import spare_of, static_clients
 from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
 from smeg.model.naming import MIN_BEGINNING, Named, Naming
 from smeg.model.shares import Share, first_sites, held_range, holders, shares
 from smeg.model.standing import standings
-from smeg.model.static_clients import spare_of, static_clients
 from smeg.model.tags import tag_documents, tags_of_device, tags_of_members
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace

@@ -26,14 +26,14 @@ from smeg.commands.members import EVICT, DeviceRow
 from smeg.commands.routes import PLAN, InterfacePlan
 from smeg.commands.shares import SHARES
 from smeg.commands.values import Changed
-from smeg.device.wg_quick import ALL_MESHES, EVERYTHING, DeviceFile, static_client
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import is_private, parse_endpoint
 from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
 from smeg.errors import LocalError, SmegError
-from smeg.model.device_files import best_endpoint
-from smeg.model.device_proofs import device_key, proof
+from smeg.interface.wg_quick import ALL_MESHES, EVERYTHING, DeviceFile, static_client
+from smeg.model.devices.files import best_endpoint
+from smeg.model.devices.proofs import device_key, proof
 from smeg.model.load_sharing import part_of
 from smeg.steps.configuring import configured
 

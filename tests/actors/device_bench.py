@@ -1,4 +1,4 @@
-"""A Device actor in virtual time, with an interface in memory that records what is done to it."""
+"""A WireGuard device actor in virtual time, with an interface in memory that records what is done to it."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from ipaddress import IPv6Address
 
 from actors.address import ActorKind
 from actors.base import Actor
-from actors.device import DeviceActor, DeviceSettings
 from actors.runtime import Runtime
 from actors.virtual import VirtualRuntime
+from actors.wireguard_device import InterfaceSettings, WireGuardDeviceActor
 from actors.wiring import Directory
 from scenarios.simulated.stand_ins import LiteralUnderlay
 from smeg import messages as m
@@ -21,15 +21,15 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError
-from smeg.model.device import (
+from smeg.model.hooks import Hooks
+from smeg.model.interface import (
     Backend,
-    DeviceState,
     InterfaceSpec,
+    InterfaceState,
     Operation,
     SetPeer,
     WgPeer,
 )
-from smeg.model.hooks import Hooks
 from smeg.model.members import Members
 from smeg.replacing import replace
 from tests.builders import MadeMesh, NodeLedger
@@ -39,8 +39,8 @@ OWN, OTHER = HOME.founder("own"), HOME.founder("other", serial=2)
 HERE, THERE = Endpoint("192.0.2.1", 51820), Endpoint("192.0.2.2", 51820)
 NAMED = Endpoint("other.example", 51820)
 FEW, MANY = 50, 6000
-CONFIGURED = m.DeviceConfigured(HOME.id, 1420, 25, False, Hooks())
-PLAIN = DeviceSettings((51820,), CONFIGURED, 0.0)
+CONFIGURED = m.InterfaceConfigured(HOME.id, 1420, 25, False, Hooks())
+PLAIN = InterfaceSettings((51820,), CONFIGURED, 0.0)
 SETTLED = 60.0
 """Seconds until all peers have been sent a keepalive."""
 
@@ -54,7 +54,7 @@ def members(count: int, endpoint: Endpoint = HERE) -> Members:
     table = dict(ledger.members.items())
     pattern = table[OTHER.key]
     for number in range(count - len(table)):
-        # These members have no signed documents, because the Device actor does not check any.
+        # These members have no signed documents, because the WireGuard device actor does not check any.
         key = NodeKey(number.to_bytes(32, "big"))
         standing = replace(pattern.certified, wireguard=key)
         table[key] = replace(pattern, key=key, certified=standing, address=IPv6Address(2**125 + number))
@@ -72,7 +72,7 @@ class Device(DryRunBackend):
         self.broken = False
         self._runtime = runtime
 
-    def read(self) -> DeviceState:
+    def read(self) -> InterfaceState:
         self.reads.append(self._runtime.time)
         if self.broken:
             raise LocalError("device-failed", "it cannot be read")
@@ -101,7 +101,7 @@ class Names(LiteralUnderlay):
 
 
 class Recipient(Actor):
-    """Receives everything that the Device actor sends, in place of the real recipients."""
+    """Receives everything that the WireGuard device actor sends, in place of the real recipients."""
 
     kind = ActorKind.CONTROL
 
@@ -115,15 +115,15 @@ class Recipient(Actor):
 
 
 class Bench:
-    """A Device actor and one recipient of its messages. Its members are on the interface already, and have been
-    sent a keepalive."""
+    """A WireGuard device actor and one recipient of its messages. Its members are on the interface already, and have
+    been sent a keepalive."""
 
     def __init__(
         self,
         count: int,
         endpoint: Endpoint = HERE,
         client: bool = False,
-        settings: DeviceSettings = PLAIN,
+        settings: InterfaceSettings = PLAIN,
         runs: float = SETTLED,
     ) -> None:
         self.client = client
@@ -135,7 +135,7 @@ class Bench:
         recipient = Recipient(host)
         self.received = recipient.received
         spec = InterfaceSpec("smeg-home", OWN.wireguard, 51820, 1420)
-        actor = DeviceActor(host, HOME.id, OWN.key, spec, settings, self._open, self.names)
+        actor = WireGuardDeviceActor(host, HOME.id, OWN.key, spec, settings, self._open, self.names)
         self._address = actor.address
         for each in (recipient, actor):
             host.start(each).tell(
@@ -175,7 +175,7 @@ class Bench:
 
     @property
     def failures(self) -> list[str]:
-        return [message.problem.code for message in self.received if isinstance(message, m.DeviceFailed)]
+        return [message.problem.code for message in self.received if isinstance(message, m.InterfaceFailed)]
 
 
 def warnings(bench: Bench) -> list[list[str]]:

@@ -16,10 +16,11 @@ from actors.virtual import VirtualRuntime
 from smeg import messages as m
 from smeg.config.configuration import defaults
 from smeg.core import Message
-from smeg.device.desired_state import View, desired_state
 from smeg.errors import Problem
+from smeg.interface.desired_state import desired_state
 from smeg.local.settings import Keys
 from smeg.model.members import Members
+from smeg.paths.view import View
 from smeg.replacing import replace
 from smeg.requests import Command, decode_reply, encode_request
 from tests.builders import MadeMesh, NodeLedger
@@ -33,7 +34,7 @@ assert PLAN is not None
 KNOWN = m.MeshAnnounced(HOME.id, "home", "starting")
 STARTED = m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home")
 MEMBERS = m.MembersChanged(HOME.id, LEDGER.members)
-APPLIED = m.DeviceApplied(HOME.id, PLAN)
+APPLIED = m.InterfaceApplied(HOME.id, PLAN)
 TIMEOUT_MS = 60_000
 
 
@@ -109,7 +110,7 @@ def test_a_query_waits_for_the_interface_of_a_mesh_that_has_started(control: Con
 
 
 @pytest.mark.parametrize(
-    "report", [m.DeviceFailed(HOME.id, Problem("device-failed", "no")), replace(MEMBERS, members=Members())]
+    "report", [m.InterfaceFailed(HOME.id, Problem("device-failed", "no")), replace(MEMBERS, members=Members())]
 )
 def test_no_query_waits_for_an_interface_that_cannot_be_set_up(control: Control, report: Message) -> None:
     control.tell(MEMBERS, STARTED, report)

@@ -1,5 +1,5 @@
-"""The Device actor of one interface in virtual time: how often it plans, when it reads the interface, and how it reacts
-to what it finds.
+"""The WireGuard device actor of one interface in virtual time: how often it plans, when it reads the interface, and how
+it reacts to what it finds.
 
 Plans are counted by the calls of `apply`: every plan ends there, also one that changes nothing. New peers get a
 keepalive through `apply`, too. So tests that count plans only change peers that are on the interface already.
@@ -13,13 +13,14 @@ from itertools import pairwise
 import pytest
 
 from smeg import messages as m
-from smeg.device.interface import BRIEF_KEEPALIVE, RETRY_AFTER
-from smeg.device.plan import difference
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import Route
 from smeg.edges.wireguard.dry_run import DryRunBackend
-from smeg.model.device import (
+from smeg.interface.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
+from smeg.interface.interface import BRIEF_KEEPALIVE, RETRY_AFTER
+from smeg.interface.plan import difference
+from smeg.model.interface import (
     AddRoute,
     Backend,
     InterfaceSpec,
@@ -30,7 +31,6 @@ from smeg.model.device import (
 )
 from smeg.model.members import Members
 from smeg.replacing import replace
-from smeg.tunnels.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
 from tests.actors.device_bench import (
     FEW,
     HERE,
@@ -60,7 +60,7 @@ from tests.variations import long_cases
 def test_the_pause_between_plans_grows_with_the_members_and_the_last_change_counts(
     count: int, per_member: float, pause: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("smeg.tunnels.controller.PAUSE_PER_MEMBER", per_member)
+    monkeypatch.setattr("smeg.interface.controller.PAUSE_PER_MEMBER", per_member)
     bench = Bench(count)
     for number in range(1, 101):
         endpoint = HERE if number % 2 else THERE
@@ -146,7 +146,7 @@ def test_an_endpoint_that_a_peer_roamed_to_is_left_to_wireguard() -> None:
     DryRunBackend.apply(bench.device, (SetPeer(replace(peer, endpoint=THERE)),))
     bench.run(CHECK_INTERVAL)
     assert bench.device.read().peers[peer.public_key].endpoint == THERE
-    assert not any(isinstance(message, m.DeviceApplied) for message in bench.received)
+    assert not any(isinstance(message, m.InterfaceApplied) for message in bench.received)
 
 
 def test_a_client_whose_link_is_restored_sends_a_keepalive_over_every_open_tunnel_and_moves_no_endpoint() -> None:
@@ -279,4 +279,4 @@ def test_an_interface_that_needs_no_change_is_still_reported() -> None:
     bench.on_message(m.StaticClientsServed(HOME.id, ()))
     bench.on_message(m.RoutesChanged(HOME.id, ()))
     bench.run(SETTLED)
-    assert [found.plan for found in bench.received if isinstance(found, m.DeviceApplied)] == [bench.device.read()]
+    assert [found.plan for found in bench.received if isinstance(found, m.InterfaceApplied)] == [bench.device.read()]

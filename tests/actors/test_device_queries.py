@@ -13,8 +13,8 @@ from actors.threads import ThreadedRuntime
 from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.edges.serving.exit_dns import ReceivedQuery
-from smeg.model.device_details import DeviceDetails
-from smeg.model.static_clients import NEVER, StaticClient
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.static_clients import NEVER, StaticClient
 from tests.builders import MadeMesh
 from tests.edges.resolvers import giving, resolver_factory
 

@@ -105,7 +105,7 @@ def test_a_receiver_is_stopped_after_its_senders() -> None:
     assert (
         order.index(ActorKind.MESH)
         < order.index(ActorKind.MEMBERSHIP)
-        < order.index(ActorKind.DEVICE)
+        < order.index(ActorKind.WIREGUARD_DEVICE)
         < order.index(ActorKind.GOSSIP)
     )
     assert order[-1] is ActorKind.STORE, "the last messages of the others are saved"
@@ -168,7 +168,7 @@ def test_an_actor_that_fails_during_the_end_neither_delays_it_nor_comes_back(wor
 @pytest.mark.parametrize("stays", [m.Leftovers.TUNNELS, m.Leftovers.EVERYTHING])
 def test_interfaces_stay_for_the_next_daemon_even_if_a_device_actor_fails(world: World, stays: m.Leftovers) -> None:
     host = world.hosts[1]
-    device = actor_of(host, ActorKind.DEVICE, "one")
+    device = actor_of(host, ActorKind.WIREGUARD_DEVICE, "one")
     vars(device)["end"] = lambda: raising(m.Stop(), 0.0)
     actors(host)["node"].address.tell(m.Shutdown(stays))
     assert world.run(5.0, lambda: bool(host.ended))
@@ -179,10 +179,10 @@ def test_interfaces_stay_for_the_next_daemon_even_if_a_device_actor_fails(world:
 def test_an_end_while_a_mesh_is_being_restarted_removes_its_device_too(world: World, seconds: float) -> None:
     host = world.hosts[1]
     for _ in range(3):
-        fail(actor_of(host, ActorKind.DEVICE, "one"))
+        fail(actor_of(host, ActorKind.WIREGUARD_DEVICE, "one"))
         assert world.run(1.0, lambda: not is_working(host, "one"))
         assert world.run(9.0, lambda: is_working(host, "one"))
-    fail(actor_of(host, ActorKind.DEVICE, "one"))
+    fail(actor_of(host, ActorKind.WIREGUARD_DEVICE, "one"))
     world.run(seconds)
     assert devices_of(host).existing == ["smeg-one", "smeg-two"]
     host.shut_down()

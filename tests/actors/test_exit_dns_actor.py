@@ -24,7 +24,7 @@ from tests.loopback import fresh_address
 from tests.nodes import GENEROUS, wait_for, wait_for_value
 
 MESH = "a" * 26
-READY = m.DeviceReady(MESH, "lo", "kernel", 51820)
+READY = m.InterfaceReady(MESH, "lo", "kernel", 51820)
 SERVED = m.ExitDnsServed(frozenset({"lo"}))
 NOT_SERVED = m.ExitDnsServed(frozenset())
 
@@ -76,7 +76,7 @@ def bench() -> Iterator[Bench]:
 
 
 def test_the_actor_is_told_of_interfaces_and_of_the_names_of_meshes() -> None:
-    for message in (m.DeviceReady, m.MeshStarted, m.MeshStopped, m.AuthorityChanged):
+    for message in (m.InterfaceReady, m.MeshStarted, m.MeshStopped, m.AuthorityChanged):
         assert ActorKind.EXIT_DNS in LISTENERS[message]
 
 

@@ -20,11 +20,11 @@ PHONE_KEY = b"p" * 32
 def test_a_new_interface_is_closed_until_the_node_knows_whether_the_mesh_has_rules() -> None:
     actor = RulesActor(VirtualRuntime(1).host("host"), HOME.founder("own").key)
 
-    def filters_after(message: m.DeviceReady | m.MeshStarted) -> list[object]:
+    def filters_after(message: m.InterfaceReady | m.MeshStarted) -> list[object]:
         sent = [*actor.handle(message, 0.0), *actor.settle(0.0)]
         return [each.filter for each in sent if isinstance(each, m.FilterWanted)]
 
-    assert filters_after(m.DeviceReady(HOME.id, "smeg-home", "kernel", 51820)) == [None]
+    assert filters_after(m.InterfaceReady(HOME.id, "smeg-home", "kernel", 51820)) == [None]
     assert filters_after(m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home")) == [open_filter("smeg-home", "")]
 
 

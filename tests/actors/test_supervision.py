@@ -44,7 +44,7 @@ from tests.variations import long_cases
 MESH_ACTOR_CASES = [
     ActorKind.MEMBERSHIP,
     ActorKind.MESH,
-    *long_cases(ActorKind.DEVICE, ActorKind.PATHS, ActorKind.HEARTBEAT),
+    *long_cases(ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.HEARTBEAT),
 ]
 
 
@@ -54,7 +54,7 @@ def world() -> World:
 
 
 def peers_of_device(host: Host, mesh: str) -> int:
-    interface = vars(actor_of(host, ActorKind.DEVICE, mesh))["_interface"]
+    interface = vars(actor_of(host, ActorKind.WIREGUARD_DEVICE, mesh))["_interface"]
     return len(interface.backend.read().peers)
 
 
@@ -357,7 +357,7 @@ def test_an_eviction_is_shown_although_a_leave_has_failed_before(world: World) -
 def test_a_mesh_that_ends_while_it_is_being_restarted_leaves_no_interface(world: World) -> None:
     host = world.hosts[1]
     mesh = host.dashboard.find("one").id
-    # The Device actor has its `Stop` before the `Release` is due.
+    # The WireGuard device actor has its `Stop` before the `Release` is due.
     for message in (m.MeshRekeyed(mesh), m.MeshStopped(mesh)):
         actors(host)["node"].handle(message, host.runtime.now())
     assert world.run(5.0, lambda: mesh not in host.disk._meshes)

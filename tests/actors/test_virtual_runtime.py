@@ -342,7 +342,7 @@ def test_an_older_directory_is_ignored_and_new_actors_get_the_snapshots() -> Non
     host = runtime.host("a")
     teller, tell = started(host)
     devices = [started(host, mesh=f"mesh{number}") for number in range(3)]
-    slots = {(ActorKind.DEVICE, f"mesh{number}"): address for number, (_, address) in enumerate(devices)}
+    slots = {(ActorKind.WIREGUARD_DEVICE, f"mesh{number}"): address for number, (_, address) in enumerate(devices)}
     snapshots = {f"mesh{number}": m.RoutesChanged(f"mesh{number}", ()) for number in range(3)}
     teller.does = lambda message, now: [snapshots[message.mesh]]
     tell.tell(Directory(2, slots))
@@ -350,7 +350,7 @@ def test_an_older_directory_is_ignored_and_new_actors_get_the_snapshots() -> Non
         tell.tell(m.ForgetMesh(mesh))
     runtime.run(1.0)
     late, address = started(host, mesh="mesh0")
-    tell.tell(Directory(3, {**slots, (ActorKind.DEVICE, "mesh0"): address}))
+    tell.tell(Directory(3, {**slots, (ActorKind.WIREGUARD_DEVICE, "mesh0"): address}))
     tell.tell(Directory(1, {}))
     runtime.run(2.0)
     assert late.got == [snapshots["mesh0"]], "each mesh's own snapshot is kept, not only the last of its kind"

@@ -140,7 +140,7 @@ def test_every_counter_is_there_before_it_counts() -> None:
     assert world.run(30.0, lambda: set(world.hosts[0].members("demo").values()) == {"alive"})
     dashboard.update(m.GossipCounted({"messages-in:heartbeat": 5, "dropped-guest-rate": 1, "handshakes-deny": 1}))
     dashboard.update(m.ProblemsChanged("", "gossip", (Problem("accept-failed", "no connection can be accepted"),)))
-    dashboard.update(m.DeviceFailed(dashboard.find("demo").id, Problem("device-failed", "no")))
+    dashboard.update(m.InterfaceFailed(dashboard.find("demo").id, Problem("device-failed", "no")))
     after = page_of(dashboard)
     assert values(after, "smegmesh_device_failures_total") == [1]
     counters = {name for family in FAMILIES if family.kind != "gauge" for name in sampled(family)}

@@ -14,12 +14,13 @@ from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.metrics import Process
 from smeg.answers.problems import UNREACHABLE_AFTER
-from smeg.device.desired_state import View, desired_state
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.model.device import PeerStats, Quality
+from smeg.interface.desired_state import desired_state
+from smeg.model.interface import PeerStats, Quality
 from smeg.model.route_policy import RoutePolicy
+from smeg.paths.view import View
 from tests.builders import QUICK, MadeMesh, Node, NodeLedger
 
 HOME = MadeMesh("home")
@@ -70,7 +71,7 @@ class FedDashboard:
             m.PathsChanged(HOME.id, hops or {}),
             m.TcpTunnels(HOME.id, tcp or {}),
             m.PeerStatsRead(HOME.id, seen),
-            m.DeviceApplied(HOME.id, plan),
+            m.InterfaceApplied(HOME.id, plan),
             wall=wall,
         )
 

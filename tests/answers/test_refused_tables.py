@@ -11,9 +11,9 @@ from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.errors import Problem
 from smeg.model.enforced_rules import Instead, not_enforced
-from smeg.tunnels.relaying import Flow
-from tests.tunnels.test_relaying import ALICE, BOB, KEYS, ONE, B, data
-from tests.tunnels.test_shared_port import Bench
+from smeg.relaying.table import Flow
+from tests.relaying.test_relaying import ALICE, BOB, KEYS, ONE, B, data
+from tests.relaying.test_shared_port import Bench
 
 SLOW = Problem("slow-relay", "this host relays slowly")
 

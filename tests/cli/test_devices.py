@@ -18,7 +18,7 @@ from smeg.cli.main import main
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text, x25519_public
 from smeg.errors import LocalError
-from smeg.model.device_files import best_endpoint
+from smeg.model.devices.files import best_endpoint
 from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh, fresh_address
 from tests.nodes import GENEROUS, wait_for, wait_for_value
 from tests.qr_codes import BLACK, WHITE, draw_terminal, scanned

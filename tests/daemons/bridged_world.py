@@ -101,7 +101,7 @@ class Bridge(Host):
     def on_message(self, message: Message) -> None:
         super().on_message(message)
         match message:
-            case m.DeviceApplied():
+            case m.InterfaceApplied():
                 self.world.on_device_applied(self, message)
             case m.RoutesChanged():
                 self.world.routed_at = self.world.runtime.time
@@ -159,7 +159,7 @@ class BridgedWorld(World):
 
     # Reports while the world runs.
 
-    def on_device_applied(self, host: Host, message: m.DeviceApplied) -> None:
+    def on_device_applied(self, host: Host, message: m.InterfaceApplied) -> None:
         if host.name in self._gone:
             return
         if self._watching:

@@ -19,8 +19,8 @@ import pytest
 
 from scenarios.real.hosts import Host, World
 from smeg.documents.keys import Secret, x25519_public
-from smeg.model.device import DIRECT_MARK
-from tests.daemons.device_on_host import GOSSIP_PORT
+from smeg.model.interface import DIRECT_MARK
+from tests.daemons.interface_on_host import GOSSIP_PORT
 from tests.nodes import make_world, wait_for
 
 ROOT = Path(__file__).parents[2]
@@ -70,7 +70,7 @@ class Hosts:
 
     def set(self, host: Host, wants: dict[str, Any]) -> None:
         if host not in self._programs:
-            argv = ["env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "tests.daemons.device_on_host", self.backend]
+            argv = ["env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "tests.daemons.interface_on_host", self.backend]
             self._programs[host] = host.converse(argv)
         program = self._programs[host]
         assert program.stdin is not None

@@ -11,7 +11,7 @@ from ipaddress import IPv6Address, IPv6Network
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.model.device import DIRECT_MARK
+from smeg.model.interface import DIRECT_MARK
 from smeg.model.load_sharing import rendezvous, shards
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT
 from tests.daemons.real_meshes import SETTLES, SOON

@@ -14,7 +14,7 @@ from smeg.documents.tokens import read_token
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError
 from smeg.membership.core import Membership
-from smeg.model.device import Backend, InterfaceSpec
+from smeg.model.interface import Backend, InterfaceSpec
 from tests.daemons.simulated import core, cut, world
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from actors.device import DeviceActor
+from actors.wireguard_device import WireGuardDeviceActor
 from smeg import messages as m
 from smeg.errors import LocalError
 from smeg.membership.core import Membership
@@ -29,7 +29,7 @@ def test_an_evicted_node_says_why_at_once_although_its_actors_end_slowly(monkeyp
     made = world(3)
     admin, evicted = made.hosts[0], made.hosts[2]
     # As while a hook runs.
-    monkeypatch.setattr(DeviceActor, "end", lambda self: None)
+    monkeypatch.setattr(WireGuardDeviceActor, "end", lambda self: None)
     admin.ask("evict", mesh="demo", node=evicted.name)
     assert made.run(10.0, lambda: evicted.dashboard.list_meshes() == {"meshes": []})
     assert evicted.disk._meshes, "the mesh is still ending"

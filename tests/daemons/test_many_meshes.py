@@ -8,7 +8,7 @@ from ipaddress import IPv6Address, IPv6Interface, IPv6Network
 import pytest
 
 from scenarios.simulated.packets import End, Packets
-from smeg.model.device import DeviceState, WgPeer
+from smeg.model.interface import InterfaceState, WgPeer
 from smeg.routing import path_vector
 from tests.daemons.bridged_world import SETTLING, BridgedWorld, Topology, joined, random_topology, try_topology
 from tests.variations import long_cases
@@ -39,9 +39,9 @@ def test_meshes_that_bridges_join_are_one_network(meshes: int, each: int, bridge
     assert world.check((sender, to) for sender in memberships for to in memberships) == []
 
 
-def state(own: str, address: str, **peers: IPv6Network) -> DeviceState:
+def state(own: str, address: str, **peers: IPv6Network) -> InterfaceState:
     found = {name.encode(): WgPeer(name.encode(), (prefix,)) for name, prefix in peers.items()}
-    return DeviceState(own.encode(), 1, 1420, True, (IPv6Interface(address),), (WIDE,), found)
+    return InterfaceState(own.encode(), 1, 1420, True, (IPv6Interface(address),), (WIDE,), found)
 
 
 def test_a_packet_that_goes_in_a_loop_is_found() -> None:

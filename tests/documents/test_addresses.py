@@ -13,7 +13,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.interface_names import interface_name
 from smeg.documents.addresses import (
     MESH_ID,
     host_prefix,
@@ -26,6 +25,7 @@ from smeg.documents.addresses import (
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import NodeKey, Secret, check_ed25519, from_wireguard_text, node_key
 from smeg.errors import RemoteError
+from smeg.interface.interface_names import interface_name
 from tests.builders import QUICK, secret
 
 DOCS = Path(__file__).parents[2] / "docs"

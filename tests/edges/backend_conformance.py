@@ -15,17 +15,18 @@ import sys
 from collections.abc import Callable, Mapping
 from ipaddress import IPv6Network
 
-from smeg.device.plan import difference
 from smeg.documents.keys import x25519_public
-from smeg.model.device import (
-    DeviceState,
+from smeg.interface.plan import difference
+from smeg.model.interface import (
+    InterfaceState,
     RemovePeer,
     SetInterface,
     SetPeer,
     WgPeer,
 )
 from smeg.replacing import replace
-from tests.edges.devices import (
+from tests.edges.host_checks import KERNEL, REAL, USERSPACE
+from tests.edges.interfaces import (
     HERE,
     KEY,
     PEERS,
@@ -37,7 +38,6 @@ from tests.edges.devices import (
     second_wish,
     spec,
 )
-from tests.edges.host_checks import KERNEL, REAL, USERSPACE
 
 Check = Callable[[str], None]
 
@@ -51,7 +51,7 @@ def many(count: int) -> Mapping[bytes, WgPeer]:
 def an_opened_interface_is_up_with_key_port_and_mtu(kind: str) -> None:
     backend = opened(kind, spec(port=40001))
     assert backend.kind == kind
-    assert backend.read() == DeviceState(x25519_public(KEY), 40001, 1420, True, (), (), {})
+    assert backend.read() == InterfaceState(x25519_public(KEY), 40001, 1420, True, (), (), {})
     backend.close()
 
 

@@ -11,12 +11,12 @@ import threading
 from ipaddress import IPv6Interface, IPv6Network
 from pathlib import Path
 
-from smeg.device.plan import difference
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, from_wireguard_text, x25519_public
 from smeg.edges.wireguard.backends import open_backend
 from smeg.errors import LocalError
-from smeg.model.device import (
+from smeg.interface.plan import difference
+from smeg.model.interface import (
     AddAddress,
     AddRoute,
     Backend,
@@ -26,7 +26,7 @@ from smeg.model.device import (
     WgPeer,
 )
 from smeg.replacing import replace
-from tests.edges.devices import (
+from tests.edges.interfaces import (
     DEADLINE,
     HERE,
     KEY,
@@ -254,7 +254,7 @@ def disabled_ipv6_is_said_plainly(kind: str) -> None:
 
 def lacking_rights_are_said_plainly(kind: str) -> None:
     program = (
-        "from tests.edges.devices import code_of, opened\n"
+        "from tests.edges.interfaces import code_of, opened\n"
         f"for kind in ({kind!r}, 'auto'): print(code_of(lambda: opened(kind))[0])\n"
     )
     unable = ["setpriv", "--inh-caps=-net_admin", "--bounding-set=-net_admin", sys.executable, "-c", program]

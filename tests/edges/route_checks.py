@@ -5,9 +5,9 @@ from __future__ import annotations
 import socket
 from ipaddress import IPv6Interface, IPv6Network
 
-from smeg.device.plan import difference
 from smeg.edges.wireguard.routes import PROTOCOL
-from smeg.model.device import (
+from smeg.interface.plan import difference
+from smeg.model.interface import (
     DIRECT_MARK,
     AddAddress,
     AddRoute,
@@ -17,7 +17,7 @@ from smeg.model.device import (
 )
 from smeg.model.kernel_routing import OVERLAY_TABLE
 from smeg.replacing import replace
-from tests.edges.devices import (
+from tests.edges.interfaces import (
     GOSSIP_PORT,
     NAME,
     OTHER_KEY,

@@ -8,13 +8,13 @@ from ipaddress import IPv6Network
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.interface_model import InterfaceModel
 from smeg.edges.wireguard.allowed_ips import AllowedIps
-from smeg.model.device import DeviceState, RemovePeer, SetPeer, WgPeer
+from smeg.interface.interface_model import InterfaceModel
+from smeg.model.interface import InterfaceState, RemovePeer, SetPeer, WgPeer
 
 KEYS = [bytes([number]) * 32 for number in range(1, 4)]
 PREFIXES = [IPv6Network(f"fd00:{number}::/64") for number in range(1, 7)]
-EMPTY = DeviceState(b"", 1, 1420, True, (), (), {})
+EMPTY = InterfaceState(b"", 1, 1420, True, (), (), {})
 
 prefixes = st.lists(st.sampled_from(PREFIXES), unique=True).map(lambda found: tuple(sorted(found)))
 operations = st.one_of(

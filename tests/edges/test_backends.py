@@ -22,7 +22,7 @@ from smeg.edges.wireguard.backends import open_backend
 from smeg.errors import LocalError
 from tests.edges import backend_conformance
 from tests.edges.backend_conformance import CHECKS
-from tests.edges.devices import PROGRAM, kernel_refusal, spec
+from tests.edges.interfaces import PROGRAM, kernel_refusal, spec
 
 ROOT = Path(__file__).parents[2]
 SECONDS = 600

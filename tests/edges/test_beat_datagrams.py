@@ -26,7 +26,7 @@ from smeg.edges.gossip.beat_datagrams import (
 from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, NUMBER, name_of, seal, unseal
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY
-from smeg.model.device import DIRECT_MARK
+from smeg.model.interface import DIRECT_MARK
 from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
 from tests.nodes import make_world

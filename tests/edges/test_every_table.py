@@ -38,7 +38,7 @@ from smeg.model.enforced_rules import Instead
 from smeg.rules.access import targets
 from smeg.rules.senders import senders
 from smeg.rules.signed_rules import check
-from smeg.tunnels.relaying import Flow
+from smeg.relaying.table import Flow
 from tests.edges.keeper_checks import everything_at_once_is_set_up
 from tests.rules.entities import ENTITIES, MESH, RANGE, key
 

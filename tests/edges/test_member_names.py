@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.model.device import DIRECT_MARK, EXIT_MARK
+from smeg.model.interface import DIRECT_MARK, EXIT_MARK
 from tests.daemons.test_exit_use import DNSMASQ, own_resolvers, set_resolvers, sh
 from tests.left_out import need
 from tests.nodes import wait_for

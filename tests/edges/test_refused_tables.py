@@ -50,7 +50,7 @@ RELAY = """
 import os
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.relay_offload import RelayOffload
-from smeg.tunnels.relaying import Flow
+from smeg.relaying.table import Flow
 
 flows = {Flow(Endpoint("10.77.0.8", 51820), 5, Endpoint("10.77.0.9", 51820), 1452)}
 relay = RelayOffload(7)

@@ -26,7 +26,7 @@ sys.path.insert(0, {str(TOP)!r})
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard import relay_rules
 from smeg.edges.wireguard.relay_offload import RelayOffload
-from smeg.tunnels.relaying import Flow
+from smeg.relaying.table import Flow
 
 sender, *receivers = (Endpoint(host, 40000) for host in sys.argv[2:])
 relay_rules.MIXED_MILLISECONDS = int(sys.argv[1])

@@ -10,7 +10,7 @@ from tests.nodes import make_world
 
 MEETING = """
 import select, socket, sys
-from smeg.tunnels.path_probes import MAGIC
+from smeg.paths.evidence.path_probes import MAGIC
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.port import WireGuardPort
 

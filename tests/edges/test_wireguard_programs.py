@@ -91,7 +91,7 @@ import json, os, subprocess, sys
 from smeg.documents.keys import Secret
 from smeg.edges.wireguard.speed import slow_version
 from smeg.edges.wireguard.userspace import UserspaceBackend
-from smeg.model.device import InterfaceSpec
+from smeg.model.interface import InterfaceSpec
 
 backend = UserspaceBackend(sys.argv[1])
 backend.open(InterfaceSpec("smeg-x", Secret(bytes([1] * 32)), 0, 1420))

@@ -17,12 +17,12 @@ from smeg.edges.wireguard.port import split_joined
 from smeg.errors import LocalError, RemoteError, SmegError
 from smeg.liveness.beat import Beat
 from smeg.local.code_exchange import Inviter, Joiner, read_opening
-from smeg.tunnels.initiation import ENTROPY, answered
-from smeg.tunnels.path_probes import PathProbes
+from smeg.paths.evidence.initiation import ENTROPY, answered
+from smeg.paths.evidence.path_probes import PathProbes
 from tests.edges import played_router as played
 from tests.fuzzing.target import Target, choose, choosing
 from tests.local.worlds import quick_mesh
-from tests.tunnels import test_relaying as relaying
+from tests.relaying import test_relaying as relaying
 
 
 class Routers(Target):

@@ -86,7 +86,7 @@ def test_a_joiner_dials_while_its_device_is_made_and_remembers_whom_it_did_not_r
     core = Mesh(stored, Origin.JOINED, keys, settings, Verifier(), Random(1), bytes, lambda: WALL, token)
     assert core.begin(0.0) == [m.Dial(MESH.id, CURVE, CONTACT.endpoints)]
     assert core.handle(m.LinkFailed(MESH.id, CURVE, CONTACT.endpoints[0], "connection refused"), 0.1) == []
-    assert core.handle(m.DeviceReady(MESH.id, "smeg-home", "dry-run", 51820), 0.2) == []
+    assert core.handle(m.InterfaceReady(MESH.id, "smeg-home", "dry-run", 51820), 0.2) == []
     stopped = core.settle(0.2)
     (problem,) = [message.problem for message in stopped if isinstance(message, m.MeshStopped)]
     assert problem is not None

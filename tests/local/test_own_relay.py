@@ -5,12 +5,12 @@ from __future__ import annotations
 from ipaddress import IPv6Network
 
 from smeg import messages as m
-from smeg.device.relays import RETURN_AFTER
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord, Route
 from smeg.local.record import OwnRecordWriter
 from smeg.local.relay import OwnRelay
+from smeg.paths.relays import RETURN_AFTER
 from smeg.schedule import Schedule
 from tests.builders import MadeMesh, Node, NodeLedger, grant, older, record_of
 

@@ -10,8 +10,8 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.local.own_role import OwnRole
 from smeg.local.record import OwnRecordWriter
+from smeg.model.devices.static_clients import StaticClient
 from smeg.model.record_settings import MeshSettings, RoleSetting
-from smeg.model.static_clients import StaticClient
 from smeg.replacing import replace
 from tests.builders import MadeMesh, NodeLedger, record_of
 from tests.local.worlds import context_of
@@ -31,7 +31,7 @@ class Resumed:
     def __init__(self, settings: MeshSettings, earlier: OwnRecord, statics: tuple[StaticClient, ...] = ()) -> None:
         context, record = context_of(MESH, NODE, statics=statics), record_of(NODE.record(1, earlier))
         self.role = OwnRole(context, settings)
-        self.role.update(m.DeviceReady(MESH.id, "smeg0", "kernel", 51820), 0.0)
+        self.role.update(m.InterfaceReady(MESH.id, "smeg0", "kernel", 51820), 0.0)
         self.role.resume(record)
         self._writer = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), LEDGER.members[NODE.key].certified)
         self._writer.resume(record)

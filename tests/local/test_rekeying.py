@@ -12,7 +12,7 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.edges.wireguard.dry_run import DryRunBackend
-from smeg.model.device import Backend, DeviceState, InterfaceSpec
+from smeg.model.interface import Backend, InterfaceSpec, InterfaceState
 from tests.builders import secret
 from tests.local.worlds import UntracedWorld, refusal
 from tests.variations import long_cases
@@ -44,7 +44,7 @@ class Machine(Host):
         return found
 
     @property
-    def interfaces(self) -> dict[str, DeviceState]:
+    def interfaces(self) -> dict[str, InterfaceState]:
         return {name: link.read() for name, link in self.links.items()}
 
 

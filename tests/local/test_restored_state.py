@@ -19,8 +19,8 @@ from smeg.documents.tokens import Contact
 from smeg.local.authority import create_mesh
 from smeg.local.core import Mesh
 from smeg.local.settings import Keys, Origin
+from smeg.model.devices.static_clients import StaticClient, body
 from smeg.model.record_settings import MeshSettings, RoleSetting
-from smeg.model.static_clients import StaticClient, body
 from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
 from tests.builders import QUICK, VERIFIER, WALL, NodeLedger, secret
@@ -30,7 +30,7 @@ IDENTITY, CURVE, WIREGUARD = secret("restored"), secret("restored curve"), secre
 NODE = node_key(IDENTITY)
 HERE = (Endpoint("192.0.2.1", 51800),)
 STORED = create_mesh(MESH, IDENTITY, CURVE, WIREGUARD, "smeg-home", 51820, lambda size: bytes(range(size)), WALL)
-READY = m.DeviceReady(STORED.id, "smeg-home", "dry-run", 51820)
+READY = m.InterfaceReady(STORED.id, "smeg-home", "dry-run", 51820)
 
 
 def record(counter: int, profile: NodeProfile) -> bytes:

@@ -11,8 +11,8 @@ from smeg.local.behaviours import Behaviours
 from smeg.local.progress import State
 from smeg.local.requests import Requests
 from smeg.local.saving import RETRY_AFTER, Change, Saving
+from smeg.model.devices.static_clients import StaticClient
 from smeg.model.record_settings import MeshSettings, RoleSetting
-from smeg.model.static_clients import StaticClient
 from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule

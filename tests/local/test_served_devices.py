@@ -1,6 +1,6 @@
 """A peer takes its turn for a device that calls it, and all members learn when devices were connected.
 
-The simulated hosts have no tunnels, so most tests report handshakes in place of the Device actor.
+The simulated hosts have no tunnels, so most tests report handshakes in place of the WireGuard device actor.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ from smeg.documents.keys import wireguard_text
 from smeg.local.served_devices import GONE_AFTER_SECONDS, TURN_INTERVAL_SECONDS, TURNS_AT_ONCE
 from smeg.local.spares import naming
 from smeg.membership.core import Membership
-from smeg.model.device import PeerStats
-from smeg.model.device_details import DeviceDetails
-from smeg.model.device_sightings import LABEL, sighting
-from smeg.model.static_clients import NEVER, StaticClient
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.sightings import LABEL, sighting
+from smeg.model.devices.static_clients import NEVER, StaticClient
+from smeg.model.interface import PeerStats
 from tests.daemons.simulated import core
 from tests.local.worlds import UntracedWorld, formed_mesh, quick_mesh, refusal
 

@@ -10,8 +10,8 @@ from smeg.errors import LocalError
 from smeg.local.directory import MemberDirectory
 from smeg.local.evicting_devices import keys_to_evict
 from smeg.membership.core import Membership
-from smeg.model.device_evictions import MAX_EVICTED
-from smeg.model.static_clients import LABEL, MAX_STATIC, StaticClient, body, read_body
+from smeg.model.devices.evictions import MAX_EVICTED
+from smeg.model.devices.static_clients import LABEL, MAX_STATIC, StaticClient, body, read_body
 from tests.builders import WALL, MadeMesh, NodeLedger
 from tests.daemons.simulated import core
 from tests.local.worlds import formed_mesh

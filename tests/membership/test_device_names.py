@@ -13,8 +13,8 @@ from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import BLANK
+from smeg.model.devices.static_clients import LABEL, StaticClient, body
 from smeg.model.members import Members
-from smeg.model.static_clients import LABEL, StaticClient, body
 from smeg.names.zone import Target, Zone, reverse_name
 from tests.builders import QUICK, WALL
 from tests.names.named_meshes import HOME, SERVER, alias, id_of, labels, members, show

@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import Secret, x25519_public
-from smeg.model import device_sightings
-from smeg.model.device_details import DeviceDetails
-from smeg.model.device_proofs import device_key, is_proven, proof
-from smeg.model.device_sightings import MAX_TURN, Sighting
-from smeg.model.static_clients import NEVER, StaticClient, bodies, static_clients
+from smeg.model.devices import sightings as device_sightings
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.proofs import device_key, is_proven, proof
+from smeg.model.devices.sightings import MAX_TURN, Sighting
+from smeg.model.devices.static_clients import NEVER, StaticClient, bodies, static_clients
 from tests.builders import QUICK, WALL, MadeMesh, Node, NodeLedger
 
 MESH = MadeMesh("contested devices")

@@ -16,10 +16,10 @@ from smeg.documents.profile import BLANK
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.membership.device_names import find_device
-from smeg.model.device_evictions import LABEL, MAX_EVICTED, NOBODY, evicted, evictions, read_evictions
+from smeg.model.devices.evictions import LABEL, MAX_EVICTED, NOBODY, evicted, evictions, read_evictions
+from smeg.model.devices.static_clients import LABEL as STATIC
+from smeg.model.devices.static_clients import StaticClient, body, static_clients
 from smeg.model.members import Members
-from smeg.model.static_clients import LABEL as STATIC
-from smeg.model.static_clients import StaticClient, body, static_clients
 from smeg.replacing import replace
 from tests.builders import DAY, QUICK, WALL, MadeMesh, secret
 from tests.daemons.simulated import world

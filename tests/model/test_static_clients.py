@@ -14,15 +14,15 @@ from hypothesis import strategies as st
 
 from scenarios.real.hosts import World
 from smeg import messages as m
-from smeg.device.wg_quick import static_client
 from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, Secret, from_wireguard_text, wireguard_text, x25519_public
 from smeg.documents.records import Route
 from smeg.edges.disk.mesh_description import encode, parse
 from smeg.errors import LocalError
+from smeg.interface.wg_quick import static_client
 from smeg.local.authority import create_mesh
-from smeg.model.static_clients import (
+from smeg.model.devices.static_clients import (
     LABEL,
     LIFETIME,
     MAX_STATIC,

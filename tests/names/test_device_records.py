@@ -9,9 +9,9 @@ import pytest
 from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.model import ipv4
-from smeg.model.device_details import DeviceDetails
-from smeg.model.device_numbers import numbers_of
-from smeg.model.static_clients import NEVER, StaticClient, bodies
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.numbers import numbers_of
+from smeg.model.devices.static_clients import NEVER, StaticClient, bodies
 from smeg.names.zone import Target
 from tests.builders import NodeLedger
 from tests.names.named_meshes import HOME, labels, zone_of

@@ -10,7 +10,7 @@ from random import Random
 from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Secret
-from smeg.model.device import PeerStats
+from smeg.model.interface import PeerStats
 from smeg.paths.core import Paths
 from smeg.paths.ml_kem import INSTALLED
 from tests.builders import WALL, MadeMesh, Node, NodeLedger, grant

@@ -14,7 +14,7 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.model.device import PeerStats
+from smeg.model.interface import PeerStats
 from smeg.paths.path_messages import Kind, PathMessage, forward, read, write
 from tests.paths.cores import KEYS, MESH, NODES, Cores, ledger_of
 

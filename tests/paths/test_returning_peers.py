@@ -4,8 +4,8 @@ when the daemon of that peer is back."""
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.device.trials import AFTER_RETURN
 from smeg.documents.keys import NodeKey
+from smeg.paths.evidence.trials import AFTER_RETURN
 from tests.paths.cores import KEYS, MESH, NODES, Cores, ledger_of
 
 OWN, REBOOTING = KEYS[:2]

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.relays import Relays
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
+from smeg.paths.relays import Relays
 from smeg.paths.silent_clients import RESTART_INTERVAL
 from tests.builders import grant
 from tests.paths.cores import KEYS, MESH, NODES, Cores, ledger_of
@@ -30,7 +30,7 @@ class Mesh(Cores):
             self._restarted.append(message.wireguard)
 
     def restarts_after(self, key: NodeKey, report: m.TunnelsSeen) -> set[NodeKey]:
-        """The peers whose tunnels the client restarts after a member's Device actor has reported this."""
+        """The peers whose tunnels the client restarts after a member's WireGuard device actor has reported this."""
         self._restarted.clear()
         self.send(key, report)
         self.run(0.5)

@@ -1,4 +1,5 @@
-"""Paths in the simulated world, in situations where the Device actor and the Paths actor have to work together."""
+"""Paths in the simulated world, in situations where the WireGuard device actor and the Paths actor have to work
+together."""
 
 from __future__ import annotations
 
@@ -15,9 +16,9 @@ from scenarios.script.reading import read
 from scenarios.script.selectors import Everyone
 from scenarios.simulated.internet import UDP_TEST_PORT
 from scenarios.simulated.wireguard import Tunnel
-from smeg.device.relays import Relays
 from smeg.gossip_versions import Since
 from smeg.model.record_settings import MeshSettings
+from smeg.paths.relays import Relays
 from smeg.replacing import replace
 from tests.paths.random_networks import started_stage
 from tests.variations import long_cases

@@ -14,8 +14,8 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.datagrams import SERVED_FOR
 from smeg.messages.paths import LOCALHOST
-from smeg.model.device import PeerStats
-from smeg.tunnels.udp_tests import ANSWER_TIMEOUT
+from smeg.model.interface import PeerStats
+from smeg.paths.evidence.udp_tests import ANSWER_TIMEOUT
 from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, ledger_of
 
 POLL_INTERVAL = 1.0

@@ -9,15 +9,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg import messages as m
-from smeg.device.desired_state import View, desired_state
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, OwnRecord
+from smeg.interface.desired_state import desired_state
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.paths.view import View
 from tests.builders import QUICK, MadeMesh, Node, NodeLedger, grant
 from tests.routing.routed_meshes import BRIDGE, Meshes
 

@@ -18,8 +18,8 @@ from scenarios.script.reading import read
 from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.shrinking import Shrinker, Shrunk
 from scenarios.simulated.simulated_host import SimulatedHost
-from smeg.device.interface_planner import InterfacePlanner
 from smeg.documents.keys import NodeKey
+from smeg.interface.interface_planner import InterfacePlanner
 from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.local_health import LocalHealth

@@ -19,7 +19,7 @@ from smeg.errors import LocalError
 from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.local_health import LocalHealth
-from tests.edges.devices import until
+from tests.edges.interfaces import until
 from tests.scenarios.playing import break_heartbeat_actor, scenario
 
 pytestmark = pytest.mark.slow

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from actors.device import DeviceActor
+from actors.wireguard_device import WireGuardDeviceActor
 from scenarios.playing.run_record import Run
 from scenarios.playing.verdicts import Play
 from scenarios.script.reading import parse
@@ -42,12 +42,12 @@ def reached(whom: str, event: str, within: str = "60 s", more: str = "") -> str:
 @pytest.fixture
 def sleepy(monkeypatch: pytest.MonkeyPatch) -> None:
     """Clients do not wake their tunnels."""
-    right = DeviceActor.handle
+    right = WireGuardDeviceActor.handle
 
-    def handle(self: DeviceActor, message: Any, now: float) -> Any:
+    def handle(self: WireGuardDeviceActor, message: Any, now: float) -> Any:
         return () if isinstance(message, m.LinkRestored) else right(self, message, now)
 
-    monkeypatch.setattr(DeviceActor, "handle", handle)
+    monkeypatch.setattr(WireGuardDeviceActor, "handle", handle)
 
 
 @pytest.mark.parametrize("verb", ["roam", "nat-rebind"])

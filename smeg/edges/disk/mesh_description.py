@@ -21,8 +21,8 @@ from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key
 from smeg.documents.profile import NodeProfile, read_profile
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
-from smeg.model.device import MAX_INTERFACE_NAME
-from smeg.model.static_clients import StaticClient, read_clients
+from smeg.model.devices.static_clients import StaticClient, read_clients
+from smeg.model.interface import MAX_INTERFACE_NAME
 from smeg.model.stored import StoredMesh
 from smeg.problems.daemon import MESH_NEWER
 

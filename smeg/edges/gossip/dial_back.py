@@ -22,9 +22,9 @@ from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.pings import Echo
 from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.errors import RemoteError
+from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from smeg.tunnels.initiation import ENTROPY, answered, initiation
 
 MIN_TIMEOUT = 2.0
 """Seconds for an attempt. On a slow link it has as long as a handshake takes, up to `MAX_TIMEOUT`."""

@@ -19,8 +19,8 @@ from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.nameservers import PORT, Server, announced_servers, nameservers, program_resolvers
 from smeg.edges.system.route_lookup import way_to
 from smeg.edges.system.sockets import family_of, underlay_socket
-from smeg.model.device import DIRECT_MARK
 from smeg.model.exits import ANY_DNS_SERVER
+from smeg.model.interface import DIRECT_MARK
 
 _TIMEOUT = 2.0
 _MAX_SERVERS = 3

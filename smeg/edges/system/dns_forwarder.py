@@ -24,8 +24,8 @@ import dns.rcode
 from msgspec import Struct, field
 
 from smeg.edges.system.nameservers import PORT, Server
-from smeg.model.device import EXIT_MARK
 from smeg.model.exits import ANY_DNS_SERVER
+from smeg.model.interface import EXIT_MARK
 from smeg.schedule import Schedule
 
 TURN = 1.0

@@ -14,7 +14,7 @@ from itertools import chain
 from smeg.edges.system.netlink import Netlink
 from smeg.edges.system.route_decoding import FAMILIES, ROUTE, RTM_GETROUTE, Overlapping, decode_route
 from smeg.edges.system.route_lookup import matching_routes
-from smeg.model.device import DIRECT_MARK
+from smeg.model.interface import DIRECT_MARK
 from smeg.model.kernel_routing import PROTOCOL, ListedRoute, Network, Packet
 from smeg.problems.interfaces import DEVICE_FAILED
 

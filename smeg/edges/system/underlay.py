@@ -28,8 +28,8 @@ from smeg.edges.system.interfaces import (
 from smeg.edges.system.route_lookup import Way, way_to
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.errors import LocalError
-from smeg.model.device import DIRECT_MARK, EXIT_MARK
 from smeg.model.exits import ANY_DNS_SERVER
+from smeg.model.interface import DIRECT_MARK, EXIT_MARK
 from smeg.public_addresses import is_public
 
 __all__ = ["MESH_PREFIX"]

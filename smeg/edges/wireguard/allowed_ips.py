@@ -17,7 +17,7 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Network, IPv6Network
 
 from smeg.documents.keys import KEY_BYTES
-from smeg.model.device import RemovePeer, SetPeer, WgPeer
+from smeg.model.interface import RemovePeer, SetPeer, WgPeer
 from smeg.model.ipv4 import EVERYTHING, is_private, plain
 from smeg.replacing import replace
 

@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from ipaddress import IPv6Network
 from zlib import crc32
 
-from smeg.device.interface_model import InterfaceModel
 from smeg.documents.keys import x25519_public
 from smeg.edges.wireguard.netlink_errors import check_mtu, check_name, device_gone
-from smeg.model.device import DeviceState, InterfaceSpec, Operation, PeerStats, SetInterface, Table
+from smeg.interface.interface_model import InterfaceModel
+from smeg.model.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, SetInterface, Table
 
 _FIRST_DYNAMIC_PORT = 49152
 """The first dynamic port: RFC 6335, section 6."""
@@ -33,7 +33,7 @@ class DryRunBackend:
         check_mtu(spec.name, spec.mtu)
         # The port is derived from the name, so that simulated runs can be repeated exactly.
         chosen = _FIRST_DYNAMIC_PORT + crc32(spec.name.encode()) % (0x10000 - _FIRST_DYNAMIC_PORT)
-        state = DeviceState(
+        state = InterfaceState(
             public_key=x25519_public(spec.private_key),
             listen_port=spec.listen_port or chosen,
             mtu=spec.mtu,
@@ -44,7 +44,7 @@ class DryRunBackend:
         )
         self._state = InterfaceModel(state)
 
-    def read(self) -> DeviceState:
+    def read(self) -> InterfaceState:
         return self._opened().state()
 
     def apply(self, operations: tuple[Operation, ...]) -> None:

@@ -10,7 +10,6 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from smeg.device.plan import batches
 from smeg.documents.keys import x25519_public
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.wireguard.allowed_ips import AllowedIps
@@ -18,11 +17,12 @@ from smeg.edges.wireguard.netlink_errors import check_mtu, check_name, device_go
 from smeg.edges.wireguard.routes import Routes
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError
-from smeg.model.device import (
+from smeg.interface.plan import batches
+from smeg.model.interface import (
     AddAddress,
     AddRoute,
-    DeviceState,
     InterfaceSpec,
+    InterfaceState,
     Operation,
     RemoveAddress,
     RemovePeer,
@@ -56,7 +56,7 @@ class OpenInterface(Struct):
 
 
 class HostBackend(ABC):
-    """Implements most of `Backend` and `OnHost` (`smeg/model/device.py`). Subclasses add WireGuard itself."""
+    """Implements most of `Backend` and `OnHost` (`smeg/model/interface.py`). Subclasses add WireGuard itself."""
 
     link_kind: str
     """The kind of the interfaces, as `ip -details link` shows it."""
@@ -98,15 +98,15 @@ class HostBackend(ABC):
         with self._cleanup:
             self._close_wireguard()
 
-    def read(self) -> DeviceState:
+    def read(self) -> InterfaceState:
         state = self._read_wireguard(self.read_link())
         return replace(state, peers=self._allowed_ips.learn(state.peers))
 
-    def read_link(self) -> DeviceState:
+    def read_link(self) -> InterfaceState:
         interface = self._opened()
         link = interface.link()
         addresses, routes = interface.ip.addresses(link.index), interface.routes.read(link.index)
-        return DeviceState(
+        return InterfaceState(
             public_key=b"",
             listen_port=0,
             mtu=link.mtu,
@@ -177,7 +177,7 @@ class HostBackend(ABC):
         set, because setting the same key again may end the sessions."""
 
     @abstractmethod
-    def _read_wireguard(self, state: DeviceState) -> DeviceState:
+    def _read_wireguard(self, state: InterfaceState) -> InterfaceState:
         """Add the key, the port, the firewall mark and the peers to the state of the link."""
 
     @abstractmethod

@@ -35,7 +35,7 @@ from smeg.edges.wireguard.netlink_errors import explained, port_in_use
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError
-from smeg.model.device import DIRECT_MARK, DeviceState, InterfaceSpec, PeerStats, RemovePeer, SetPeer, WgPeer
+from smeg.model.interface import DIRECT_MARK, InterfaceSpec, InterfaceState, PeerStats, RemovePeer, SetPeer, WgPeer
 from smeg.model.ipv4 import mapped, plain
 from smeg.replacing import replace
 
@@ -112,7 +112,7 @@ class KernelBackend(HostBackend):
                 raise port_in_use(spec.name, listen_port) from error
             raise
 
-    def _read_wireguard(self, state: DeviceState) -> DeviceState:
+    def _read_wireguard(self, state: InterfaceState) -> InterfaceState:
         device, peers = self._get(self._opened().spec.name)
         return replace(
             state,

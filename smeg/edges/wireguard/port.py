@@ -20,9 +20,9 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.underlay import source_address
 from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.errors import Problem
-from smeg.model.device import DIRECT_MARK, INITIATION_BYTES
-from smeg.tunnels.path_probes import MAGIC
-from smeg.tunnels.relaying import (
+from smeg.model.interface import DIRECT_MARK, INITIATION_BYTES
+from smeg.paths.evidence.path_probes import MAGIC
+from smeg.relaying.table import (
     COOKIE,
     COOKIE_BYTES,
     DATA,
@@ -58,7 +58,7 @@ _ACCEPT = (0x06, 0, 0, 0x40000)
 
 
 class WireGuardPort:
-    """`smeg/tunnels/underlay.py` documents the methods."""
+    """`smeg/relaying/port.py` documents the methods."""
 
     def __init__(self, port: int) -> None:
         self._port = port

@@ -27,7 +27,7 @@ from smeg.errors import LocalError, Problem
 from smeg.messages.paths import LOCALHOST
 from smeg.problems.host import SLOW_RELAY
 from smeg.problems.nftables import nft_remedy
-from smeg.tunnels.relaying import Flow
+from smeg.relaying.table import Flow
 
 _SESSION_IN_KEYS = (1, 0, 6)
 """The oldest nftables that is known to take raw bytes of a packet as part of a key. Some older ones crash on that."""

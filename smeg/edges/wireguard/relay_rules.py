@@ -26,7 +26,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.rtnetlink import Link
-from smeg.tunnels.relaying import LEAST_DATA_BYTES, Flow
+from smeg.relaying.table import LEAST_DATA_BYTES, Flow
 
 MIXED_MILLISECONDS = 500
 _UDP_HEADER_BYTES = 8

@@ -21,7 +21,7 @@ from threading import Lock
 from smeg.edges.system.interfaces import outside_ipv6
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket, check_ipv6
 from smeg.errors import LocalError
-from smeg.model.device import Table
+from smeg.model.interface import Table
 from smeg.model.kernel_routing import (
     MAIN_TABLE,
     METRIC,

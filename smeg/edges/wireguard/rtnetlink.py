@@ -33,7 +33,7 @@ from smeg.edges.wireguard.route_messages import (
     route_message,
     rule_message,
 )
-from smeg.model.device import DIRECT_MARK
+from smeg.model.interface import DIRECT_MARK
 from smeg.model.kernel_routing import PROTOCOL, KernelRoute, OtherRule, RoutingRule
 from smeg.problems.interfaces import NO_POLICY_ROUTING
 

@@ -25,7 +25,7 @@ from smeg.edges.wireguard.netlink_errors import device_gone, failure
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.errors import LocalError
 from smeg.model import ipv4
-from smeg.model.device import PeerStats, RemovePeer, SetPeer, WgPeer
+from smeg.model.interface import PeerStats, RemovePeer, SetPeer, WgPeer
 from smeg.problems.interfaces import UAPI_GARBLED
 
 SOCKET_FOLDER = Path("/var/run/wireguard")

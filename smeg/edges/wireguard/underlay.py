@@ -13,7 +13,7 @@ from smeg.edges.wireguard.port import WireGuardPort
 
 
 class Underlay(Resolver):
-    """`smeg/tunnels/underlay.py` documents the methods. Sockets are opened when they are first needed."""
+    """`smeg/interface/underlay.py` documents the methods. Sockets are opened when they are first needed."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -31,10 +31,10 @@ from smeg.edges.wireguard.uapi import (
     render_port,
 )
 from smeg.errors import LocalError
-from smeg.model.device import (
+from smeg.model.interface import (
     DIRECT_MARK,
-    DeviceState,
     InterfaceSpec,
+    InterfaceState,
     PeerStats,
     RemovePeer,
     SetPeer,
@@ -97,7 +97,7 @@ class UserspaceBackend(HostBackend):
             raise device_gone(spec.name)
         self._socket = socket
 
-    def _read_wireguard(self, state: DeviceState) -> DeviceState:
+    def _read_wireguard(self, state: InterfaceState) -> InterfaceState:
         device = self._device()
         return replace(
             state,

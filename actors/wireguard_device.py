@@ -1,0 +1,251 @@
+"""The actor of one WireGuard interface. `smeg/interface/controller.py` decides what the interface looks like.
+
+This file runs the user's hooks around it: before and after the interface is created, and before and after it is removed
+on `Release`. Hooks run in the background, one at a time. The interface stays when the actor is only restarted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from actors.address import ActorKind
+from actors.base import Actor
+from actors.runtime import Runtime
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.edges.system.hook_run import HookRun
+from smeg.errors import Problem
+from smeg.interface.controller import InterfaceController
+from smeg.interface.descriptors import Descriptors
+from smeg.interface.former_interface import FormerInterface
+from smeg.interface.host_forwarding import HostForwarding
+from smeg.interface.interface import Interface, OpenBackend
+from smeg.interface.interface_planner import InterfacePlanner
+from smeg.interface.link_watch import LinkWatch
+from smeg.interface.monitor import TunnelMonitor
+from smeg.interface.underlay import Underlay
+from smeg.model.hooks import Hook, Hooks
+from smeg.model.interface import InterfaceSpec
+from smeg.model.members import Members
+from smeg.model.new_keys import KeptKey
+from smeg.paths.view import View
+from smeg.schedule import Schedule
+
+POLL_INTERVAL = 0.1
+"""Seconds between two polls of a running hook."""
+DOWN_LIMIT = 3.0
+"""The timeout of a hook that runs when an interface is removed, in seconds. A daemon that is stopped has to end
+soon."""
+
+
+class InterfaceSettings(Struct, frozen=True):
+    ports: tuple[int, ...]
+    """The UDP ports to try in turn. With 0, the kernel chooses."""
+    configured: m.InterfaceConfigured
+    """The settings that may change later."""
+    handshake_interval: float
+    """Seconds between two polls of WireGuard. 0 for a backend without handshakes."""
+    former: KeptKey | None = None
+    """The key that this node had before, and its interface."""
+    worked: tuple[Endpoint, ...] = ()
+    """The endpoints at which earlier daemons reached others, after other endpoints had failed."""
+    awaits_guard: bool = False
+    """Whether a new interface gets no tunnels until the Host actor has sent `InterfaceGuarded`."""
+
+
+class WireGuardDeviceActor(Actor):
+    kind = ActorKind.WIREGUARD_DEVICE
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        mesh: str,
+        own: NodeKey,
+        spec: InterfaceSpec,
+        settings: InterfaceSettings,
+        open_backend: OpenBackend,
+        underlay: Underlay,
+    ) -> None:
+        super().__init__(runtime, mesh)
+        config = settings.configured
+        view = View(mesh, own, Members(), frozenset(), (), spec.listen_port, config.mtu, config.keepalive)
+        planner = InterfacePlanner(view, underlay, runtime.wall, settings.worked)
+        self._underlay = underlay
+        self._interface = Interface(spec, open_backend, settings.ports)
+        self._descriptors = Descriptors(self.address.watch)
+        self._hooks = InterfaceHooks(config.hooks, spec.name)
+        self._monitor = TunnelMonitor(
+            settings.handshake_interval,
+            self._interface,
+            planner,
+            underlay,
+            self._descriptors,
+            runtime.entropy,
+            runtime.wall,
+            runtime.now,
+        )
+        self._controller = InterfaceController(
+            self._interface,
+            planner,
+            self._monitor,
+            HostForwarding(config),
+            LinkWatch(self._interface, self._descriptors.part()),
+            FormerInterface(mesh, settings.former, spec, open_backend, runtime.wall),
+            settings.awaits_guard,
+        )
+        self._released = False
+        self._stopping = False
+
+    def begin(self, now: float) -> Iterable[Message]:
+        self._underlay.listen(lambda: self.address.tell(m.Resolved()))
+        if self._directory is not None and not self._directory.slots:
+            # With an empty directory, this actor was started only to remove an interface that a failed one has left.
+            return self._controller.open(now)
+        return self._bring_up(now)
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        if self._released:
+            return []
+        if isinstance(message, m.InterfaceConfigured):
+            self._hooks.configure(message.hooks)
+        return self._controller.handle(message, now)
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        now = schedule.now
+        ended = self._hooks.poll(schedule)
+        out = self._after_hook(ended, now) if ended is not None else []
+        if self._released:
+            return out
+        if self._controller.is_reopening_due(schedule):
+            out += self._bring_up(now)
+        was_open = self._interface.is_open
+        out += self._controller.act(schedule)
+        if was_open and not self._interface.is_open:
+            self._hooks.reset()
+        if any(isinstance(message, m.InterfaceApplied) for message in out):
+            self._hooks.addresses = tuple(map(str, self._interface.addresses))
+            self._hooks.begin(Hook.POST_UP, now)
+        return out
+
+    def _bring_up(self, now: float) -> list[Message]:
+        """Run the hook that precedes the interface, and then create the interface."""
+        if self._hooks.is_running or self._hooks.begin(Hook.PRE_UP, now):
+            return []
+        return self._controller.open(now)
+
+    def _after_hook(self, hook: Hook, now: float) -> list[Message]:
+        """A hook has ended. Do the step that follows it."""
+        problem = self._hooks.failures.get(hook)
+        if problem is not None:
+            self.runtime.log("warning", "hook failed", mesh=self.mesh, problem=str(problem))
+        if self._released:
+            if hook is Hook.PRE_DOWN:
+                self._take_down(now)
+            if self._stopping and not self._hooks.is_running:
+                self.address.tell(m.Stop())
+            return []
+        return self._controller.open(now) if hook is Hook.PRE_UP and not self._interface.is_open else []
+
+    def problems(self) -> Iterable[Problem]:
+        return [*self._controller.problems(), *self._hooks.failures.values()]
+
+    def release(self) -> None:
+        if self._released:
+            return
+        self._released = True
+        self._descriptors.close()
+        now = self.runtime.now()
+        if not self._interface.is_open and self._hooks.is_running:
+            # The first hook is still running, but an earlier daemon may have left the interface.
+            self._hooks.close()
+            self._controller.open(now)
+        if not self._interface.is_open or not self._hooks.begin(Hook.PRE_DOWN, now):
+            self._take_down(now)
+        # `settle` has to poll the hooks, even if the next message is `Stop`.
+        self._deadline = now
+
+    def _take_down(self, now: float) -> None:
+        """Remove the interface, and start the hook that follows."""
+        was_open = self._interface.is_open
+        self._controller.remove()
+        if was_open:
+            self._hooks.begin(Hook.POST_DOWN, now)
+
+    def end(self) -> None:
+        """The actor ends only after the hooks for the removal of the interface."""
+        self._stopping = True
+        if not self._released or not self._hooks.is_running:
+            super().end()
+
+    def close(self) -> None:
+        self._descriptors.close()
+        self._hooks.close()
+        self._monitor.port.close()
+        self._underlay.close()
+
+
+class InterfaceHooks:
+    """The hooks of one interface: which one is running, and which have failed."""
+
+    def __init__(self, hooks: Hooks, interface: str) -> None:
+        self._hooks = hooks
+        self._interface = interface
+        self._run: HookRun | None = None
+        self._poll_at = 0.0
+        self._started: set[Hook] = set()
+        self.failures: dict[Hook, Problem] = {}
+        """The hooks that failed when they ran last."""
+        self.addresses: tuple[str, ...] = ()
+        """The addresses of the interface, for the environment of the hooks."""
+
+    @property
+    def is_running(self) -> bool:
+        return self._run is not None
+
+    def configure(self, hooks: Hooks) -> None:
+        """Use these hooks from now on. Undoing the effects of earlier hooks is left to the user."""
+        self._hooks = hooks
+        self.failures = {hook: problem for hook, problem in self.failures.items() if hooks.commands.get(hook)}
+
+    def begin(self, hook: Hook, now: float) -> bool:
+        """Start a hook, but only once for each time that the interface is created. A hook that is still running is
+        killed. Returns whether a hook was started."""
+        if hook in self._started:
+            return False
+        self._started.add(hook)
+        self.close()
+        commands = self._hooks.of(hook, self._interface)
+        if not commands:
+            return False
+        environment = self._hooks.environment(hook, self._interface, self.addresses)
+        limit = self._hooks.limit if hook in (Hook.PRE_UP, Hook.POST_UP) else min(self._hooks.limit, DOWN_LIMIT)
+        self._run = HookRun(hook, commands, environment, limit, now)
+        self._poll_at = now
+        return True
+
+    def poll(self, schedule: Schedule) -> Hook | None:
+        """The hook that has just ended, if any."""
+        run = self._run
+        if run is None or not schedule.is_due(self._poll_at):
+            return None
+        if not run.poll(schedule.now):
+            self._poll_at = schedule.now + POLL_INTERVAL
+            return None
+        self._run = None
+        self.failures.pop(run.hook, None)
+        if run.problem is not None:
+            self.failures[run.hook] = run.problem
+        return run.hook
+
+    def reset(self) -> None:
+        """The interface is gone. Its hooks run again when it is created again."""
+        self._started.clear()
+
+    def close(self) -> None:
+        if self._run is not None:
+            self._run.close()
+            self._run = None

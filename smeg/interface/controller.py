@@ -1,0 +1,226 @@
+"""Keeps one WireGuard interface as its mesh needs it. This is the logic of the WireGuard device actor.
+
+1. Each message about the mesh goes to the planner (`smeg/interface/interface_planner.py`), which may become outdated.
+2. When the inbox is empty, the planner updates the desired state, and `Interface.apply` applies the differences.
+3. The monitor (`monitor.py`) starts handshakes with the new peers, and watches whether they answer.
+
+After a boot, the first plan waits until the table of the rules is in the kernel (`InterfaceGuarded`).
+A failure is retried after 5 s. Every 30 s the interface is read, in case another program has changed it.
+
+Plans are throttled. A node that joins a mesh learns of thousands of members within a second or two, and where relays
+decrypt, each plan looks at all of them. So the larger the mesh, the longer the pause between two plans.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from math import inf
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.errors import LocalError, Problem
+from smeg.interface.former_interface import FormerInterface, second_interface
+from smeg.interface.host_forwarding import HostForwarding
+from smeg.interface.interface import RETRY_AFTER, Interface
+from smeg.interface.interface_planner import InterfacePlanner
+from smeg.interface.link_watch import LinkWatch
+from smeg.interface.monitor import TunnelMonitor
+from smeg.schedule import Schedule
+
+CHECK_INTERVAL = 30.0
+"""Seconds between two checks of the real interface."""
+PAUSE_PER_MEMBER = 0.0002
+"""Seconds between two plans, for each member of the mesh."""
+LONGEST_PAUSE = 1.0
+URGENT = (m.PathsChanged, m.TcpTunnels, m.RoutesChanged, m.DialBacksExpected, m.PresharedWanted, m.StaticClientsServed)
+"""Messages that end the pause, because other members already rely on the change."""
+KEEP_ADOPTED = 10.0
+"""Seconds for which the first plan for the interface of an earlier daemon waits for the routes and the static clients,
+once the members are known. Without them, it would remove what the next plan adds again."""
+
+
+class InterfaceController:
+    def __init__(
+        self,
+        interface: Interface,
+        planner: InterfacePlanner,
+        monitor: TunnelMonitor,
+        host: HostForwarding,
+        watch: LinkWatch,
+        former: FormerInterface,
+        awaits_guard: bool = False,
+    ) -> None:
+        self._mesh = planner.view.mesh
+        self._interface = interface
+        self._planner = planner
+        self._monitor = monitor
+        self._host = host
+        self._watch = watch
+        self._former = former
+        self._reopen_at = inf
+        self._check_at = inf
+        self._paused_until = -inf
+        self._retry_at = -inf
+        self._keep_adopted_until: float | None = -inf
+        """None while the interface has the tunnels of an earlier daemon, and the members are not known yet."""
+        self._awaited: set[type[Message]] = {m.RoutesChanged, m.StaticClientsServed}
+        """The messages that an adopted interface still waits for."""
+        self._awaits_guard = awaits_guard
+        """Whether tunnels would let in what the rules forbid, because the table of the rules may still be missing."""
+        self._has_applied = False
+        self._failure: Problem | None = None
+        """Why the last attempt to open or change the interface has failed."""
+        self._endpoint_problems: Iterable[Problem] = ()
+
+    def handle(self, message: Message, now: float) -> list[Message]:
+        self._awaited.discard(type(message))
+        if isinstance(message, URGENT):
+            self._paused_until = -inf
+        self._planner.handle(message)
+        self._monitor.handle(message, now)
+        self._host.handle(message)
+        match message:
+            case m.MembersChanged():
+                return [*self._planner.inherited_paths()]
+            case m.InterfaceGuarded() if message.interface == self._interface.name:
+                self._awaits_guard = False
+            case m.Resolved():
+                self._planner.choose_endpoints_again(self._interface.planned, now)
+            case m.Readable():
+                # Unless a change of the host has woken the actor, a packet has.
+                if self._monitor.port.receive(now) or not self._watch.notice_changes(now):
+                    self._monitor.poll_soon(now)
+        return []
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        now = schedule.now
+        out: list[Message] = []
+        if schedule.is_due(self._check_at):
+            self._check_at = now + CHECK_INTERVAL
+            out += self._check(now)
+        if self._watch.is_check_due(schedule) and not self._interface.is_link_unchanged():
+            out += self._check(now)
+        self._former.act(schedule)
+        if not self._interface.is_open:
+            return out
+        if self._is_plan_due(schedule):
+            return out + self._plan(now)
+        for message in self._monitor.act(schedule):
+            self._planner.handle(message)
+            out.append(message)
+        return out
+
+    def problems(self) -> list[Problem]:
+        failure = [self._failure] if self._failure is not None else []
+        return [*failure, *self._endpoint_problems, *self._monitor.port.problems]
+
+    # Creating and removing the interface. The actor runs the user's hooks around these steps.
+
+    def open(self, now: float) -> list[Message]:
+        """Create the interface, or adopt the one that an earlier daemon has left."""
+        interface = self._interface
+        try:
+            backend, state = interface.open()
+        except LocalError as error:
+            self._reopen_at = now + RETRY_AFTER
+            self._failure = error.problem
+            return [m.InterfaceFailed(self._mesh, error.problem)]
+        self._failure = None
+        self._retry_at = -inf
+        self._check_at = now + CHECK_INTERVAL
+        self._keep_adopted_until = None if state.peers else -inf
+        self._awaits_guard &= not state.peers
+        self._planner.adopt(state, interface.read_stats() if state.peers else {})
+        self._watch.listen()
+        self._monitor.opened(now)
+        wanted_port = interface.ports[0]
+        ready = m.InterfaceReady(
+            self._mesh,
+            interface.name,
+            backend.kind,
+            state.listen_port,
+            occupied_port=0 if state.listen_port == wanted_port else wanted_port,
+            relays=self._monitor.port.is_usable,
+            former_interface=self._former.name,
+        )
+        return [ready, *self._planner.inherited_paths()]
+
+    def is_reopening_due(self, schedule: Schedule) -> bool:
+        """Whether to call `open` again, because it has failed or another program has removed the interface."""
+        if not schedule.is_due(self._reopen_at):
+            return False
+        self._reopen_at = inf
+        return True
+
+    def remove(self) -> None:
+        """Remove the interface, and everything else that would outlast this process."""
+        self._former.close()
+        self._monitor.port.stop_relaying()
+        self._interface.close()
+
+    # Keeping the interface as it should be.
+
+    def _is_plan_due(self, schedule: Schedule) -> bool:
+        if self._awaits_guard or not (self._planner.is_outdated or self._interface.needs_plan):
+            return False
+        if self._interface.needs_plan:
+            self._paused_until = -inf
+        if self._keep_adopted_until is None and self._planner.view.members:
+            self._keep_adopted_until = schedule.now + KEEP_ADOPTED
+        keep_until = self._keep_adopted_until if self._awaited and self._keep_adopted_until is not None else -inf
+        return schedule.is_due(max(self._paused_until, self._retry_at, keep_until))
+
+    def _plan(self, now: float) -> list[Message]:
+        """Change the interface to its desired state."""
+        interface, planner = self._interface, self._planner
+        self._paused_until = now + min(LONGEST_PAUSE, PAUSE_PER_MEMBER * len(planner.view.members))
+        interface.needs_plan = False
+        relays_before = planner.relayed
+        state = planner.state(now)
+        if state is None:
+            return []
+        key_is_published = state.public_key == interface.public_key
+        if not key_is_published:
+            # Get the interface ready, because the members will send packets as soon as they know the key.
+            state = second_interface(state, self._mesh, interface.public_key, state.listen_port, is_preferred=False)
+        self._monitor.handshakes.change_relays(relays_before, state.peers)
+        try:
+            operations, added = interface.apply(state)
+        except LocalError as error:
+            self._plan_failed(now)
+            self._failure = error.problem
+            return [m.InterfaceFailed(self._mesh, error.problem)]
+        self._failure = None
+        if key_is_published:
+            self._former.mirror(planner.reported_state(), planner.view, now)
+        self._monitor.plan_applied(added, now)
+        out = self._update_host()
+        # If an earlier daemon has left the interface as it should be, there are no operations, but it is reported once.
+        if operations or not self._has_applied:
+            self._has_applied = True
+            counts = dict(interface.operation_counts)
+            out.append(m.InterfaceApplied(self._mesh, planner.reported_state(), counts))
+        return [*out, *planner.report_preshared_keys()]
+
+    def _plan_failed(self, now: float) -> None:
+        self._planner.is_outdated = True
+        self._retry_at = now + RETRY_AFTER
+        if not self._interface.is_open:
+            self._reopen_at = now + RETRY_AFTER
+            self._watch.listen()
+
+    def _check(self, now: float) -> list[Message]:
+        """Check whether the interface and the host are still as planned."""
+        self._planner.drop_expired()
+        self._former.check(now)
+        if not self._interface.is_open:
+            return []
+        self._planner.choose_endpoints_again(self._interface.planned, now)
+        if not self._interface.is_unchanged():
+            self._planner.is_outdated = True
+        return self._update_host()
+
+    def _update_host(self) -> list[Message]:
+        view = self._planner.view
+        self._endpoint_problems = self._planner.endpoints.problems(view)
+        return self._host.report(view) if view.members else []

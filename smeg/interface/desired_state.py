@@ -1,0 +1,213 @@
+"""Computes what this node's interface in one mesh should look like: a pure function of members, liveness and routes.
+
+`derived_paths.py` works out with which members this node has tunnels, and which tunnel leads to which member. The
+prefixes behind a member go into the same tunnel as its address, as the chosen routes say. A pruned member gets
+no routes, so none leads into a dead tunnel.
+
+WireGuard gives each prefix to one peer, and each packet to the peer with the longest match. So the prefixes of two
+peers may contain each other, but are never equal. While routes converge, a route for forwarded packets and a route
+for this node's own packets may give the same prefix to two peers. Then the route for forwarded packets counts for both.
+
+A daemon gets the same result from `planned_peers.py`, which uses the parts of this file for only a few members.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
+from ipaddress import IPV6LENGTH, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
+
+from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.interface.former_keys import former_peers
+from smeg.model import ipv4
+from smeg.model.interface import InterfaceState, Table, WgPeer
+from smeg.model.load_sharing import OVERLAY_BITS
+from smeg.model.tracked_map import TrackedMap
+from smeg.paths.hops import Hops
+from smeg.paths.recursive_routes import ipv6_numbers, table_for
+from smeg.paths.view import View
+from smeg.prefixes import prefix as prefix_of
+
+ChooseEndpoints = Callable[[Sequence[Member]], Sequence[Endpoint | None]]
+"""Chooses an endpoint for each of these members: a literal address to which this host has a route, or None."""
+Tables = Mapping[Table, set[IPv6Network]]
+"""The kernel routes in each table."""
+Prefixes = Mapping[NodeKey, list[IPv6Network]]
+"""Allowed IPs by neighbour."""
+
+
+def desired_state(view: View, choose: ChooseEndpoints) -> InterfaceState | None:
+    """The interface as it should be. None while this node is not a member."""
+    if view.own not in view.members:
+        return None
+    hops, neighbours = view.hops, _neighbours(view)
+    addresses: dict[NodeKey, list[IPv6Network]] = {}
+    for member in _address_holders(view):
+        addresses.setdefault(hops.to[member.key], []).append(host_prefix(member.address))
+    underlay = ipv6_numbers(endpoint for member in neighbours for endpoint in member.record.wireguard)
+    tables, behind = routes_of(view, hops, {member.key for member in neighbours}, underlay)
+    peers = member_peers(view, hops, neighbours, (addresses, behind), choose)
+    return with_other_peers(view, hops, TrackedMap(peers), tables)
+
+
+def member_peers(
+    view: View, hops: Hops, neighbours: Sequence[Member], prefixes: Collection[Prefixes], choose: ChooseEndpoints
+) -> dict[bytes, WgPeer]:
+    """The peers for these neighbours. Each gets its IPv4 address, and what any of `prefixes` gives it."""
+    table = view.members.table
+    # WireGuard finds a neighbour at its own endpoint, or at that of the relay to it.
+    endpoints = choose([table[hops.relayed.get(member.key, member.key)] for member in neighbours])
+    # Only clients have to keep a NAT mapping open. The tunnel with the relay does it for all tunnels that it relays.
+    keepalive = view.keepalive if view.is_client else 0
+    peers = {}
+    for member, endpoint in zip(neighbours, endpoints, strict=True):
+        key, wireguard = member.key, member.certified.wireguard
+        allowed = [prefix for by_neighbour in prefixes for prefix in by_neighbour.get(key, ())]
+        if key in view.ipv4_addresses and _takes_ipv4(view, hops, key):
+            allowed.append(view.ipv4_addresses[key])
+        peers[wireguard] = WgPeer(wireguard, tuple(sorted(allowed)), endpoint, 0 if key in hops.relayed else keepalive)
+    return peers
+
+
+def _takes_ipv4(view: View, hops: Hops, neighbour: NodeKey) -> bool:
+    return neighbour not in view.pruned and hops.via(neighbour) == neighbour
+
+
+def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], tables: Tables) -> InterfaceState:
+    """The interface with these peers of members, and with those of former keys, static clients and dial-backs."""
+    own = view.members[view.own]
+    peers = peers.change(former_peers(view.mesh, view.members, view.rekeyed - {own.key}, view.dialled, hops, peers))
+    if own.key in view.rekeyed:
+        # Packets from each of this node's addresses leave through the interface that has the address.
+        tables[Table.OWN].add(overlay_prefix(view.mesh))
+    idle = (*view.dial_back_keys, *view.standby_keys)
+    wanted = (*(client.wireguard for client in view.static_clients), *idle)
+    taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
+    others = dict(_static_client_peers(view, taken)) | {key: WgPeer(key) for key in idle if key not in taken}
+    return InterfaceState(
+        public_key=own.certified.wireguard,
+        listen_port=view.listen_port,
+        mtu=view.mtu,
+        up=True,
+        addresses=(IPv6Interface((own.address, IPV6LENGTH)),),
+        routes=tuple(sorted(tables[Table.MAIN])),
+        peers=peers.change(others),
+        unmarked_routes=tuple(sorted(tables[Table.UNMARKED])),
+        own_routes=tuple(sorted(tables[Table.OWN])),
+    )
+
+
+def _neighbours(view: View) -> list[Member]:
+    """The members that become peers of the interface. If several claim one WireGuard key, the one with the lowest node
+    key gets it. Nobody gets this node's own."""
+    holders: dict[bytes, Member] = {}
+    for member in (view.members[key] for key in sorted(view.hops.neighbours)):
+        holders.setdefault(member.certified.wireguard, member)
+    holders.pop(view.members[view.own].certified.wireguard, None)
+    return list(holders.values())
+
+
+def _address_holders(view: View) -> Iterable[Member]:
+    """The members that get packets. The same rule as in `_neighbours` applies if several claim one address."""
+    holders: dict[IPv6Address, Member] = {}
+    for member in (view.members[key] for key in sorted(view.hops.to)):
+        holders.setdefault(member.address, member)
+    holders.pop(view.members[view.own].address, None)
+    return holders.values()
+
+
+def _static_client_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
+    """The tunnels with static clients. `taken` are the WireGuard keys of members."""
+    assigned = set(view.device_ipv4.values()) if view.static_clients else set()
+    for client in view.static_clients:
+        key = client.wireguard
+        prefix = host_prefix(overlay_address(view.mesh, key))
+        if key in taken or not _is_free(prefix, view):
+            continue
+        if client.details is not None:
+            yield key, WgPeer(key, (*_ipv4_of_device(view, prefix), prefix), None, 0)
+            continue
+        address = ipv4.mapped(IPv4Network(ipv4.static_client_address(view.mesh, key)))
+        prefixes = (address, prefix) if (view.ipv4 or view.ipv4_addresses) and address not in assigned else (prefix,)
+        assigned.add(address)
+        yield key, WgPeer(key, prefixes, None, 0)
+
+
+def _ipv4_of_device(view: View, device: IPv6Network) -> tuple[IPv6Network, ...]:
+    return (view.device_ipv4[device],) if device in view.device_ipv4 else ()
+
+
+def _is_free(prefix: IPv6Network, view: View) -> bool:
+    """Whether no member has this address."""
+    return view.members.at(prefix.network_address) is None
+
+
+def _kept_from_routes(view: View) -> set[IPv6Network]:
+    """The addresses of this node's static clients, and the former addresses of members. Another peer may list their
+    keys as its static clients, but a prefix that is planned twice would block every change of the interface."""
+    formers = (view.members[key].certified.former for key in view.rekeyed if key in view.members)
+    keys = (*(client.wireguard for client in view.static_clients), *(each.wireguard for each in formers if each))
+    return {host_prefix(overlay_address(view.mesh, key)) for key in keys}
+
+
+def routes_of(
+    view: View, hops: Hops, neighbours: Container[NodeKey], underlay: Sequence[int]
+) -> tuple[Tables, Prefixes]:
+    """The kernel routes by table, and the prefixes that each neighbour gets in addition to the addresses of members.
+    `underlay` has the `ipv6_numbers` of the endpoints of all neighbours."""
+    overlay = overlay_prefix(view.mesh)
+    tables: Tables = {Table.MAIN: {overlay}, Table.UNMARKED: set(), Table.OWN: set()}
+    behind: dict[NodeKey, list[IPv6Network]] = {}
+    if hops.default is not None and hops.default in neighbours:
+        behind[hops.default] = [overlay]
+    of_devices = set(view.device_ipv4.values())
+    for route in view.ipv4:
+        if route.via in neighbours and _takes_ipv4(view, hops, route.via) and route.prefix not in of_devices:
+            behind.setdefault(route.via, []).append(route.prefix)
+    if not view.routes and not view.own_routes:
+        return tables, behind
+    assigned = _kept_from_routes(view)
+    for routes, are_own in ((view.routes, False), (view.own_routes, True)):
+        for route in routes:
+            prefix, via = route.prefix, route.via
+            is_alive = via in view.members and via not in view.pruned and via != view.own
+            hop = hops.via(via) if is_alive else None
+            if hop is None or hop not in neighbours:
+                continue
+            if prefix.subnet_of(overlay):
+                # A static client behind a peer. The whole overlay is already routed to the interface.
+                if prefix.prefixlen == IPV6LENGTH and prefix not in assigned and _is_free(prefix, view):
+                    assigned.add(prefix)
+                    behind.setdefault(hop, []).append(prefix)
+                    behind[hop] += _ipv4_of_device(view, prefix) if _takes_ipv4(view, hops, via) else ()
+                continue
+            if prefix not in assigned:
+                assigned.add(prefix)
+                behind.setdefault(hop, []).append(prefix)
+            tables[Table.OWN if are_own else table_for(route, underlay)].add(prefix)
+    return {table: joined(prefixes) for table, prefixes in tables.items()}, behind
+
+
+def joined(prefixes: set[IPv6Network]) -> set[IPv6Network]:
+    """Replaces two halves of a prefix by the whole prefix, again and again, up to the prefix of a whole mesh.
+
+    If another mesh lies entirely beyond one interface, the kernel thus has one route to it. That route stays the same
+    when the bridges there share the load differently.
+    """
+    parts: dict[int, set[int]] = {}
+    for prefix in prefixes:
+        if prefix.prefixlen > OVERLAY_BITS:
+            parts.setdefault(prefix.prefixlen, set()).add(int(prefix.network_address))
+    if not parts:
+        return prefixes
+    result = set(prefixes)
+    for length in range(max(parts), OVERLAY_BITS, -1):
+        half = 1 << (IPV6LENGTH - length)
+        halves = {low for low in parts.get(length, ()) if not low & half and low | half in parts[length]}
+        for low in halves:
+            result -= {prefix_of(low, length), prefix_of(low | half, length)}
+            result.add(prefix_of(low, length - 1))
+        parts.setdefault(length - 1, set()).update(halves)
+    return result

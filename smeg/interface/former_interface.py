@@ -1,0 +1,145 @@
+"""The interface with this node's former WireGuard key. It exists beside the interface with the present key.
+
+Usually an earlier actor has created it. It gets the same peers as the present interface, and is removed when the former
+key expires. `former_keys.py` has the other side: how members reach this interface.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from ipaddress import IPv6Interface
+from math import inf
+
+from smeg.documents.addresses import overlay_address, overlay_prefix
+from smeg.errors import LocalError
+from smeg.interface.interface import RETRY_AFTER, Interface, OpenBackend
+from smeg.model.interface import InterfaceSpec, InterfaceState, WgPeer
+from smeg.model.members import Members
+from smeg.model.new_keys import KeptKey
+from smeg.paths.view import View
+from smeg.replacing import replace
+from smeg.schedule import Schedule
+
+PREFERRED_FOR = 0.25
+"""Seconds for which packets from this host still leave by the former interface. Then the members know the new key."""
+KEEP_TUNNELS_FOR = 10.0
+"""Seconds for which the former interface keeps its own peers, because the restarted actors agree on paths again."""
+HANDSHAKES = 32
+HANDSHAKES_EVERY = 0.25
+"""So many handshakes are started in so many seconds."""
+
+
+class FormerInterface:
+    """`spec` describes the present interface. `wall` gives seconds since 1970."""
+
+    def __init__(
+        self, mesh: str, kept: KeptKey | None, spec: InterfaceSpec, open_backend: OpenBackend, wall: Callable[[], int]
+    ) -> None:
+        self._mesh = mesh
+        self._wall = wall
+        self.name = ""
+        """Empty if this node has no former key."""
+        self._interface: Interface | None = None
+        self._expires_at = 0
+        """Seconds since 1970."""
+        if kept is not None:
+            self.name = kept.interface
+            self._expires_at = kept.until
+            spec = replace(spec, name=kept.interface, private_key=kept.secret)
+            self._interface = Interface(spec, open_backend, (kept.port,))
+        self._present: InterfaceState | None = None
+        """The desired state of the present interface."""
+        self._members = Members()
+        self._keep_tunnels_until = 0.0
+        self._is_preferred = True
+        self._apply_at = inf
+        self._to_greet: list[bytes] = []
+        """The new peers. After a reboot they still have a session, and would use it in vain for 15 s."""
+        self._greet_at = 0.0
+
+    def mirror(self, present: InterfaceState, view: View, now: float) -> None:
+        """The present interface has this state from now on."""
+        if self._interface is None:
+            return
+        if view.own not in view.rekeyed:
+            # The members do not use the former key any more.
+            self.close()
+            return
+        if self._present is None:
+            self._keep_tunnels_until = now + KEEP_TUNNELS_FOR
+            self._apply_at = now + PREFERRED_FOR
+        self._present = present
+        self._members = view.members
+        self._apply(now)
+
+    def act(self, schedule: Schedule) -> None:
+        if schedule.is_due(self._apply_at):
+            self._apply_at = self._keep_tunnels_until if schedule.now < self._keep_tunnels_until else inf
+            self._is_preferred = False
+            self._apply(schedule.now)
+        if self._to_greet and self._interface is not None and schedule.is_due(self._greet_at):
+            keys, self._to_greet = self._to_greet[:HANDSHAKES], self._to_greet[HANDSHAKES:]
+            self._interface.send_keepalives({key: None for key in keys if self._interface.can_dial(key)})
+            self._greet_at = schedule.now + HANDSHAKES_EVERY
+
+    def check(self, now: float) -> None:
+        """Check whether the former key has expired, and whether another program has changed the interface."""
+        interface = self._interface
+        if self._expires_at <= self._wall():
+            self.close()
+        elif interface is not None and interface.is_open and not interface.is_unchanged():
+            self._apply(now)
+
+    def close(self) -> None:
+        """Remove the interface, even if only an earlier daemon has opened it."""
+        interface = self._interface
+        if interface is None:
+            return
+        self._interface = None
+        self._apply_at = inf
+        # If the interface does not exist and cannot be created, there is nothing to remove.
+        with suppress(LocalError):
+            if not interface.is_open:
+                interface.open()
+            interface.close()
+
+    def _apply(self, now: float) -> None:
+        if self._expires_at <= self._wall():
+            self.close()
+        interface, present = self._interface, self._present
+        if interface is None or present is None:
+            return
+        try:
+            backend = interface.backend or interface.open()[0]
+            # Only the present interface has routes to single members, which limit the size of packets.
+            backend.limit_packet_sizes({})
+            wanted = second_interface(present, self._mesh, interface.public_key, interface.ports[0], self._is_preferred)
+            _, added = interface.apply(replace(wanted, peers=self._peers(interface, present, now)))
+            self._to_greet += added
+        except LocalError:
+            self._apply_at = min(self._apply_at, now + RETRY_AFTER)
+
+    def _peers(self, interface: Interface, present: InterfaceState, now: float) -> Mapping[bytes, WgPeer]:
+        """The peers of the present interface. At first this interface keeps its own peers, except those that are no
+        longer members."""
+        if now >= self._keep_tunnels_until or not interface.peers:
+            return present.peers
+        keys = {member.certified.wireguard for member in self._members.table.values()} | present.peers.keys()
+        # Preshared keys are agreed on for the present key only.
+        return {key: replace(peer, preshared=None) for key, peer in interface.peers.items() if key in keys}
+
+
+def second_interface(main: InterfaceState, mesh: str, key: bytes, port: int, is_preferred: bool) -> InterfaceState:
+    """The interface for a second public key of this node, such as its former one, beside the interface `main`.
+    `is_preferred`: whether packets from this host to members leave through it."""
+    overlay = overlay_prefix(mesh)
+    return replace(
+        main,
+        public_key=key,
+        listen_port=port,
+        addresses=(IPv6Interface((overlay_address(mesh, key), 128)),),
+        routes=(overlay,) if is_preferred else (),
+        unmarked_routes=(),
+        own_routes=(overlay,),
+    )

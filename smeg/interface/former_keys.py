@@ -1,0 +1,69 @@
+"""Keeps members that have replaced their WireGuard key reachable at their former address for a while.
+
+Such a member has a second interface with its former key and address (`former_interface.py`). To the other members this
+is one more peer. So no packet has to be passed from one key to the other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Mapping
+
+from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.model.interface import WgPeer
+from smeg.model.members import Members
+from smeg.paths.hops import Hops
+from smeg.replacing import replace
+
+
+def still_used(members: Members, wall: int) -> frozenset[NodeKey]:
+    """The members that are reached by two keys. `wall`: seconds since 1970."""
+    return frozenset(
+        key for key in members.rekeyed if (former := members[key].certified.former) is not None and former.until > wall
+    )
+
+
+def former_peers(
+    mesh: str,
+    members: Members,
+    rekeyed: Iterable[NodeKey],
+    dialled: Container[NodeKey],
+    hops: Hops,
+    peers: Mapping[bytes, WgPeer],
+) -> dict[bytes, WgPeer]:
+    """The peers to add or replace among `peers`, for the former keys and addresses of the `rekeyed` members."""
+    changed: dict[bytes, WgPeer] = {}
+
+    def peer(wireguard: bytes) -> WgPeer | None:
+        return changed.get(wireguard) or peers.get(wireguard)
+
+    for key in sorted(rekeyed):
+        member = members.get(key)
+        former = member.certified.former if member is not None else None
+        if member is None or former is None or peer(former.wireguard) is not None:
+            continue
+        address = overlay_address(mesh, former.wireguard)
+        if members.at(address) is not None:
+            continue
+        prefix, present_prefix = host_prefix(address), host_prefix(member.address)
+        present = peer(member.certified.wireguard)
+        # A client sends its relay everything for which it has no better path, so the relay has the whole overlay.
+        if present is None or not {present_prefix, overlay_prefix(mesh)} & {*present.allowed_ips}:
+            hop = members.get(hops.to.get(key, key))
+            relay = peer(hop.certified.wireguard) if hop is not None else None
+            if relay is not None and present_prefix in relay.allowed_ips:
+                changed[relay.public_key] = replace(relay, allowed_ips=tuple(sorted((*relay.allowed_ips, prefix))))
+            # The member may be reached directly again later. Then only the member itself can start the handshake.
+            changed[former.wireguard] = WgPeer(former.wireguard)
+            continue
+        if key in hops.relayed:
+            # A relay knows both keys.
+            endpoint = present.endpoint
+        elif present.endpoint is not None and member.direct_endpoints and former.port and key not in dialled:
+            endpoint = Endpoint(present.endpoint.host, former.port)
+        else:
+            # The endpoint of a direct path that was agreed on is valid for the present key only.
+            endpoint = None
+        changed[former.wireguard] = WgPeer(former.wireguard, (prefix,), endpoint, present.keepalive)
+    return changed

@@ -1,0 +1,201 @@
+"""Makes WireGuard start handshakes: for new tunnels, for tunnels with a new path, and after a failure.
+
+By itself, WireGuard waits for the next packet, repeats a lost handshake after 5 s, and keeps using a session for 15 s
+that the other end has lost. A keepalive starts a handshake at once if the peer was just added. So a tunnel is
+*restarted* by removing its peer, adding it again and sending a keepalive.
+
+Two handshakes that cross undo each other. So the end with the lower key starts at once, and the other end only if no
+handshake was completed a little later. If a handshake fails, `smeg/paths/evidence/trials.py` repeats it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Iterable, Mapping
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.interface.interface import Interface
+from smeg.interface.interface_planner import InterfacePlanner
+from smeg.messages.paths import LOCALHOST
+from smeg.model.interface import PeerStats, WgPeer, has_session
+from smeg.model.members import Members
+from smeg.model.slack import Slack
+from smeg.model.tracked_map import changed_keys
+from smeg.paths.evidence.trials import EndpointTrials
+from smeg.paths.view import View
+from smeg.schedule import Schedule
+
+BATCH = 32
+"""The most handshakes that are started at a time."""
+BATCH_INTERVAL = 0.25
+"""Seconds between two full batches."""
+HIGHER_KEY_WAIT = 1.5
+"""Seconds that the end with the higher key waits for the other to start."""
+WAIT_AFTER_START = 0.5
+"""The same on a new interface: the others may have tried before it was ready."""
+WAIT_AFTER_MOVE = 0.3
+"""The same for a tunnel with a new relay: the other end may not notice the change."""
+
+
+class HandshakeStarter:
+    """Peers are named by their WireGuard keys."""
+
+    def __init__(
+        self, interface: Interface, planner: InterfacePlanner, trials: EndpointTrials, slack: Slack[bytes]
+    ) -> None:
+        self._interface = interface
+        self._planner = planner
+        self._trials = trials
+        self._slack = slack
+        self._keepalives: dict[bytes, float] = {}
+        """When to send a keepalive to each peer."""
+        self._restarts: dict[bytes, float] = {}
+        """When to restart each tunnel, unless it has completed a handshake by then."""
+        self._next_batch_at = 0.0
+        self._keepalive_after_plan: set[bytes] = set()
+        self._moved: set[bytes] = set()
+        """Tunnels in use that the next plan gives another path."""
+
+    def send_keepalives(self, keys: Iterable[bytes], now: float) -> None:
+        self._keepalives |= dict.fromkeys(keys, now)
+
+    def restart(self, keys: Collection[bytes]) -> None:
+        """Restart these tunnels with the next plan."""
+        self._interface.reset_peers(keys)
+        self._keepalive_after_plan.update(keys)
+
+    def change_relays(self, before: Mapping[NodeKey, NodeKey], peers: Container[bytes]) -> None:
+        """Call this before a plan is applied. It restarts the tunnels that the plan gives another relay, because that
+        relay does not know their sessions. `before`: member → its relay until now. `peers`: those of the plan."""
+        planner = self._planner
+        changed = planner.wireguard_keys(sorted(changed_keys(before, planner.relayed)))
+        # Reading the counters of thousands of peers is slow, and a tunnel that comes or goes has no session to save.
+        kept = {member: key for member, key in changed.items() if key in peers and key in self._interface.planned}
+        if not kept:
+            return
+        after = {member: planner.relayed[member] for member in kept if member in planner.relayed}
+        stats = self._interface.read_stats()
+        rerouted = unknown_to_relays(planner.view.members, before, after, stats)
+        direct = {member: key for member, key in kept.items() if member not in after}
+        self._moved |= {key for key in rerouted if has_session(stats.get(key)) or key in self._trials.pending}
+        for member, key in direct.items():
+            # If the relay has died, the other end may have given up the session. If there is none, a handshake through
+            # the relay was lost, and WireGuard would wait before the next one.
+            relay_died = planner.is_client() and before[member] in planner.view.pruned
+            if key in stats and stats[key].sent and (relay_died or not has_session(stats[key])):
+                self._moved.add(key)
+            elif has_session(stats.get(key)) and not planner.is_client():
+                # The other end may have moved first, and then have followed a last packet back to the relay.
+                self._keepalive_after_plan.add(key)
+        self._interface.reset_peers((*rerouted, *self._moved))
+        self._trials.forget((*rerouted, *direct.values()))
+
+    def plan_applied(self, added: Iterable[bytes], wait: float, now: float) -> list[bytes]:
+        """Schedule handshakes with the peers that a plan has added. `wait`: seconds that the higher key waits. Returns
+        the peers with which WireGuard has started a handshake by itself."""
+        planned, relayed = self._interface.planned, self._planner.relayed_keys()
+        # Idle tunnels through relays make their handshake when they are needed.
+        needed = [key for key in added if key not in relayed or key in self._moved]
+        for key in needed:
+            if self._interface.public_key < key and not planned[key].keepalive:
+                self._keepalives[key] = now
+            else:
+                self._restarts[key] = now + (WAIT_AFTER_MOVE if key in self._moved else wait) + self._slack.of(key)
+        self.send_keepalives(sorted(self._keepalive_after_plan), now)
+        self._keepalive_after_plan.clear()
+        self._moved.clear()
+        return [key for key in needed if planned[key].keepalive]
+
+    def act(self, schedule: Schedule) -> list[bytes]:
+        """Start the handshakes that are due. Returns their peers."""
+        soonest = min((*self._keepalives.values(), *self._restarts.values()), default=None)
+        if soonest is None or not schedule.is_due(max(soonest, self._next_batch_at)):
+            return []
+        keepalives = _pop_due(self._keepalives, schedule.now, BATCH)
+        restarts = _pop_due(self._restarts, schedule.now, BATCH - len(keepalives))
+        if len(keepalives) + len(restarts) == BATCH:
+            self._next_batch_at = schedule.now + BATCH_INTERVAL
+        is_client, can_dial = self._planner.is_client(), self._interface.can_dial
+        stats = self._interface.read_stats() if is_client or restarts else {}
+        # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
+        # wireguard-go would use an address that the host has lost for another 15 s.
+        current = {key: stats[key].endpoint if is_client and key in stats else None for key in keepalives}
+        failed = [key for key in restarts if can_dial(key) and key in stats and stats[key].age is None]
+        self._interface.send_keepalives({key: at for key, at in current.items() if can_dial(key)})
+        self._interface.send_keepalives({key: self._interface.planned[key].endpoint for key in failed}, restart=True)
+        return keepalives + restarts
+
+
+def _pop_due(times: dict[bytes, float], now: float, limit: int) -> list[bytes]:
+    due = [key for key, at in times.items() if at <= now][:limit]
+    for key in due:
+        del times[key]
+    return due
+
+
+def unknown_to_relays(
+    members: Members,
+    before: Mapping[NodeKey, NodeKey],
+    after: Mapping[NodeKey, NodeKey],
+    stats: Mapping[bytes, PeerStats],
+) -> list[bytes]:
+    """The peers whose sessions their new relays do not know. A relay knows a session only if it has passed on the
+    handshake. `before` and `after`: member → its relay."""
+
+    def endpoint_of(key: NodeKey) -> Endpoint | None:
+        """The endpoint at which WireGuard reaches a member."""
+        tunnel = stats.get(members[key].certified.wireguard) if key in members else None
+        return tunnel.endpoint if tunnel is not None else None
+
+    unknown = []
+    for key, relay in after.items():
+        former = before.get(key)
+        if relay == former or key not in members:
+            continue
+        # The other end may have come by the new relay already, or may send directly.
+        used = endpoint_of(key)
+        if used != endpoint_of(relay) and (former is None or used == endpoint_of(former)):
+            unknown.append(members[key].certified.wireguard)
+    return unknown
+
+
+def answered_through_relay(
+    view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
+) -> dict[bytes, Endpoint]:
+    """The direct tunnels of a client in which WireGuard answers through a relay, each with the right endpoint.
+
+    WireGuard answers to where the last packet came from. If the other end did not know the direct tunnel yet, that
+    packet came through a relay. `relayed`: the members that are meant to be reached through a relay."""
+    members = view.members
+    if members.rings.is_peer(view.own):
+        return {}
+    relayed_keys = {members[key].certified.wireguard for key in relayed if key in members}
+    roamed = {}
+    for key, tunnel in stats.items():
+        used, peer = tunnel.endpoint, planned.get(key)
+        if peer and peer.keepalive and key not in relayed_keys and used and peer.endpoint and used != peer.endpoint:
+            roamed[key] = used, peer.endpoint
+    if not roamed:
+        return {}
+    owners = {at: member.certified.wireguard for member in members.table.values() for at in member.direct_endpoints}
+    return {key: right for key, (used, right) in roamed.items() if used in owners and owners[used] != key}
+
+
+def left_on_tcp(
+    members: Members, relayed: Mapping[NodeKey, NodeKey], ports: Mapping[NodeKey, int], stats: Mapping[bytes, PeerStats]
+) -> dict[bytes, Endpoint]:
+    """The relayed tunnels that still use TCP although their relay has returned to UDP, each with the relay's endpoint.
+
+    WireGuard has learned the local port from the relay's packets, so no plan changes it. While such a tunnel is idle,
+    nothing else repairs it, and the packets that this node relays to the member are lost. `ports`: the local
+    port of each member that has one."""
+    stale = {}
+    for key, relay in relayed.items():
+        tunnel = stats.get(members[key].certified.wireguard)
+        if tunnel is None or tunnel.endpoint is None or tunnel.endpoint.host != LOCALHOST:
+            continue
+        belongs_to_another = tunnel.endpoint.port in ports.values() and tunnel.endpoint.port != ports.get(relay)
+        to_relay = stats.get(members[relay].certified.wireguard)
+        if not belongs_to_another and to_relay and to_relay.endpoint and to_relay.endpoint.host != LOCALHOST:
+            stale[members[key].certified.wireguard] = to_relay.endpoint
+    return stale

@@ -1,0 +1,27 @@
+"""Tells the Host actor whether this node has to forward packets between the members of a mesh."""
+
+from __future__ import annotations
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.paths.view import View
+
+
+class HostForwarding:
+    def __init__(self, config: m.InterfaceConfigured) -> None:
+        self._bridges = config.bridges
+        self._relays_for_peers = False
+
+    def handle(self, message: Message) -> None:
+        match message:
+            case m.PathsChanged():
+                self._relays_for_peers = message.relays
+            case m.InterfaceConfigured():
+                self._bridges = message.bridges
+
+    def report(self, view: View) -> list[Message]:
+        is_relay = self._relays_for_peers or bool(view.members.rings.clients)
+        # A relay needs forwarding only for the packets that it decrypts.
+        decrypts = is_relay and bool(view.members.decrypting_relays)
+        is_needed = not view.is_client and (self._bridges or decrypts or bool(view.static_clients or view.standby_keys))
+        return [m.ForwardingNeeded(view.mesh, is_needed, self._bridges)]

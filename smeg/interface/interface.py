@@ -1,0 +1,229 @@
+"""One WireGuard interface: what it looks like now, and how it is changed to what a plan says.
+
+Reading thousands of peers from the system is slow. So their state is cached, and changed only by the operations that
+are applied. After a failure, or when another program has changed the interface, it is read again.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from ipaddress import IPv6Interface, IPv6Network
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import x25519_public
+from smeg.errors import LocalError
+from smeg.interface.interface_model import InterfaceModel
+from smeg.interface.plan import plan
+from smeg.model.interface import (
+    KINDS,
+    Backend,
+    InterfaceSpec,
+    InterfaceState,
+    OnHost,
+    Operation,
+    PeerStats,
+    RemovePeer,
+    SetPeer,
+    Table,
+    WgPeer,
+)
+from smeg.model.tracked_map import changed_keys
+from smeg.replacing import replace
+
+OpenBackend = Callable[[InterfaceSpec], Backend]
+RETRY_AFTER = 5.0
+"""Seconds that callers wait after a failure."""
+BRIEF_KEEPALIVE = 25
+"""Seconds. WireGuard sends a packet as soon as a keepalive is switched on. Then the old value is set again."""
+
+
+class Interface:
+    def __init__(self, spec: InterfaceSpec, open_backend: OpenBackend, ports: tuple[int, ...]) -> None:
+        """`ports`: the UDP ports to try in turn."""
+        self._spec = spec
+        self._open_backend = open_backend
+        self.ports = ports
+        self.name = spec.name
+        self.private_key = spec.private_key
+        self.public_key = x25519_public(spec.private_key)
+        self.backend: Backend | None = None
+        """None while there is no interface."""
+        self._on_host: OnHost | None = None
+        """The same backend, if its interface is a real one."""
+        self._cached: InterfaceModel | None = None
+        """None if the interface has to be read."""
+        self.addresses: tuple[IPv6Interface, ...] = ()
+        """The addresses in the last plan."""
+        self.planned: Mapping[bytes, WgPeer] = {}
+        """The peers in the last plan. If a peer has roamed since, WireGuard has a newer endpoint."""
+        self._is_as_planned = False
+        """Whether the cached peers are the `planned` ones. Then only the peers that a plan changes are compared."""
+        self.needs_plan = False
+        """Whether peers have to be reset, or a failure has left the interface in an unknown state."""
+        self._to_reset: set[bytes] = set()
+        self._keepalive_counts = Counter[bytes]()
+        self.operation_counts = Counter(dict.fromkeys(KINDS.values(), 0))
+
+    @property
+    def is_open(self) -> bool:
+        return self.backend is not None
+
+    @property
+    def peers(self) -> Mapping[bytes, WgPeer]:
+        """The cached peers of the interface."""
+        return self._cached.peers if self._cached is not None else {}
+
+    def open(self) -> tuple[Backend, InterfaceState]:
+        """Create the interface, or adopt the existing one, on the first free port. Raises `LocalError`."""
+        for port in self.ports[:-1]:
+            try:
+                return self._open_at(port)
+            except LocalError as error:
+                if error.problem.code != "port-in-use":
+                    raise
+        return self._open_at(self.ports[-1])
+
+    def _open_at(self, port: int) -> tuple[Backend, InterfaceState]:
+        backend = self._open_backend(replace(self._spec, listen_port=port))
+        state = backend.read()
+        self.backend = backend
+        self._on_host = backend if isinstance(backend, OnHost) else None
+        self._cached = InterfaceModel(state)
+        self.planned = state.peers
+        self._is_as_planned = False
+        return backend, state
+
+    def close(self) -> None:
+        """Remove the interface, if there is one."""
+        backend = self.backend
+        self.backend = self._on_host = None
+        if backend is not None:
+            backend.close()
+
+    def apply(self, wanted: InterfaceState) -> tuple[tuple[Operation, ...], list[bytes]]:
+        """Change the open interface to this state. Returns the operations, and the peers that were added. Raises
+        `LocalError`."""
+        assert self.backend is not None, "the interface is open"
+        self.needs_plan = False
+        try:
+            model = self._cached if self._cached is not None else InterfaceModel(self.backend.read())
+            if self._cached is not None and self._is_as_planned:
+                keys = changed_keys(self.planned, wanted.peers) | self._to_reset
+            else:
+                keys = {*model.peers, *wanted.peers}
+            configured = {key: peer.endpoint for key in keys if (peer := self.planned.get(key)) and peer.endpoint}
+            removals = tuple(RemovePeer(key) for key in sorted(self._to_reset) if key in model.peers)
+            self._to_reset.clear()
+            model.apply(removals)
+            operations = plan(model, wanted, configured, keys)
+            added = sorted(key for key in keys if key in wanted.peers and key not in model.peers)
+            self.backend.apply((*removals, *operations))
+        except LocalError as error:
+            self._cached = None
+            if error.problem.code == "device-gone":
+                with suppress(LocalError):
+                    self.close()
+            raise
+        model.apply(operations)
+        self._cached = model
+        self.addresses = wanted.addresses
+        self.planned = wanted.peers
+        self._is_as_planned = True
+        self.operation_counts.update(KINDS[type(operation)] for operation in operations)
+        return operations, added
+
+    def reset_peers(self, keys: Iterable[bytes]) -> None:
+        """The next `apply` removes these peers and adds them again. Only then do they start a handshake at once."""
+        self._to_reset.update(keys)
+        if self._to_reset:
+            self.needs_plan = True
+
+    def can_dial(self, key: bytes) -> bool:
+        """Whether this peer has an endpoint. Otherwise the other end has to start each handshake."""
+        return key in self.planned and self.planned[key].endpoint is not None
+
+    def is_unchanged(self) -> bool:
+        """Read the open interface. Returns whether it is still as planned."""
+        assert self.backend is not None, "the interface is open"
+        try:
+            found = self.backend.read()
+        except LocalError:
+            self._cached = None
+            return False
+        unchanged = self._cached is not None and found == self._cached.state()
+        self._cached = InterfaceModel(found)
+        self._is_as_planned &= unchanged
+        return unchanged
+
+    # Changes that other programs make to the host of a real interface.
+
+    @property
+    def descriptors(self) -> tuple[int, ...]:
+        """Descriptors that can be read when another program has changed something."""
+        return self._on_host.descriptors if self._on_host is not None else ()
+
+    def has_host_changed(self) -> bool:
+        """Whether another program has changed something since the last call."""
+        return self._on_host is not None and self._on_host.has_changed()
+
+    def is_link_unchanged(self) -> bool:
+        """Whether addresses, routes and rules are as planned. Peers are not checked, because reading thousands is
+        slow."""
+        if self._on_host is None or self._cached is None:
+            return True
+        link = self._cached.without_peers()
+        try:
+            found = self._on_host.read_link()
+        except LocalError:
+            return False
+        return link == replace(found, public_key=link.public_key, listen_port=link.listen_port, fwmark=link.fwmark)
+
+    # Peers and routes.
+
+    def read_stats(self) -> Mapping[bytes, PeerStats]:
+        """Like `try_read_stats`, but empty after a failure."""
+        return self.try_read_stats() or {}
+
+    def try_read_stats(self) -> Mapping[bytes, PeerStats] | None:
+        """Poll WireGuard for the counters of all peers. None after a failure, whose reason the next check finds."""
+        try:
+            return self.backend.handshakes() if self.backend is not None else None
+        except LocalError:
+            return None
+
+    def without_peers(self) -> InterfaceState | None:
+        """The cached state without the peers, of which there may be thousands. None if the interface has to be read."""
+        return self._cached.without_peers() if self._cached is not None else None
+
+    def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> bool:
+        """Limit the size of packets on these routes, in bytes. Returns whether that worked."""
+        try:
+            if self.backend is not None:
+                self.backend.limit_packet_sizes(sizes)
+        except LocalError:
+            return False
+        return self.backend is not None
+
+    def send_keepalives(self, endpoints: Mapping[bytes, Endpoint | None], restart: bool = False) -> None:
+        """Make WireGuard send a keepalive to these peers, and keep these endpoints. None leaves an endpoint as it is.
+        `restart`: remove the peers first, so that a handshake starts at once."""
+        backend, cached = self.backend, self.peers
+        peers = [replace(cached[key], endpoint=endpoint) for key, endpoint in endpoints.items() if key in cached]
+        if backend is None or not peers:
+            return
+        self._keepalive_counts.update(peer.public_key for peer in peers)
+        try:
+            backend.apply(tuple(RemovePeer(peer.public_key) for peer in peers if restart))
+            backend.apply(tuple(SetPeer(replace(peer, keepalive=0)) for peer in peers if peer.keepalive))
+            backend.apply(tuple(SetPeer(replace(peer, keepalive=BRIEF_KEEPALIVE)) for peer in peers))
+            backend.apply(tuple(SetPeer(replace(peer, endpoint=None)) for peer in peers))
+        except LocalError:
+            self._cached = None
+            self.needs_plan = True
+
+    def take_keepalive_counts(self) -> Mapping[bytes, int]:
+        """The number of keepalives that `send_keepalives` has sent to each peer since the last call."""
+        counts, self._keepalive_counts = self._keepalive_counts, Counter()
+        return counts

@@ -1,0 +1,113 @@
+"""A WireGuard interface in memory: the cache of a real one, and the state of the `dry-run` backend.
+
+WireGuard gives a prefix to one peer only. If another peer is given it, WireGuard silently takes it from its holder.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from ipaddress import IPv6Network
+
+from smeg.model.interface import (
+    DIRECT_MARK,
+    AddAddress,
+    AddRoute,
+    InterfaceState,
+    Operation,
+    RemoveAddress,
+    RemovePeer,
+    RemoveRoute,
+    SetInterface,
+    SetPeer,
+    Table,
+    WgPeer,
+)
+from smeg.replacing import replace
+
+
+class InterfaceModel:
+    """An interface that operations change. The cost depends on what changes, not on the number of peers."""
+
+    def __init__(self, state: InterfaceState) -> None:
+        self._state = replace(state, peers={})
+        self._addresses = set(state.addresses)
+        self._peers = dict(state.peers)
+        self._routes = {table: set(state.routes_in(table)) for table in Table}
+        self._owners = {prefix: key for key, peer in self._peers.items() for prefix in peer.allowed_ips}
+
+    @property
+    def peers(self) -> Mapping[bytes, WgPeer]:
+        """By public key."""
+        return self._peers
+
+    def owner(self, prefix: IPv6Network) -> bytes | None:
+        """The peer that has this prefix."""
+        return self._owners.get(prefix)
+
+    def state(self) -> InterfaceState:
+        return replace(self.without_peers(), peers=dict(self._peers))
+
+    def without_peers(self) -> InterfaceState:
+        """The state without its peers, of which there may be thousands."""
+        return replace(
+            self._state,
+            addresses=tuple(sorted(self._addresses)),
+            routes=tuple(sorted(self._routes[Table.MAIN])),
+            unmarked_routes=tuple(sorted(self._routes[Table.UNMARKED])),
+            own_routes=tuple(sorted(self._routes[Table.OWN])),
+            peers={},
+        )
+
+    def apply(self, operations: Iterable[Operation]) -> None:
+        for operation in operations:
+            match operation:
+                case SetInterface(listen_port, mtu):
+                    port = listen_port or self._state.listen_port
+                    self._state = replace(
+                        self._state,
+                        listen_port=port,
+                        mtu=mtu,
+                        up=True,
+                        fwmark=DIRECT_MARK,
+                        has_misplaced_routes=False,
+                    )
+                case AddAddress(address):
+                    self._addresses.add(address)
+                case RemoveAddress(address):
+                    self._addresses.discard(address)
+                case AddRoute(prefix, table):
+                    self._routes[table].add(prefix)
+                case RemoveRoute(prefix, table):
+                    self._routes[table].discard(prefix)
+                case RemovePeer(key):
+                    self._remove_peer(key)
+                case SetPeer(peer, adds):
+                    before = self._peers.get(peer.public_key)
+                    if adds and before is not None:
+                        peer = replace(peer, allowed_ips=tuple({*before.allowed_ips, *peer.allowed_ips}))
+                    self._set_peer(peer)
+
+    def _remove_peer(self, key: bytes) -> None:
+        gone = self._peers.pop(key, None)
+        for prefix in gone.allowed_ips if gone else ():
+            del self._owners[prefix]
+
+    def _set_peer(self, peer: WgPeer) -> None:
+        peers, owners = self._peers, self._owners
+        before = peers.get(peer.public_key)
+        for prefix in before.allowed_ips if before else ():
+            del owners[prefix]
+        for prefix in peer.allowed_ips:
+            holder = owners.get(prefix)
+            if holder is not None:
+                left = tuple(other for other in peers[holder].allowed_ips if other != prefix)
+                peers[holder] = replace(peers[holder], allowed_ips=left)
+            owners[prefix] = peer.public_key
+        peer = with_sorted_prefixes(peer)
+        if peer.endpoint is None and before is not None and before.endpoint is not None:
+            peer = replace(peer, endpoint=before.endpoint)
+        peers[peer.public_key] = peer
+
+
+def with_sorted_prefixes(peer: WgPeer) -> WgPeer:
+    return replace(peer, allowed_ips=tuple(sorted(peer.allowed_ips)))

@@ -1,0 +1,22 @@
+"""Makes interface names that people can tell apart, within the 15 bytes that Linux allows."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from smeg.model.interface import MAX_INTERFACE_NAME
+
+PREFIX = "smeg-"
+
+
+def interface_name(name: str, mesh: str, taken: Collection[str]) -> str:
+    """`smeg-NAME` if it fits and is free. Otherwise `smeg-`, the beginning of the name, and the beginning of the mesh's
+    id."""
+    room = MAX_INTERFACE_NAME - len(PREFIX)
+    if len(name) <= room and PREFIX + name not in taken:
+        return PREFIX + name
+    for length in range(3, room):
+        shortened = f"{PREFIX}{name[: room - length - 1]}-{mesh[:length]}"
+        if shortened not in taken:
+            return shortened
+    return f"{PREFIX}{mesh[:room]}"

@@ -1,0 +1,232 @@
+"""Collects the newest messages about a mesh, and computes the desired state of its interface from them.
+
+`planned_peers.py` does the computation, and `member_endpoints.py` chooses the endpoints. This file adds the preshared
+keys, notices when the last plan is outdated, and answers questions about that plan.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterable, Mapping
+from collections.abc import Set as AbstractSet
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey, Secret
+from smeg.interface.former_keys import still_used
+from smeg.interface.planned_peers import PlannedPeers
+from smeg.messages.paths import LOCALHOST
+from smeg.model.devices.static_clients import StaticClient, still_valid
+from smeg.model.interface import InterfaceState, PeerStats, WgPeer, has_session
+from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.paths.hops import Hops
+from smeg.paths.inherited_paths import inherited_paths
+from smeg.paths.member_endpoints import MemberEndpoints, Resolver
+from smeg.paths.view import View
+from smeg.replacing import replace
+
+
+class _SecuredPeers:
+    """Gives peers their preshared keys. Only the peers and keys that have changed are looked at."""
+
+    def __init__(self) -> None:
+        self._peers: Mapping[bytes, WgPeer] = {}
+        self._keys: Mapping[bytes, Secret] = {}
+        self._secured: TrackedMap[bytes, WgPeer] = TrackedMap()
+        self.applied: TrackedMap[bytes, Secret] = TrackedMap()
+        """The keys that peers have got."""
+
+    def update(self, peers: Mapping[bytes, WgPeer], keys: Mapping[bytes, Secret]) -> Mapping[bytes, WgPeer]:
+        changed = {key: peers.get(key) for key in changed_keys(self._peers, peers) | changed_keys(self._keys, keys)}
+        secured = {key: replace(peer, preshared=keys[key]) for key, peer in changed.items() if peer and key in keys}
+        self._peers, self._keys = peers, keys
+        self._secured = self._secured.change(changed | secured)
+        self.applied = self.applied.change({key: keys[key] if key in secured else None for key in changed})
+        return self._secured
+
+
+class InterfacePlanner:
+    def __init__(
+        self, view: View, resolver: Resolver, wall: Callable[[], int], worked: Iterable[Endpoint] = ()
+    ) -> None:
+        """`wall` gives seconds since 1970. `worked`: endpoints at which WireGuard has answered to earlier daemons."""
+        self.view = view
+        self.is_outdated = False
+        """Whether the desired state may have changed since the last call of `state`."""
+        self.endpoints = MemberEndpoints(view.mesh, resolver, worked)
+        self.tcp = m.TcpTunnels(view.mesh)
+        self._wall = wall
+        self._silent: AbstractSet[NodeKey] = frozenset()
+        """Members whose tunnels do not answer, or would not without a relay."""
+        self._wanted_by_tcp: frozenset[NodeKey] = frozenset()
+        self._preshared = m.PresharedWanted(view.mesh, 0, {})
+        self._state_without_keys: InterfaceState | None = None
+        """The last plan, without preshared keys."""
+        self._secured = _SecuredPeers()
+        self._planned = PlannedPeers()
+        self._hops = Hops(frozenset(), {})
+        """How the members are reached, in the last plan."""
+        self._inherited: Mapping[bytes, WgPeer] | None = None
+        """The tunnels that an earlier daemon has left, from the opening of the interface until the members are
+        known."""
+        self._static_clients: tuple[StaticClient, ...] = ()
+        """All static clients of this node, including expired ones."""
+        self._standby: Container[bytes] = ()
+
+    # Changes.
+
+    def handle(self, message: Message) -> None:
+        view = self.view
+        match message:
+            case m.MembersChanged(members=members):
+                self._set_view(replace(view, members=members, rekeyed=still_used(members, self._wall())))
+                self._forget_relayed({key for key in members.changed_since(view.members) if key not in members}, view)
+                self._update_silent_peers()
+            case m.LivenessChanged():
+                self._set_view(replace(view, pruned=message.pruned, down=message.down))
+            case m.PathsChanged():
+                self._set_view(replace(view, detours=message.hops, dialled=message.dialled))
+                self.endpoints.set_agreements(message.dialled, message.extra_endpoints)
+                self._wanted_by_tcp = message.by_tcp
+                self._update_silent_peers()
+                self._update_tcp_endpoints()
+            case m.TunnelsSeen():
+                self._silent = message.silent.keys()
+                self._update_silent_peers()
+            case m.TcpTunnels():
+                self.is_outdated |= message.served != self.tcp.served
+                self.tcp = message
+                self._update_tcp_endpoints()
+            case m.HostsReached():
+                self.endpoints.gossip_hosts = message.hosts
+            case m.MembersFoundAt():
+                self.is_outdated |= self.endpoints.set_code_endpoints(message.endpoints, view.members)
+            case m.RoutesChanged():
+                view = replace(view, routes=message.routes, own_routes=message.own_routes)
+                view = replace(view, device_ipv4=message.device_ipv4)
+                self._set_view(replace(view, ipv4=message.ipv4, ipv4_addresses=message.ipv4_addresses))
+            case m.InterfaceConfigured():
+                self._set_view(replace(view, mtu=message.mtu, keepalive=message.keepalive))
+            case m.DialBacksExpected():
+                self._set_view(replace(view, dial_back_keys=message.keys))
+            case m.PresharedWanted():
+                self._preshared = message
+                self.is_outdated = True
+            case m.StaticClientsServed():
+                self._static_clients, self._standby = message.clients, message.standby
+                self.drop_expired()
+
+    def _set_view(self, view: View) -> None:
+        self.view = view
+        self.is_outdated = True
+
+    def _forget_relayed(self, gone: set[NodeKey], before: View) -> None:
+        """These nodes are no longer members, but the next plan may have to wait."""
+        if any(map(before.members.rings.is_peer, gone)):
+            gone |= {key for key, relay in self.relayed.items() if relay in gone}
+        if gone:
+            self._hops = replace(self._hops, relayed=TrackedMap.of(self.relayed).change(dict.fromkeys(gone)))
+
+    def _update_silent_peers(self) -> None:
+        """A client reaches peers through its relay while their tunnels do not answer, unless these take TCP."""
+        candidates = self._silent - self._wanted_by_tcp if self.is_client() else ()
+        silent = frozenset(filter(self.view.members.rings.is_peer, candidates))
+        if silent != self.view.silent_peers:
+            self._set_view(replace(self.view, silent_peers=silent))
+
+    def _update_tcp_endpoints(self) -> None:
+        """A tunnel takes TCP once the two ends have agreed on it, and the Gossip actor has opened a local port."""
+        by_tcp = {key: Endpoint(LOCALHOST, port) for key, port in self.tcp.begun.items() if key in self._wanted_by_tcp}
+        self.is_outdated |= self.endpoints.set_tcp(by_tcp)
+
+    def drop_expired(self) -> None:
+        """Remove the tunnels of static clients and of former keys that have expired."""
+        valid, view = still_valid(self._static_clients, self._wall()), self.view
+        clients = tuple(client for client in valid if client.wireguard not in self._standby)
+        standby = tuple(client.wireguard for client in valid if client.wireguard in self._standby)
+        rekeyed = still_used(self.view.members, self._wall())
+        if (clients, standby, rekeyed) != (view.static_clients, view.standby_keys, view.rekeyed):
+            self._set_view(replace(view, static_clients=clients, standby_keys=standby, rekeyed=rekeyed))
+
+    def choose_endpoints_again(self, peers: Container[bytes], now: float) -> None:
+        """Names or routes of the underlay may have changed."""
+        self.is_outdated |= self.endpoints.choose_again(peers, self.view, now)
+
+    # The interface of an earlier daemon.
+
+    def adopt(self, state: InterfaceState, stats: Mapping[bytes, PeerStats]) -> None:
+        """The interface was opened in this state. Peers with a session keep the endpoints that WireGuard uses."""
+        self.view = replace(self.view, listen_port=state.listen_port)
+        if state.peers and not self._preshared.version:
+            keys = {key: peer.preshared for key, peer in state.peers.items() if peer.preshared is not None}
+            self._preshared = replace(self._preshared, keys=keys, own=state.public_key)
+        in_session = {key: tunnel for key, tunnel in stats.items() if has_session(tunnel)}
+        self.endpoints.adopt({key: each.endpoint for key, each in in_session.items() if each.endpoint is not None})
+        self._inherited = {key: peer for key, peer in state.peers.items() if key in in_session}
+
+    def inherited_paths(self) -> list[m.PathsInherited]:
+        """Report the paths that the earlier daemon had agreed on: once, as soon as the members are known."""
+        peers = self._inherited
+        if peers is None or self.view.own not in self.view.members:
+            return []
+        self._inherited = None
+        hops = inherited_paths(self.view, peers.values())
+        direct = self.wireguard_keys(key for key, hop in hops.items() if key == hop)
+        endpoints = {key: peers[wireguard].endpoint for key, wireguard in direct.items()}
+        dialled = {key: (endpoint,) for key, endpoint in endpoints.items() if endpoint is not None}
+        if hops:
+            self.view = replace(self.view, detours=hops, dialled=dialled)
+        return [m.PathsInherited(self.view.mesh, hops, dialled)]
+
+    # The plan.
+
+    def state(self, now: float) -> InterfaceState | None:
+        """The desired state of the interface. None while this node is not a member."""
+        self.is_outdated = False
+        view, endpoints = self.view, self.endpoints
+        state = self._planned.update(view, endpoints.take_moved(view), lambda members: endpoints.of(members, view, now))
+        if state is None:
+            return None
+        self._hops = self._planned.hops
+        self._state_without_keys = state = endpoints.with_keepalives(state, view)
+        keys = self._preshared.keys if self._preshared.own == state.public_key else {}
+        return replace(state, peers=self._secured.update(state.peers, keys))
+
+    def reported_state(self) -> InterfaceState:
+        """The last plan as other actors get it: without preshared keys, and without the peers for dial-backs."""
+        state = self._state_without_keys
+        assert state is not None, "there has been a plan"
+        return replace(state, peers=TrackedMap.of(state.peers).change(dict.fromkeys(self.view.dial_back_keys)))
+
+    def report_preshared_keys(self) -> list[m.PresharedApplied]:
+        """Report the preshared keys in the last plan, which has been applied."""
+        return [m.PresharedApplied(self.view.mesh, self._secured.applied, self._preshared.version)]
+
+    # Questions about the last plan.
+
+    def is_client(self) -> bool:
+        return self.view.is_client
+
+    def wireguard_keys(self, members: Iterable[NodeKey]) -> dict[NodeKey, bytes]:
+        """The WireGuard key of each of these nodes that is a member."""
+        table = self.view.members.table
+        return {key: table[key].certified.wireguard for key in members if key in table}
+
+    @property
+    def relayed(self) -> Mapping[NodeKey, NodeKey]:
+        """Member → the neighbour that passes on the packets of the tunnel with the member."""
+        return self._hops.relayed
+
+    def relayed_keys(self) -> AbstractSet[bytes]:
+        """The WireGuard keys of the members that are reached through a relay."""
+        return self._planned.relayed_keys
+
+    def relayed_by(self, relays: Container[bytes]) -> Iterable[bytes]:
+        """The WireGuard keys of the members that are reached through the relays with these WireGuard keys."""
+        keys = self.wireguard_keys({*self.relayed, *self.relayed.values()})
+        return (keys[member] for member, relay in self.relayed.items() if keys[relay] in relays)
+
+    def tunnels_to(self, members: Iterable[NodeKey]) -> set[bytes]:
+        """The WireGuard keys of the peers whose tunnels get the packets to these members."""
+        hops = {self._hops.via(key) for key in members}
+        return set(self.wireguard_keys(hop for hop in hops if hop is not None).values())

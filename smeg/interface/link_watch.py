@@ -1,0 +1,36 @@
+"""Decides when to check an interface, after the kernel has reported that another program has changed the host."""
+
+from __future__ import annotations
+
+from math import inf
+
+from smeg.interface.descriptors import Watch
+from smeg.interface.interface import Interface
+from smeg.schedule import Schedule
+
+CHECK_DELAY = 0.5
+"""Seconds from a change that the kernel reports until it is checked, because more changes may follow."""
+
+
+class LinkWatch:
+    def __init__(self, interface: Interface, watch: Watch) -> None:
+        self._interface = interface
+        self._watch = watch
+        self._check_at = inf
+
+    def listen(self) -> None:
+        """Listen for changes while there is an interface. Call this whenever the interface was created or removed."""
+        self._watch(self._interface.descriptors)
+
+    def notice_changes(self, now: float) -> bool:
+        """Whether another program has changed something. If so, a check is due soon."""
+        changed = self._interface.has_host_changed()
+        if changed and self._check_at == inf:
+            self._check_at = now + CHECK_DELAY
+        return changed
+
+    def is_check_due(self, schedule: Schedule) -> bool:
+        if not schedule.is_due(self._check_at):
+            return False
+        self._check_at = inf
+        return True

@@ -1,0 +1,248 @@
+"""Measures the paths that are in use: the round-trip time, the loss, and how large packets may be.
+
+While this host exchanges packets with a member, it sends the member an echo request every few seconds. The member's
+kernel answers, whatever else runs there. `path_size.py` adds larger requests. If these get no answer,
+
+- the routes to and through the member get a smaller MTU (`smeg/interface/route_sizes.py`);
+- and if even the smallest MTU is too large, `PathsMeasured` makes `smeg/paths/tcp_fallback.py` move the tunnel to TCP,
+  if the member is a live peer or a relay of this node.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Mapping
+from ipaddress import IPv6Network
+from itertools import count
+from math import inf
+from statistics import median_high
+
+from msgspec import Struct, field
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.keys import NodeKey
+from smeg.interface.interface import Interface
+from smeg.interface.interface_planner import InterfacePlanner
+from smeg.interface.route_sizes import route_sizes
+from smeg.interface.underlay import Underlay
+from smeg.model.interface import Quality, Table
+from smeg.paths.evidence.path_size import MIN_MTU, SMALL, PathSize
+from smeg.schedule import Schedule
+
+ECHO_INTERVAL = 5.0
+"""Seconds between two echo requests."""
+ECHO_TIMEOUT = 5.0
+"""Seconds after which an echo request counts as lost."""
+ECHOES_AVERAGED = 20
+"""The number of echo requests from which the round-trip time and the loss are computed."""
+OUTAGE_ECHOES = 5
+"""So many lost requests in a row are an outage. Once the path works again, they do not count as loss."""
+USED_FOR = 30.0
+"""Seconds after the last packet for which a path counts as in use."""
+REMEMBER_SIZE_FOR = 600.0
+"""Seconds after that for which the packet size of a path is remembered."""
+MAX_MEASURED = 32
+"""The most paths that are measured or remembered."""
+HOST_PING = 0
+"""The number of an echo request that only tests whether a host is up."""
+HOST_PING_WAIT = 0.2
+"""Seconds from such a request until its reply is read."""
+
+
+class PathMeter:
+    """Connects `MeasuredPaths` to one interface."""
+
+    def __init__(self, interface: Interface, planner: InterfacePlanner, underlay: Underlay) -> None:
+        self._interface = interface
+        self._planner = planner
+        self._underlay = underlay
+        self._paths = MeasuredPaths()
+        self._member_sizes: Mapping[NodeKey, int] = {}
+        self._route_sizes: Mapping[tuple[Table, IPv6Network], int] | None = None
+        """The MTUs that the routes were given last. None if they may still have those of an earlier daemon."""
+        self._mesh = planner.view.mesh
+        self._host_reply_at = inf
+
+    def opened(self) -> None:
+        """The interface was opened. It may be another one than before."""
+        self._route_sizes = None
+
+    def used(self, members: Iterable[NodeKey], now: float) -> None:
+        """This host exchanges packets with these members. If only small packets get through to one that uses a relay,
+        the path to the relay may be the reason, so it is measured, too."""
+        relayed = self._planner.relayed
+        relays = {relayed[key] for key in self._paths.small_packets_only() & relayed.keys()}
+        self._paths.used({*members, *relays}, self._planner.view.mtu, now)
+
+    def restart(self) -> None:
+        """Packets may take other paths from now on."""
+        self._paths.restart()
+
+    def ping_host(self, key: NodeKey, now: float) -> None:
+        """Test whether the host of a member is up."""
+        self._send(Echo(key, HOST_PING, SMALL))
+        self._host_reply_at = now + HOST_PING_WAIT
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        """Read the replies, send the echo requests that are due, and report the results."""
+        if schedule.is_due(self._host_reply_at):
+            self._host_reply_at = inf
+        out = self._read_replies()
+        echoes = self._paths.due(schedule)
+        for echo in echoes:
+            self._send(echo)
+        # The routes may have changed, too. That is checked with each request.
+        if echoes or self._paths.sizes() != self._member_sizes:
+            self._limit_routes()
+        out.append(m.PathsMeasured(self._mesh, self._paths.quality()))
+        return out
+
+    def _send(self, echo: Echo) -> None:
+        member = self._planner.view.members.get(echo.to)
+        if member is not None:
+            self._underlay.echo(self._interface.name, member.address, echo.number, echo.size)
+
+    def _read_replies(self) -> list[Message]:
+        out: list[Message] = []
+        for address, number, seconds in self._underlay.echoes():
+            key = self._planner.view.members.at(address)
+            if key is not None and number == HOST_PING:
+                out.append(m.HostProbeAnswered(self._mesh, key))
+            elif key is not None:
+                self._paths.answered(key, number, seconds)
+        return out
+
+    def _limit_routes(self) -> None:
+        state = self._interface.without_peers()
+        if state is not None:
+            self._member_sizes = self._paths.sizes()
+            sizes = route_sizes(self._planner.view, state, self._member_sizes)
+            if sizes != self._route_sizes and self._interface.limit_packet_sizes(sizes):
+                self._route_sizes = sizes
+
+
+class Echo(Struct, frozen=True):
+    """An echo request to send."""
+
+    to: NodeKey
+    number: int
+    size: int
+    """Bytes of the whole packet."""
+
+
+class _Path(Struct):
+    search: PathSize
+    used_at: float
+    is_idle: bool = False
+    echo_at: float = -inf
+    unanswered: dict[int, tuple[int, float]] = field(default_factory=dict)
+    """By the number of the request: its size, and when it was sent."""
+    round_trips: deque[float | None] = field(default_factory=lambda: deque(maxlen=ECHOES_AVERAGED))
+    """Seconds for each of the last small requests. None for one that was lost."""
+
+    def restart(self) -> None:
+        self.search.restart()
+        self.unanswered.clear()
+        self.round_trips.clear()
+
+    def expire(self, now: float) -> None:
+        for number, (size, sent_at) in list(self.unanswered.items()):
+            if now - sent_at >= ECHO_TIMEOUT:
+                del self.unanswered[number]
+                # Before the first answer the tunnel may not be ready yet.
+                if size == SMALL and self.round_trips:
+                    self.round_trips.append(None)
+
+
+class MeasuredPaths:
+    """The measurements of one mesh. Times are monotonic seconds."""
+
+    def __init__(self) -> None:
+        self._paths: dict[NodeKey, _Path] = {}
+        self._mtu = 0
+        self._numbers = count(1)
+
+    def used(self, members: Iterable[NodeKey], mtu: int, now: float) -> None:
+        """Packets are exchanged with these members. `mtu` is that of the interface."""
+        if mtu != self._mtu:
+            self._mtu = mtu
+            self._paths.clear()
+        for key in members:
+            path = self._paths.get(key)
+            if path is not None:
+                if path.is_idle:
+                    path.restart()
+                path.is_idle = False
+                path.used_at = now
+            elif self._make_room():
+                self._paths[key] = _Path(PathSize(mtu), now)
+
+    def _make_room(self) -> bool:
+        """If necessary, forget the path that has been idle for the longest time. Returns whether there is room."""
+        if len(self._paths) < MAX_MEASURED:
+            return True
+        oldest = min(self._paths, key=lambda key: self._paths[key].used_at)
+        if not self._paths[oldest].is_idle:
+            return False
+        del self._paths[oldest]
+        return True
+
+    def restart(self) -> None:
+        """Measure all paths again: they may be other ones now."""
+        for path in self._paths.values():
+            path.restart()
+
+    def due(self, schedule: Schedule) -> list[Echo]:
+        """The echo requests to send now."""
+        now = schedule.now
+        echoes = []
+        for key, path in list(self._paths.items()):
+            path.expire(now)
+            path.is_idle = path.is_idle or schedule.is_due(path.used_at + USED_FOR)
+            if path.is_idle:
+                if schedule.is_due(path.used_at + USED_FOR + REMEMBER_SIZE_FOR):
+                    del self._paths[key]
+                continue
+            sizes = path.search.due(schedule)
+            if schedule.is_due(path.echo_at) or SMALL in sizes:
+                path.echo_at = now + ECHO_INTERVAL
+                sizes = [*(size for size in sizes if size != SMALL), SMALL]
+            for size in sizes:
+                echo = Echo(key, next(self._numbers), size)
+                path.unanswered[echo.number] = size, now
+                echoes.append(echo)
+        return echoes
+
+    def answered(self, key: NodeKey, number: int, seconds: float) -> None:
+        """A member has answered this request after so many seconds. They follow from a time in the reply, which the
+        member can change."""
+        path = self._paths.get(key)
+        if path is None or number not in path.unanswered or seconds > ECHO_TIMEOUT:
+            return
+        size, sent_at = path.unanswered.pop(number)
+        if size == SMALL:
+            if [*path.round_trips][-OUTAGE_ECHOES:] == [None] * OUTAGE_ECHOES:
+                path.round_trips.clear()
+                path.unanswered = {later: sent for later, sent in path.unanswered.items() if later > number}
+            path.round_trips.append(seconds)
+            path.search.round_trip = seconds
+        path.search.answered(size, sent_at)
+
+    def sizes(self) -> dict[NodeKey, int]:
+        """The MTU for each member for which it is less than that of the interface."""
+        sizes = {key: path.search.size for key, path in self._paths.items()}
+        return {key: max(size, MIN_MTU) for key, size in sizes.items() if size < self._mtu}
+
+    def small_packets_only(self) -> frozenset[NodeKey]:
+        """The members in use to which only small packets get through."""
+        return frozenset(key for key, path in self._paths.items() if path.search.size < MIN_MTU and not path.is_idle)
+
+    def quality(self) -> Mapping[NodeKey, Quality]:
+        """The quality of the paths in use. Members that answer no request are missing."""
+        qualities = {}
+        for key, path in self._paths.items():
+            times = [time for time in path.round_trips if time is not None]
+            if times and not path.is_idle:
+                qualities[key] = Quality(median_high(times), 1 - len(times) / len(path.round_trips), path.search.size)
+        return qualities

@@ -1,0 +1,374 @@
+"""Watches the tunnels of one interface: whether they answer, and which members exchange packets with this host.
+
+WireGuard is polled every few seconds, and more often while packets are sent. While none pass, the next packet wakes the
+actor. So a node learns early that it needs a direct path to a member, and few packets take a relay. Each poll
+
+1. sends the probes that seek direct paths (`path_probes.py`);
+2. restarts tunnels that do not answer, each at its next endpoint (`smeg/paths/evidence/trials.py`);
+3. tests whether UDP works at all, and whether it works again with members that are reached by TCP (`udp_tests.py`);
+4. reports the silent tunnels (`TunnelsSeen`) and the used ones (`TunnelsUsed`) to `smeg/paths`, which agrees on other
+   paths (`reports.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import Entropy, NodeKey
+from smeg.interface.descriptors import Descriptors
+from smeg.interface.device_tunnels import DeviceTunnels
+from smeg.interface.handshakes import (
+    HIGHER_KEY_WAIT,
+    WAIT_AFTER_START,
+    HandshakeStarter,
+    answered_through_relay,
+    left_on_tcp,
+)
+from smeg.interface.interface import Interface
+from smeg.interface.interface_planner import InterfacePlanner
+from smeg.interface.meter import PathMeter
+from smeg.interface.reports import TunnelReports
+from smeg.interface.underlay import Underlay
+from smeg.messages.paths import LOCALHOST
+from smeg.model.interface import PeerStats, has_session
+from smeg.model.slack import Slack
+from smeg.paths.evidence.path_probes import PathProbes
+from smeg.paths.evidence.traffic import members_at, next_hops_to
+from smeg.paths.evidence.trials import AFTER_RETURN, WAKE_DELAY, EndpointTrials
+from smeg.paths.evidence.udp_tests import UdpTests
+from smeg.paths.relays import Relays
+from smeg.relaying.shared_port import SharedPort
+from smeg.schedule import Schedule
+
+FAST_POLL = 0.4
+"""Seconds between two polls while a tunnel is being set up."""
+STANDBY_POLL_SECONDS = 2.0
+"""Between two polls while a device may switch to this node, if its handshake cannot wake the actor."""
+IDLE_FACTOR = 3
+"""Polls are rarer by this factor while no packet passes."""
+
+
+class TunnelMonitor:
+    """`interval`: seconds between two polls, 0 for a backend without handshakes. `wall` gives seconds since 1970,
+    `clock` monotonic seconds."""
+
+    def __init__(
+        self,
+        interval: float,
+        interface: Interface,
+        planner: InterfacePlanner,
+        underlay: Underlay,
+        descriptors: Descriptors,
+        entropy: Entropy,
+        wall: Callable[[], int],
+        clock: Callable[[], float],
+    ) -> None:
+        self._mesh = planner.view.mesh
+        self._interval = interval
+        self._interface = interface
+        self._planner = planner
+        self._endpoints = planner.endpoints
+        self._underlay = underlay
+        self._slack = Slack[bytes]()
+        self._trials = EndpointTrials(interface.public_key, self._slack)
+        self._udp = UdpTests(interface.private_key, entropy, wall, self._slack)
+        self._probes = PathProbes(interface.private_key, entropy)
+        self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.read_stats, clock)
+        self.handshakes = HandshakeStarter(interface, planner, self._trials, self._slack)
+        self._meter = PathMeter(interface, planner, underlay)
+        self._devices = DeviceTunnels(self._mesh, interface, wall)
+        self._watch = descriptors.part()
+        self._is_idle = False
+        self._poll_at: float | None = None
+        """None if WireGuard is not polled."""
+        self._unreadable_until = 0.0
+        self._planned_by_tcp: Mapping[NodeKey, Endpoint] = {}
+        """The members that were reached by TCP in the last plan."""
+        self._udp_restored: frozenset[NodeKey] = frozenset()
+        """Members that are reached by TCP, although UDP works again."""
+        self._detoured: set[NodeKey] = set()
+        """The peers that are reached through a third one by agreement."""
+        self._dialled: set[NodeKey] = set()
+        """The members with which a direct path was being tried or used at the last change of paths."""
+        self._down: frozenset[NodeKey] = frozenset()
+        self._returning_until = 0.0
+        """Until when a handshake is expected from a silent member whose daemon is back."""
+        self._reports = TunnelReports(planner, self._trials, self._own_endpoints)
+
+    def opened(self, now: float) -> None:
+        """The interface exists."""
+        self.port.opened(self._underlay.open_port(self._planner.view.listen_port))
+        self._udp.opened(now)
+        self._meter.opened()
+        if self._interval:
+            self._poll_at = now + self._interval
+
+    def handle(self, message: Message, now: float) -> None:
+        match message:
+            case m.PathsChanged():
+                self._paths_changed(now)
+            case m.TcpTunnels():
+                self._paths_changed(now)
+                # A member may have begun to send its packets by TCP.
+                self.poll_soon(now)
+            case m.LivenessChanged():
+                if (self._down - message.down) & self._reports.seen.silent.keys():
+                    self._returning_until = now + AFTER_RETURN
+                    self._poll_fast_while_connecting(now)
+                self._down = message.down
+            case m.LinesMeasured():
+                self._slack.learn(message.tunnels, message.least)
+            case m.RestartTunnel() if self._interface.can_dial(message.wireguard):
+                self.handshakes.restart([message.wireguard])
+            case m.LinkRestored() if self._planner.is_client():
+                # A NAT that has lost one mapping has probably lost the others. Peers learn the new ones from a packet.
+                self.handshakes.send_keepalives(self._open_tunnels(), now)
+                # A host that was restarted has lost its session. An unanswered ping shows that.
+                self._meter.ping_host(message.member, now)
+                self.poll_soon(now)
+            case m.PairMoved():
+                self.port.end_sessions(*self._planner.wireguard_keys((message.one, message.other)).values())
+            case m.HostProbeNeeded():
+                self._meter.ping_host(message.member, now)
+            case m.StaticClientsServed():
+                self._devices.set_served(message)
+                self._poll_fast_while_connecting(now)
+            case m.PeerStatsNeeded():
+                self.poll_soon(now)
+
+    def _open_tunnels(self) -> list[bytes]:
+        """All peers, except relayed ones without a session."""
+        relayed = self._planner.relayed_keys()
+        stats = self._interface.read_stats() if relayed else {}
+        return sorted(key for key in self._interface.planned if key not in relayed or has_session(stats.get(key)))
+
+    def _paths_changed(self, now: float) -> None:
+        planner, by_tcp = self._planner, self._endpoints.by_tcp
+        self._meter.restart()
+        self._udp.set_tcp_members(by_tcp, now)
+        self._udp_restored &= by_tcp.keys()
+        # The other end may have asked for the detour, although the tunnel seems to work from here. So it is tested.
+        detoured = {key for key, hop in planner.view.detours.items() if key != hop}
+        untested = self._decrypted(detoured - self._detoured - by_tcp.keys())
+        self._detoured = detoured
+        self._trials.suspect(self._interface.peers.keys() & planner.wireguard_keys(untested).values(), now)
+        new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._planned_by_tcp.keys())
+        self._interface.reset_peers(new_by_tcp.values())
+        self._trials.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
+        self._restart_dialled_spare()
+
+    def _restart_dialled_spare(self) -> None:
+        """A client restarts the tunnel with its spare relay when the two begin to try a direct path.
+
+        If relays decrypt, a handshake has to prove that path at both ends. But this tunnel has no allowed IPs and
+        carries only keepalives, so the client does not notice if the spare relay has lost their session. The spare
+        relay does not restart the tunnel, because its handshake may not get through the client's NAT."""
+        planner, planned = self._planner, self._interface.planned
+        new = planner.wireguard_keys(planner.view.dialled.keys() - self._dialled).values()
+        self._dialled = set(planner.view.dialled)
+        if planner.is_client():
+            self._interface.reset_peers(key for key in new if key in planned and not planned[key].allowed_ips)
+
+    def _decrypted(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
+        """The members among these whose packets relays decrypt."""
+        return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).is_decrypted, keys))
+
+    def plan_applied(self, added: list[bytes], now: float) -> None:
+        """`added`: the peers that are new on the interface."""
+        planner = self._planner
+        relayed = planner.relayed_keys()
+        is_new = self._udp.is_new(now)
+        self._trials.set_peers(self._interface.planned, relayed)
+        self.port.set_relayed(relayed)
+        self._update_probes(now)
+        if is_new or (not self._reports.has_reported_traffic and planner.is_client()):
+            # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
+            self._poll_by(now + WAKE_DELAY)
+        self._poll_fast_while_connecting(now)
+        # After a move between UDP and TCP, the other end learns from a packet where to answer.
+        before, after = self._planned_by_tcp, self._endpoints.by_tcp
+        moved = [key for key in {**before, **after} if before.get(key) != after.get(key)]
+        self.handshakes.send_keepalives(planner.wireguard_keys(moved).values(), now)
+        self._planned_by_tcp = after
+        wait = WAIT_AFTER_START if is_new else HIGHER_KEY_WAIT
+        self._expect_handshakes(self.handshakes.plan_applied(added if self._interval else (), wait, now), now)
+
+    def _expect_handshakes(self, keys: Iterable[bytes], now: float) -> None:
+        planned = self._interface.planned
+        endpoints = {key: at for key in keys if key in planned and (at := planned[key].endpoint) is not None}
+        if endpoints:
+            self._udp.handshake_started(now)
+            self._trials.begin(endpoints, now, unreachable=self._in_missing_family(endpoints))
+
+    def _in_missing_family(self, endpoints: Mapping[bytes, Endpoint]) -> list[bytes]:
+        """The peers whose endpoints have an address family in which this host has no address."""
+        families = {_is_ipv6(own) for own in self._own_endpoints()}
+        if not families:
+            return []
+        return [key for key, at in endpoints.items() if not _is_by_tcp(at) and _is_ipv6(at) not in families]
+
+    def _own_endpoints(self) -> tuple[Endpoint, ...]:
+        return self._underlay.own_endpoints(self._planner.view.listen_port)
+
+    # Polling.
+
+    def poll_soon(self, now: float) -> None:
+        self._wake_on_traffic(None)
+        self._poll_by(now + WAKE_DELAY)
+
+    def _poll_by(self, at: float) -> None:
+        if self._poll_at is not None:
+            self._poll_at = min(self._poll_at, at)
+
+    def _poll_fast_while_connecting(self, now: float) -> None:
+        """Both ends wait for the handshake of a new path, which takes only a round trip."""
+        report, by_tcp = self._reports.seen, self._endpoints.by_tcp
+        dialling = self._planner.view.dialled.keys() - report.direct_works
+        is_expected = dialling or now < self._returning_until or self._devices.is_connecting(now)
+        if is_expected or by_tcp.keys() & report.silent.keys() or (report.udp_blocked and not by_tcp):
+            self._poll_by(now + FAST_POLL)
+        elif self._devices.stands_by and not self.port.is_usable:
+            self._poll_by(now + STANDBY_POLL_SECONDS)
+
+    def _wake_on_traffic(self, descriptor: int | None) -> None:
+        """With a descriptor, the next packet wakes the actor. So polls can be rare."""
+        self._is_idle = descriptor is not None
+        self._watch(() if descriptor is None else (descriptor,))
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        self._expect_handshakes(self.handshakes.act(schedule), schedule.now)
+        self.port.act(schedule)
+        out: list[Message] = []
+        if self._poll_at is not None:
+            # These parts can act only on fresh counters of WireGuard, so each of their timeouts causes a poll.
+            poll_at = min(self._poll_at, self._trials.next_poll(), self._udp.next_poll(), self._probes.next_poll())
+            if schedule.is_due(max(poll_at, self._unreadable_until)):
+                out = self._poll(schedule.now)
+        return out + self._meter.act(schedule)
+
+    def _poll(self, now: float) -> list[Message]:
+        interface, planner, view = self._interface, self._planner, self._planner.view
+        self._poll_at = now + self._interval * (IDLE_FACTOR if self._is_idle else 1)
+        stats = interface.try_read_stats()
+        if stats is None:
+            self._unreadable_until = now + FAST_POLL
+            return []
+        self.port.receive(now)
+        for packet, endpoint in self._probes.due(now):
+            self.port.send(packet, endpoint)
+        addresses = self._underlay.recent_addresses(interface.name)
+        active = members_at(addresses, view)
+        self._meter.used(active | next_hops_to(addresses, view), now)
+        answered = self._trials.update(stats, now, planner.tunnels_to(active), interface.take_keepalive_counts())
+        if answered and self._trials.pending:
+            # A relay passes on nothing before its own tunnel works.
+            self._trials.hurry(planner.relayed_by(answered), now)
+        self._read_udp_answers(stats, now)
+        self.handshakes.restart(self._endpoints.try_next(self._trials.due(now), planner.relayed, view, now))
+        for key, packet in self._udp.due(view, self._trials.silent.keys(), stats, now).items():
+            self._send_udp_test(key, packet, now)
+        interface.send_keepalives(self._udp.follow_ups(view, interface.planned, stats, now))
+        interface.send_keepalives(answered_through_relay(view, planner.relayed, stats, interface.planned))
+        interface.send_keepalives(left_on_tcp(view.members, planner.relayed, planner.tcp.all(), stats))
+        devices = self._devices.update(stats, now)
+        self._poll_fast_while_connecting(now)
+        if active:
+            self._wake_on_traffic(None)
+        elif not self._trials.is_busy:
+            self._wake_on_traffic(self._underlay.traffic_descriptor())
+        proven = self._use_answered_probes()
+        seen = self._reports.tunnels(stats, proven, self._udp_restored, self._udp.udp_blocked, now)
+        out = [m.PeerStatsRead(self._mesh, stats), *seen, *devices, *self._reports.traffic(active)]
+        worked = self._endpoints.newly_worked(answered, stats, view, now)
+        return [*out, m.EndpointsWorked(self._mesh, worked)] if worked else out
+
+    # Probes for direct paths.
+
+    def _seeking_direct_path(self) -> set[NodeKey]:
+        """The members whose tunnels use a relay only until a direct path is found."""
+        view = self._planner.view
+        return {*view.dialled, *view.detours, *view.silent_peers} & self._planner.relayed.keys()
+
+    def _update_probes(self, now: float) -> None:
+        """Probe the members to which a direct path is sought, and those by TCP that answer by UDP again."""
+        planner = self._planner
+        # A member that has chosen TCP probes this node itself. It only needs answers, and so no endpoints here.
+        targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(
+            planner.wireguard_keys(planner.tcp.served).values(), ()
+        )
+        for key, wireguard in planner.wireguard_keys(self._seeking_direct_path() | self._udp.answering_by_udp).items():
+            targets[wireguard] = self._endpoints.all_resolved(planner.view.members[key], planner.view, now)
+        self._probes.set_members(targets, now)
+
+    def _use_answered_probes(self) -> set[NodeKey]:
+        """Use the endpoints at which members have answered a probe. Returns these members."""
+        view, answered = self._planner.view, self._probes.answered
+        keys = self._planner.wireguard_keys(self._seeking_direct_path())
+        proven = {key for key, wireguard in keys.items() if wireguard in answered}
+        for key in proven:
+            self._endpoints.use(view.members[key], answered[keys[key]], view)
+        return proven
+
+    # Tests of UDP.
+
+    def _send_udp_test(self, key: NodeKey, packet: bytes, now: float) -> None:
+        """The member takes the source of this packet for this node's endpoint. If that is another port than
+        WireGuard's, a relay drops this node's packets for a moment. But from WireGuard's port, it would move a tunnel
+        from TCP to UDP too early."""
+        endpoints = self._endpoints.published(self._planner.view.members[key], now)
+        if key in self._endpoints.by_tcp or not self.port.is_usable:
+            self._underlay.send_from_other_port(packet, endpoints)
+        else:
+            for endpoint in endpoints:
+                self.port.send(packet, endpoint)
+
+    def _read_udp_answers(self, stats: Mapping[bytes, PeerStats], now: float) -> None:
+        """Find out which members answer by UDP."""
+        was_blocked = self._udp.udp_blocked
+        ages = [each.age for each in stats.values() if each.age is not None and not _is_by_tcp(each.endpoint)]
+        if ages:
+            self._udp.handshake_completed(now - min(ages))
+        for endpoint, packet in (*self._underlay.other_port_answers(), *self.port.take_answers()):
+            key = self._udp.receive(packet, now)
+            member = self._planner.view.members.get(key) if key is not None else None
+            if member is None:
+                continue
+            self._endpoints.answers_at(member, endpoint)
+            if key in self._endpoints.by_tcp:
+                self._update_probes(now)
+            else:
+                self._trials.answers_at(member.certified.wireguard, endpoint, now)
+        self._udp.update(now)
+        if self._udp.udp_blocked:
+            if not was_blocked and self._planner.is_client():
+                self._suspect_relays(now)
+            self._trials.mark_all_silent()
+        self._update_udp_restored(now)
+
+    def _suspect_relays(self, now: float) -> None:
+        """UDP is blocked. The tunnels with this client's relays are idle, so nothing else shows that they are broken,
+        too. Direct paths may still work, as those to neighbours do when the router is offline."""
+        kept_open = {key for key, peer in self._interface.planned.items() if peer.keepalive}
+        direct = self._planner.wireguard_keys(self._planner.view.dialled).values()
+        self._trials.suspect(sorted(kept_open.difference(direct)), now)
+
+    def _update_udp_restored(self, now: float) -> None:
+        restored = self._planner.wireguard_keys(self._udp.answering_by_udp - self._udp_restored)
+        if restored and self.port.is_usable:
+            # Large packets have to get through, too. Members of an older version do not answer probes.
+            older = self._decrypted(restored)
+            restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in older}
+        if restored:
+            self._udp_restored |= restored.keys()
+            self._trials.hurry(self._trials.pending, now)
+
+
+def _is_by_tcp(endpoint: Endpoint | None) -> bool:
+    return endpoint is not None and endpoint.host == LOCALHOST
+
+
+def _is_ipv6(endpoint: Endpoint) -> bool:
+    return ":" in endpoint.host

@@ -1,0 +1,147 @@
+"""Computes the operations that turn a WireGuard interface into what it should be, in an order that does no harm.
+
+WireGuard gives a prefix to one peer only. If another peer is given it, WireGuard silently takes it from its holder. So
+a peer that loses a prefix is changed before the peer that gains it, and no operation here takes a prefix away silently.
+
+New routes are added before old ones are removed. So what stays reachable always has a route.
+
+Nothing here touches an interface, and the result does not depend on the order of a map.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from ipaddress import IPv6Network
+from itertools import groupby
+
+from smeg.documents.endpoints import Endpoint
+from smeg.errors import LocalError
+from smeg.interface.interface_model import InterfaceModel, with_sorted_prefixes
+from smeg.model.interface import (
+    AddAddress,
+    AddRoute,
+    InterfaceState,
+    Operation,
+    RemoveAddress,
+    RemovePeer,
+    RemoveRoute,
+    SetInterface,
+    SetPeer,
+    Table,
+    WgPeer,
+)
+from smeg.replacing import replace
+
+
+def difference(
+    present: InterfaceState, wanted: InterfaceState, configured: Mapping[bytes, Endpoint]
+) -> tuple[Operation, ...]:
+    """The operations that turn `present` into `wanted`: see `plan`."""
+    return plan(InterfaceModel(present), wanted, configured)
+
+
+def plan(
+    present: InterfaceModel,
+    wanted: InterfaceState,
+    configured: Mapping[bytes, Endpoint],
+    only: Iterable[bytes] | None = None,
+) -> tuple[Operation, ...]:
+    """The operations that turn `present` into `wanted`, in the order to apply them. Empty if the two are equal.
+
+    `configured` maps a public key to the endpoint that was last configured for it. If the wanted endpoint is still that
+    one but the interface has another, WireGuard learned the other by roaming, and it stays. After applying the
+    operations, the caller keeps the endpoints of all wanted peers as the new `configured`.
+
+    `only`: the peers that may differ. By default all are compared.
+
+    A wanted listen port of 0 accepts any port. The interface is only ever set up, never down. If the public key
+    differs, there is a `SetInterface`, with which a backend sets its own key again.
+
+    Raises `LocalError` with code `plan-conflict` if `wanted` gives one prefix to two peers.
+    """
+    link = present.without_peers()
+    operations: list[Operation] = []
+    if _interface_differs(link, wanted):
+        operations.append(SetInterface(wanted.listen_port, wanted.mtu))
+    routes = [(table, set(link.routes_in(table)), set(wanted.routes_in(table))) for table in Table]
+    added = [AddRoute(prefix, table) for table, before, after in routes for prefix in sorted(after - before)]
+    removed = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
+    # Old routes are removed first: until then, packets take them instead of the route of another interface. But if
+    # this plan adds routes, the old ones are removed last.
+    operations += removed if not added else []
+    keys = sorted({*present.peers, *wanted.peers} if only is None else only)
+    operations += [RemovePeer(key) for key in keys if key in present.peers and key not in wanted.peers]
+    operations += _set_peers(present, wanted, configured, [key for key in keys if key in wanted.peers])
+    # The kernel identifies an address without its prefix length, so the old one has to be removed first.
+    operations += [RemoveAddress(address) for address in sorted(set(link.addresses) - set(wanted.addresses))]
+    operations += [AddAddress(address) for address in sorted(set(wanted.addresses) - set(link.addresses))]
+    operations += [*added, *removed] if added else []
+    return tuple(operations)
+
+
+def batches(operations: tuple[Operation, ...]) -> Iterator[tuple[Operation, ...]]:
+    """Splits `operations` into batches and keeps their order. Successive operations that set or remove peers are one
+    batch. Every other operation is a batch of its own."""
+    for about_peers, run in groupby(operations, key=lambda operation: isinstance(operation, SetPeer | RemovePeer)):
+        if about_peers:
+            yield tuple(run)
+        else:
+            yield from ((operation,) for operation in run)
+
+
+def _check_owners(present: InterfaceModel, wanted: InterfaceState, changes: Mapping[bytes, SetPeer]) -> None:
+    """Raises if two peers are to have one prefix. A peer that does not change keeps its prefixes, so at least one of
+    the two is in `changes`."""
+    owners: dict[IPv6Network, bytes] = {}
+    for key in changes:
+        for prefix in wanted.peers[key].allowed_ips:
+            holder = present.owner(prefix)
+            stays = holder is not None and holder in wanted.peers and holder not in changes
+            if owners.setdefault(prefix, key) != key or stays:
+                raise LocalError("plan-conflict", f"{prefix} is planned for two WireGuard peers at once")
+
+
+def _interface_differs(present: InterfaceState, wanted: InterfaceState) -> bool:
+    return (
+        present.public_key != wanted.public_key
+        or wanted.listen_port not in (0, present.listen_port)
+        or present.mtu != wanted.mtu
+        or present.fwmark != wanted.fwmark
+        or present.has_misplaced_routes != wanted.has_misplaced_routes
+        or (wanted.up and not present.up)
+    )
+
+
+def _set_peers(
+    present: InterfaceModel, wanted: InterfaceState, configured: Mapping[bytes, Endpoint], keys: Iterable[bytes]
+) -> list[SetPeer]:
+    """The operations that add and change the wanted peers with these keys."""
+    changes: dict[bytes, SetPeer] = {}
+    for key in keys:
+        change = _peer_change(present.peers.get(key), wanted.peers[key], configured.get(key))
+        if change is not None:
+            changes[key] = change
+    _check_owners(present, wanted, changes)
+    holders = ((key, present.owner(prefix)) for key, change in changes.items() for prefix in change.peer.allowed_ips)
+    losing = {holder for key, holder in holders if holder in changes and holder != key}
+    first: dict[bytes, SetPeer] = {}
+    for key in (key for key in changes if key in losing):
+        # This peer first gives up the prefixes that others get. It may have to wait for new ones itself.
+        peer = changes[key].peer
+        kept = tuple(prefix for prefix in peer.allowed_ips if present.owner(prefix) == key)
+        reduced = SetPeer(replace(peer, allowed_ips=kept, endpoint=None))
+        first[key] = changes[key] if kept == peer.allowed_ips else reduced
+    return [*first.values(), *(change for key, change in changes.items() if first.get(key) is not change)]
+
+
+def _peer_change(present: WgPeer | None, wanted: WgPeer, last: Endpoint | None) -> SetPeer | None:
+    """The `SetPeer` that turns `present` into `wanted`. None if they are equal, not counting an endpoint learned by
+    roaming."""
+    if present is None:
+        return SetPeer(with_sorted_prefixes(wanted))
+    roamed = wanted.endpoint == last and present.endpoint is not None
+    endpoint = None if roamed or wanted.endpoint == present.endpoint else wanted.endpoint
+    same = present.allowed_ips == wanted.allowed_ips or set(present.allowed_ips) == set(wanted.allowed_ips)
+    if same and (present.keepalive, present.preshared) == (wanted.keepalive, wanted.preshared) and endpoint is None:
+        return None
+    return SetPeer(replace(with_sorted_prefixes(wanted), endpoint=endpoint))

@@ -1,0 +1,174 @@
+"""Keeps the desired state of an interface up to date, and plans only the members that a change concerns.
+
+`desired_state.py` is the definition: the result here is always equal to it. A change concerns
+
+- the members whose records, liveness, agreed paths, endpoints or routes have changed;
+- the members that take a detour through one of these;
+- on a peer: the clients whose relay or spare relay is one of these. A peer that joins or returns may also displace this
+  node as a client's spare relay, or become the relay of a client that names no living one.
+
+All members are planned if this node itself changes, or if a client's own relays do. That is also so for every change of
+a mesh in which peers cannot be planned one by one: relays decrypt packets, or two members claim one key or address.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, insort
+from collections import defaultdict
+from collections.abc import Collection, Mapping
+from collections.abc import Set as AbstractSet
+from ipaddress import IPv6Network
+
+from smeg.documents.addresses import host_prefix
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.interface.desired_state import ChooseEndpoints, desired_state, member_peers, routes_of, with_other_peers
+from smeg.model.interface import InterfaceState, WgPeer
+from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.paths.hops import Hops
+from smeg.paths.recursive_routes import ipv6_numbers
+from smeg.paths.view import View
+
+
+class PlannedPeers:
+    def __init__(self) -> None:
+        self._clear()
+
+    def _clear(self) -> None:
+        self._view: View | None = None
+        """The view of the last plan. None if the next plan cannot build on it."""
+        self._neighbours: dict[NodeKey, Member] = {}
+        self._to: dict[NodeKey, NodeKey] = {}
+        self._relayed: TrackedMap[NodeKey, NodeKey] = TrackedMap()
+        self._peers: TrackedMap[bytes, WgPeer] = TrackedMap()
+        """The peers for the `_neighbours`."""
+        self._behind: Mapping[NodeKey, list[IPv6Network]] = {}
+        """The prefixes that the routes give to each neighbour."""
+        self._underlay: list[int] = []
+        """The `ipv6_numbers` of the endpoints that the neighbours publish."""
+        self._dependencies = _Dependencies()
+        self.hops = Hops(frozenset(), {})
+        """How the members are reached. It changes with the next `update`."""
+        self.relayed_keys: set[bytes] = set()
+        """The WireGuard keys of the members that are reached through a relay."""
+
+    def update(self, view: View, moved: AbstractSet[NodeKey], choose: ChooseEndpoints) -> InterfaceState | None:
+        """The same as `desired_state`. `moved`: the members for which `choose` may give another endpoint than in the
+        last call."""
+        if view.own not in view.members:
+            self._view = None
+            return None
+        if view.members.has_rivals or view.paths.is_exceptional:
+            return self._plan_as_a_whole(view, choose)
+        concerned = self._concerned(view, moved)
+        if concerned is None:
+            self._clear()
+            concerned = set(view.members.table)
+        if view.members.decrypting_relays and any(map(view.paths.relays.is_decrypted, concerned)):
+            return self._plan_as_a_whole(view, choose)
+        self._view = view
+        gone = self._update_hops(view, concerned)
+        tables, behind = routes_of(view, self.hops, self._neighbours, self._underlay)
+        concerned |= changed_keys(self._behind, behind)
+        self._behind = behind
+        neighbours = [self._neighbours[key] for key in sorted(concerned) if key in self._neighbours]
+        addresses = {member.key: [host_prefix(member.address)] for member in neighbours if member.key in self._to}
+        peers = member_peers(view, self.hops, neighbours, (addresses, behind), choose)
+        self._peers = self._peers.change({**dict.fromkeys(gone), **peers})
+        return with_other_peers(view, self.hops, self._peers, tables)
+
+    def _plan_as_a_whole(self, view: View, choose: ChooseEndpoints) -> InterfaceState | None:
+        self._clear()
+        self.hops = view.hops
+        self.relayed_keys = {view.members[key].certified.wireguard for key in view.hops.relayed}
+        return desired_state(view, choose)
+
+    def _concerned(self, view: View, moved: AbstractSet[NodeKey]) -> set[NodeKey] | None:
+        """The members that have to be planned again. None for all."""
+        last = self._view
+        if last is None or last.keepalive != view.keepalive or last.paths.own_relays != view.paths.own_relays:
+            return None
+        changed = view.members.changed_since(last.members).union(
+            moved,
+            last.pruned ^ view.pruned,
+            last.down ^ view.down,
+            last.silent_peers ^ view.silent_peers,
+            changed_keys(last.detours, view.detours),
+            changed_keys(last.dialled, view.dialled),
+        )
+        changed.update([key for key, hop in view.detours.items() if hop in changed])
+        peers = [key for key in changed if view.members.rings.is_peer(key) or last.members.rings.is_peer(key)]
+        own_relays = view.paths.own_relays
+        if view.own in changed or (own_relays is not None and own_relays.relay in changed):
+            return None
+        if any(key in view.members.decrypting_relays and view.members.rings.is_peer(key) for key in peers):
+            # Any client may name this peer, and then its packets are decrypted.
+            return None
+        clients = self._dependencies.clients_of([*peers, view.own] if peers else ())
+        return changed | clients | changed_keys(last.ipv4_addresses, view.ipv4_addresses)
+
+    def _update_hops(self, view: View, concerned: Collection[NodeKey]) -> list[bytes]:
+        """Work out the paths to these members again. Returns the WireGuard keys that they had as neighbours."""
+        hops = view.paths.hops_to(concerned)
+        gone = [self._remove_neighbour(key) for key in concerned if key in self._neighbours]
+        for key in hops.neighbours - {view.own}:
+            self._add_neighbour(view.members[key], key in hops.relayed)
+        for key in concerned:
+            self._to.pop(key, None)
+            self._dependencies.replace(key, _deciding_peers(view, key, key in hops.to))
+        self._to.update(hops.to)
+        self._relayed = self._relayed.change({key: hops.relayed.get(key) for key in concerned})
+        self.hops = Hops(self._neighbours.keys(), self._to, None, self._relayed)
+        return gone
+
+    def _add_neighbour(self, member: Member, is_relayed: bool) -> None:
+        self._neighbours[member.key] = member
+        if is_relayed:
+            self.relayed_keys.add(member.certified.wireguard)
+        for number in ipv6_numbers(member.record.wireguard):
+            insort(self._underlay, number)
+
+    def _remove_neighbour(self, key: NodeKey) -> bytes:
+        """Returns its WireGuard key."""
+        member = self._neighbours.pop(key)
+        self.relayed_keys.discard(member.certified.wireguard)
+        for number in ipv6_numbers(member.record.wireguard):
+            del self._underlay[bisect_left(self._underlay, number)]
+        return member.certified.wireguard
+
+
+def _deciding_peers(view: View, key: NodeKey, gets_packets: bool) -> tuple[NodeKey, ...]:
+    """On a peer: the peers whose changes may give this client another path. This node's own key stands for any peer.
+
+    A peer that joins may become the spare relay of a client without a new plan for that client. That does no harm: this
+    node cannot be the spare relay as long as the former one lives."""
+    client = view.members.table.get(key)
+    if view.is_client or client is None or client.role is not Role.CLIENT:
+        return ()
+    relays = view.paths.relays.of(client)
+    if relays is None:
+        return (view.own,)
+    is_unsettled = gets_packets and client.record.via[:1] != (relays.relay,)
+    return (*relays.all(), view.own) if is_unsettled else tuple(relays.all())
+
+
+class _Dependencies:
+    """The peers on which the path to each client depends."""
+
+    def __init__(self) -> None:
+        self._peers: dict[NodeKey, tuple[NodeKey, ...]] = {}
+        self._clients: defaultdict[NodeKey, set[NodeKey]] = defaultdict(set)
+
+    def replace(self, client: NodeKey, peers: tuple[NodeKey, ...]) -> None:
+        for peer in self._peers.pop(client, ()):
+            self._clients[peer].discard(client)
+            if not self._clients[peer]:
+                del self._clients[peer]
+        if peers:
+            self._peers[client] = peers
+        for peer in peers:
+            self._clients[peer].add(client)
+
+    def clients_of(self, peers: Collection[NodeKey]) -> frozenset[NodeKey]:
+        return frozenset(client for peer in peers for client in self._clients.get(peer, ()))

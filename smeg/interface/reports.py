@@ -1,0 +1,92 @@
+"""Tells the Paths actor what the polls of WireGuard have shown: which tunnels are silent, and which are used."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from collections.abc import Set as AbstractSet
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.interface.interface_planner import InterfacePlanner
+from smeg.messages.paths import LOCALHOST
+from smeg.model.interface import PeerStats
+from smeg.paths.evidence.trials import EndpointTrials
+from smeg.replacing import replace
+
+RETRIES_BEFORE_REPORT = 3
+"""Failed handshakes through a relay before they are reported. The first ones often fail because they cross."""
+MAX_DETAILED = 16
+"""If more members than this are silent, not every endpoint that is tried is reported."""
+
+
+class TunnelReports:
+    """`own_endpoints` gives the endpoints of the interface on the networks of this host."""
+
+    def __init__(
+        self, planner: InterfacePlanner, trials: EndpointTrials, own_endpoints: Callable[[], tuple[Endpoint, ...]]
+    ) -> None:
+        self._planner = planner
+        self._endpoints = planner.endpoints
+        self._trials = trials
+        self._own_endpoints = own_endpoints
+        self.seen = m.TunnelsSeen(planner.view.mesh, {})
+        """The tunnels as the other actors know them."""
+        self.has_reported_traffic = False
+
+    def tunnels(
+        self,
+        stats: Mapping[bytes, PeerStats],
+        proven: AbstractSet[NodeKey],
+        udp_restored: frozenset[NodeKey],
+        udp_blocked: bool,
+        now: float,
+    ) -> list[Message]:
+        """`proven`: the members that have answered a probe for a direct path. See `TunnelsSeen` for the others."""
+        planner, view, last = self._planner, self._planner.view, self.seen
+        silent = self._endpoints.silences(self._trials.silent, planner.relayed, view)
+        # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
+        for key in ({*view.detours, *view.silent_peers} - proven) & planner.relayed.keys():
+            tunnel = stats.get(view.members[key].certified.wireguard)
+            tcp_endpoint = Endpoint(LOCALHOST, planner.tcp.served.get(key, 0))
+            if tunnel is not None and tunnel.endpoint == tcp_endpoint:
+                # The member has begun to send by TCP, which needs no relay.
+                self._endpoints.answers_at(view.members[key], tcp_endpoint)
+            else:
+                silent[key] = last.silent.get(key) or m.Silence(now, ())
+        without_relay = planner.wireguard_keys(view.dialled.keys() - planner.relayed.keys())
+        with_handshake = {key for key, wg in without_relay.items() if wg in stats and stats[wg].age is not None}
+        report = replace(
+            last,
+            silent=silent,
+            direct_works=frozenset(with_handshake | (proven & view.dialled.keys())),
+            udp_restored=udp_restored,
+            udp_blocked=udp_blocked,
+            silent_through_relay=self._silent_through_relay(),
+        )
+        if replace(report, silent=last.silent) == last and not _differ(silent, last.silent):
+            return []
+        self.seen = replace(report, own_endpoints=self._own_endpoints() if silent else ())
+        return [self.seen]
+
+    def _silent_through_relay(self) -> frozenset[NodeKey]:
+        failing = {key for key, trial in self._trials.pending.items() if trial.retries >= RETRIES_BEFORE_REPORT}
+        members = map(self._planner.view.members.with_wireguard, failing)
+        return frozenset(member.key for member in members if member is not None and member.key in self._planner.relayed)
+
+    def traffic(self, active: frozenset[NodeKey]) -> list[Message]:
+        """Report the members with which this host exchanges packets, if this node may need agreements with them."""
+        view = self._planner.view
+        negotiates = self._planner.is_client() or view.dialled or view.detours
+        if not negotiates or (not active and self.has_reported_traffic):
+            return []
+        self.has_reported_traffic = True
+        return [m.TunnelsUsed(view.mesh, active, self._own_endpoints())]
+
+
+def _differ(silent: Mapping[NodeKey, m.Silence], before: Mapping[NodeKey, m.Silence]) -> bool:
+    """Whether the silent tunnels have changed enough for another report."""
+    if silent.keys() != before.keys():
+        return True
+    return len(silent) <= MAX_DETAILED and any(silent[key].tried != before[key].tried for key in silent)

@@ -1,0 +1,45 @@
+"""The host's network as the tunnels use it. The daemon and the simulator each implement this."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from ipaddress import IPv6Address
+from typing import Protocol
+
+from smeg.documents.endpoints import Endpoint
+from smeg.paths.member_endpoints import Resolver
+from smeg.relaying.port import WireGuardPort
+
+
+class Underlay(Resolver, Protocol):
+    """The network below the mesh, in which members have their endpoints."""
+
+    def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
+        """The endpoints of this UDP port at this host's own addresses."""
+
+    def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
+        """Some of the addresses in packets that have passed the interface since the last call."""
+
+    def traffic_descriptor(self) -> int | None:
+        """A descriptor that becomes readable when a packet passes the interface that was last given to
+        `recent_addresses`. None if this cannot be noticed."""
+
+    def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
+        """Send an echo request of `size` bytes through an interface."""
+
+    def echoes(self) -> list[tuple[IPv6Address, int, float]]:
+        """The echo replies since the last call: the sender, the number, and the seconds until the reply."""
+
+    def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
+        """Send this packet to these endpoints by UDP, from another port than WireGuard's."""
+
+    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
+        """The answers to such packets since the last call, with their senders."""
+
+    def open_port(self, port: int) -> WireGuardPort:
+        """WireGuard's own UDP port, for packets that are not for or from WireGuard here."""
+
+    def listen(self, resolved: Callable[[], None]) -> None:
+        """Call `resolved`, from any thread, when the address of a name has become known."""
+
+    def close(self) -> None: ...

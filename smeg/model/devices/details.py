@@ -1,0 +1,59 @@
+"""The details of a device that `device add` has made: everything beyond its name, key and expiry.
+
+Its peer publishes them in one annex for each device. So the list of all its devices (`static_clients.py`) stays as
+short as release 3 reads it. A device from `export --static` has no details.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+from msgspec import Struct
+
+from smeg.documents.annex_readers import reads_json
+from smeg.model.devices.files import FileFacts
+
+LABEL_PREFIX = "device/"
+"""The label of the annex is this, and the name of the device."""
+
+
+class DeviceDetails(Struct, frozen=True, omit_defaults=True):
+    """This is stored and published as JSON. Readers ignore fields that they do not know."""
+
+    wireguard: bytes
+    """The key of the device. Details of an earlier device with the same name do not count."""
+    ipv4: str = ""
+    """The IPv4 address in its file (`device_numbers.py`)."""
+    added: int = 0
+    """When its peer chose that address, in seconds since 1970."""
+    exit: bool = False
+    """Whether its file sends all traffic to the peer."""
+    spare: bytes = b""
+    """The node key of the peer in its second file, if it has one."""
+    spare_wireguard: bytes = b""
+    """The WireGuard key of that peer, as the file has it."""
+    proof: bytes = b""
+    """See `device_proofs.py`. Empty if the key was made on the device."""
+    file: FileFacts | None = None
+
+    def fields(self) -> dict[str, Any]:
+        fields: dict[str, Any] = msgspec.to_builtins(self)
+        return fields
+
+
+def label(name: str) -> str:
+    return LABEL_PREFIX + name
+
+
+def body(details: DeviceDetails) -> bytes:
+    """The body of the annex."""
+    return msgspec.json.encode(details)
+
+
+@reads_json(LABEL_PREFIX, DeviceDetails, otherwise=None, cached=4096)
+def read_body(details: DeviceDetails) -> DeviceDetails | None:
+    """The inverse of `body`. None if a text has control characters, because the texts are shown to people."""
+    file = details.file or FileFacts()
+    texts = (details.ipv4, file.domain, file.endpoint, file.spare_endpoint, file.spare_address, *file.networks)
+    return details if all(text.isprintable() for text in texts) else None

@@ -1,0 +1,115 @@
+"""The IPv4 addresses of the devices that `device add` has made, in the last quarter of the mesh's network.
+
+Each peer may give its devices only a few addresses, which follow from its node key (`numbers_of`). It chooses a free
+one, if possible one that no other member may give, and publishes it with the time of that choice. So a peer cannot pick
+the address of another's device, and the halves of a partitioned mesh hardly ever choose the same.
+
+If two devices have the same address all the same, the earlier one keeps it. The time is the peer's word, like the
+durations in `seniority`. The address is written in the device's file, so the later device cannot take another: it has
+only IPv6. So has a device whose address is not in the present network of the mesh.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable, Mapping
+from functools import lru_cache
+from hashlib import shake_128
+from ipaddress import IPv4Address, IPv4Network, IPv6Address
+
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey
+from smeg.errors import LocalError
+from smeg.model.annex_table import Annexes, labelled
+from smeg.model.devices import details as device_details
+from smeg.model.devices import static_clients
+from smeg.model.devices.static_clients import StaticClient
+from smeg.model.ipv4 import static_client_address
+from smeg.model.members import Members
+
+_FIRST, _LAST = 0xC001, 0xFFFE
+"""The numbers for devices, as offsets in the network of the mesh."""
+_OFFSET = 0xFFFF
+_DRAWS = 2 * static_clients.MAX_STATIC
+"""Numbers that are drawn for each peer."""
+
+
+def address_in_file(client: StaticClient) -> IPv4Address | None:
+    """None for a device from `export --static`, and if its peer has published no address that a device can have."""
+    return _read(client.details.ipv4) if client.details is not None else None
+
+
+@lru_cache(maxsize=4096)
+def _read(text: str) -> IPv4Address | None:
+    try:
+        address = IPv4Address(text)
+    except ValueError:
+        return None
+    return address if _FIRST <= int(address) & _OFFSET <= _LAST else None
+
+
+def device_addresses(
+    network: IPv4Network, devices: Mapping[IPv6Address, tuple[NodeKey, StaticClient]]
+) -> dict[IPv6Address, IPv4Address]:
+    """The IPv4 addresses that count, by the IPv6 addresses of their devices. `devices` is the result of
+    `static_clients`, and `network` that of the mesh."""
+    claims = (
+        (client.details.added, client.wireguard, device, address)
+        for device, (peer, client) in devices.items()
+        if client.details is not None and (address := address_in_file(client)) is not None and address in network
+        if int(address) & _OFFSET in numbers_of(client.first_peer or peer)
+    )
+    holders: dict[IPv4Address, IPv6Address] = {}
+    for _, _, device, address in sorted(claims):
+        holders.setdefault(address, device)
+    return {device: address for address, device in holders.items()}
+
+
+def why_without_ipv4(network: IPv4Network, client: StaticClient) -> str:
+    """The reason why a device is missing from `device_addresses`. Empty if its file has no such address."""
+    address = address_in_file(client)
+    if address is None:
+        return ""
+    if address in network:
+        return f"its IPv4 address {address} belongs to the device of another peer"
+    return f"its IPv4 address {address} is not in the mesh's present network {network}"
+
+
+def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
+    """Whether a peer has published a device with an IPv4 address. Then all members need one."""
+    return any(
+        (details := device_details.read_body(annex.body)) is not None and _read(details.ipv4) is not None
+        for node in labelled(annexes, static_clients.LABEL)
+        if node in members and members[node].role is Role.PEER
+        for label, annex in annexes[node].items()
+        if label.startswith(device_details.LABEL_PREFIX)
+    )
+
+
+@lru_cache(maxsize=1024)
+def numbers_of(peer: NodeKey) -> frozenset[int]:
+    """The numbers that a peer may give to its devices."""
+    drawn = struct.unpack(f">{_DRAWS}I", shake_128(b"smeg-ipv4-devices" + peer).digest(4 * _DRAWS))
+    return frozenset(_FIRST + each % (_LAST - _FIRST + 1) for each in drawn)
+
+
+def choose_address(
+    mesh: str,
+    network: IPv4Network,
+    peer: NodeKey,
+    members: Iterable[NodeKey],
+    others: Iterable[StaticClient],
+    draw: int,
+) -> IPv4Address:
+    """The address for a new device of `peer`. `others` are all devices so far. `draw` is a random number, so that the
+    address of a removed device is rarely given again. Raises `LocalError`."""
+    used = (address_in_file(each) or static_client_address(mesh, each.wireguard) for each in others)
+    free = numbers_of(peer) - {int(address) & _OFFSET for address in used}
+    if not free:
+        message = "other devices have all IPv4 addresses that this peer may give"
+        raise LocalError("too-many-static", message, "add the device on another peer")
+    for member in (each for each in members if each != peer):
+        if not (unrivalled := free - numbers_of(member)):
+            break
+        free = unrivalled
+    return network[sorted(free)[draw % len(free)]]

@@ -1,0 +1,238 @@
+"""Static clients: devices without a daemon, such as phones, each connected to one peer. This file has the annex in
+which the peer publishes them, and decides which ones count.
+
+A peer vouches for its static clients: it lists their WireGuard keys in an annex. The static clients are not members and
+take no part in gossip. The address of a static client follows from its key, as for every member, so a peer cannot claim
+the address of a member. A static client stops counting when
+
+- the peer is no longer a member, even if the static client has a spare,
+- the peer removes it from the annex,
+- it expires, or
+- an admin evicts it (`device_evictions`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from ipaddress import IPv6Address
+from typing import Any
+
+import msgspec
+import orjson
+from msgspec import Struct
+
+from smeg.clock import check_clock
+from smeg.dns_labels import LABEL_RULE, did_you_mean
+from smeg.documents.addresses import node_id, overlay_address
+from smeg.documents.annex_readers import reads_json
+from smeg.documents.annexes import Annex
+from smeg.documents.certificates import MAX_TIME, Role
+from smeg.documents.keys import KEY_BYTES, NodeKey, from_wireguard_text, wireguard_text
+from smeg.errors import LocalError
+from smeg.model.annex_table import Annexes, labelled
+from smeg.model.devices import details as device_details
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.evictions import NOBODY, evicted
+from smeg.model.devices.proofs import is_proven
+from smeg.model.devices.sightings import sighting
+from smeg.model.members import Members
+from smeg.replacing import replace
+
+LABEL = "static"
+"""The label of the annex."""
+MAX_STATIC = 64
+"""Static clients of one peer."""
+LIFETIME = 365 * 24 * 3600
+"""Seconds for which a static client is valid by default."""
+NEVER = 253_370_764_800
+"""The expiry of a device that does not expire: the year 9999, which every program can still show as a date."""
+_NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
+
+
+class StaticClient(Struct, frozen=True):
+    name: str
+    """A DNS label."""
+    wireguard: bytes
+    """Its WireGuard public key, 32 bytes."""
+    expires: int
+    """In seconds since 1970."""
+    details: DeviceDetails | None = None
+    first_peer: NodeKey | None = None
+    """For a device with a spare, the peer that lists it. This is neither stored nor published."""
+
+    def __post_init__(self) -> None:
+        """Raises `ValueError`."""
+        if not _NAME.fullmatch(self.name):
+            raise ValueError(f"{self.name[:80]!r} is not {LABEL_RULE}{did_you_mean(self.name)}")
+        if len(self.wireguard) != KEY_BYTES or self.wireguard == bytes(KEY_BYTES):
+            raise ValueError("its WireGuard key is not valid")
+        if type(self.expires) is not int or not 0 <= self.expires <= MAX_TIME:
+            raise ValueError("its expiry time is not valid")
+        if self.details is not None and self.details.wireguard != self.wireguard:
+            raise ValueError("its details are those of another device")
+
+    def fields(self) -> dict[str, Any]:
+        listed = {"name": self.name, "wireguard": wireguard_text(self.wireguard), "expires": self.expires}
+        return listed if self.details is None else {**listed, "details": self.details.fields()}
+
+
+Listing = tuple[NodeKey, StaticClient]
+"""A static client with a peer."""
+
+
+class _ClientFields(Struct):
+    name: str
+    wireguard: str
+    expires: int
+    details: DeviceDetails | None = None
+
+
+def read_clients(value: object) -> tuple[StaticClient, ...]:
+    """Read a list of `StaticClient.fields`. No two may have the same name or key. Raises `ValueError`."""
+    return _clients(msgspec.convert(value, list[_ClientFields]))
+
+
+def _clients(listed: list[_ClientFields]) -> tuple[StaticClient, ...]:
+    if len(listed) > MAX_STATIC:
+        raise ValueError(f"static clients are a list of at most {MAX_STATIC}")
+    clients = tuple(
+        StaticClient(each.name, from_wireguard_text(each.wireguard), each.expires, each.details) for each in listed
+    )
+    if len({each.name for each in clients}) < len(clients) or len({each.wireguard for each in clients}) < len(clients):
+        raise ValueError("two static clients have one name or one key")
+    return clients
+
+
+def body(clients: Iterable[StaticClient]) -> bytes:
+    """The body of the annex. It has no details."""
+    return orjson.dumps([replace(client, details=None).fields() for client in clients])
+
+
+def bodies(clients: Collection[StaticClient]) -> dict[str, bytes]:
+    """The bodies of all annexes for the static clients of a peer, by label."""
+    details = {device_details.label(each.name): device_details.body(each.details) for each in clients if each.details}
+    return {**details, LABEL: body(clients)} if clients else {}
+
+
+@reads_json(LABEL, list[_ClientFields], otherwise=(), cached=1024)
+def read_body(listed: list[_ClientFields]) -> tuple[StaticClient, ...]:
+    """The inverse of `body`."""
+    return _clients(listed)
+
+
+def static_clients(
+    mesh: str, members: Members, annexes: Annexes, wall: int, evicted_keys: frozenset[bytes] = NOBODY
+) -> dict[IPv6Address, tuple[NodeKey, StaticClient]]:
+    """All valid static clients of a mesh, by address, each with the peer that serves it now. `wall` is in seconds since
+    1970, and `evicted_keys` come from `evicted_by_settings`. If a member has the address of a static client, the static
+    client does not count."""
+    found: dict[IPv6Address, Listing] = {}
+    for wireguard, claims in listings(mesh, members, annexes, wall, evicted_keys).items():
+        address, held = overlay_address(mesh, wireguard), holder(mesh, claims)
+        if held is not None and members.at(address) is None:
+            found[address] = _serving_peer(*held, members, annexes), held[1]
+    return found
+
+
+def listings(
+    mesh: str, members: Members, annexes: Annexes, wall: int, evicted_keys: frozenset[bytes] = NOBODY
+) -> dict[bytes, list[Listing]]:
+    """The valid static clients that peers list, by their keys. Peers with lower keys come first."""
+    found: dict[bytes, list[Listing]] = {}
+    vouching = sorted(labelled(annexes, LABEL))
+    gone = evicted_keys | evicted(mesh, members, annexes, wall) if vouching else NOBODY
+    for node in vouching:
+        member = members.get(node)
+        if member is None or member.role is not Role.PEER:
+            continue
+        for client in published(annexes[node]):
+            if client.expires > wall and client.wireguard not in gone:
+                has_spare = client.details is not None and client.details.spare
+                listing = node, replace(client, first_peer=node) if has_spare else client
+                found.setdefault(client.wireguard, []).append(listing)
+    return found
+
+
+def holder(mesh: str, claims: Sequence[Listing]) -> Listing | None:
+    """The listing that counts among those of one key.
+
+    Of several, it is the only one with a proof. Otherwise nobody can tell which is true, and none counts. Only if all
+    are from `export --static`, the first one does, as in release 3.
+    """
+    if len(claims) == 1 or all(client.details is None for _, client in claims):
+        return claims[0]
+    proven = [
+        (peer, client)
+        for peer, client in claims
+        if client.details is not None and is_proven(client.details.proof, client.wireguard, mesh, node_id(peer))
+    ]
+    return proven[0] if len(proven) == 1 else None
+
+
+def spare_of(client: StaticClient, members: Members) -> NodeKey | None:
+    """The spare of a device, as long as that is a peer with the key in the second file."""
+    details = client.details
+    spare = members.get(NodeKey(details.spare)) if details is not None else None
+    if details is None or spare is None or spare.key == client.first_peer:
+        return None
+    return spare.key if spare.role is Role.PEER and spare.certified.wireguard == details.spare_wireguard else None
+
+
+def _serving_peer(
+    first: NodeKey, client: StaticClient, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
+) -> NodeKey:
+    spare, key = spare_of(client, members), client.wireguard
+    if spare is None or sighting(annexes, spare, key).turn <= sighting(annexes, first, key).turn:
+        return first
+    return spare
+
+
+def published(own: Mapping[str, Annex]) -> tuple[StaticClient, ...]:
+    """The static clients in the annexes of one node, with their details."""
+    return tuple(_with_details(client, own) for client in read_body(own[LABEL].body)) if LABEL in own else ()
+
+
+def listed_by_anybody(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> list[StaticClient]:
+    """The static clients that any node has published, whether or not they count now."""
+    return [client for node in labelled(annexes, LABEL) for client in published(annexes[node])]
+
+
+def _with_details(client: StaticClient, annexes: Mapping[str, Annex]) -> StaticClient:
+    annex = annexes.get(device_details.label(client.name))
+    details = None if annex is None else device_details.read_body(annex.body)
+    return replace(client, details=details if details and details.wireguard == client.wireguard else None)
+
+
+def with_client(
+    clients: tuple[StaticClient, ...], name: str, wireguard: str, wall: int, expires: int
+) -> tuple[StaticClient, ...]:
+    """The static clients of this node with one more, which comes last. Raises `LocalError`."""
+    check_clock(wall)
+    clients = still_valid(clients, wall)
+    try:
+        client = StaticClient(name, from_wireguard_text(wireguard), expires)
+    except ValueError as error:
+        raise LocalError("bad-argument", f"cannot add the device: {error}", "choose another name") from error
+    if any(each.name == name for each in clients):
+        hint = f"choose another name, or remove that device with `smeg-cli device remove {name}`"
+        raise LocalError("name-taken", f"this node already has a device called {name}", hint)
+    if other := next((each for each in clients if each.wireguard == client.wireguard), None):
+        raise LocalError("key-taken", f"the device {other.name} has this key", "make another key")
+    if len(clients) >= MAX_STATIC:
+        hint = "remove one with `smeg-cli device remove`"
+        raise LocalError("too-many-static", f"a peer can have at most {MAX_STATIC} devices", hint)
+    return (*clients, client)
+
+
+def without_client(clients: tuple[StaticClient, ...], name: str) -> tuple[StaticClient, ...]:
+    others = tuple(client for client in clients if client.name != name)
+    if others == clients:
+        known = ", ".join(client.name for client in clients) or "none"
+        hint = f"devices of this node: {known}; an admin can evict those of other peers"
+        raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
+    return others
+
+
+def still_valid(clients: Iterable[StaticClient], wall: int) -> tuple[StaticClient, ...]:
+    return tuple(client for client in clients if client.expires > wall)

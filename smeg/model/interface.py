@@ -1,0 +1,235 @@
+"""The state of a WireGuard interface, as values. The planner and the backends exchange these.
+
+A `InterfaceState` describes an interface as it is (`Backend.read`) or as it should be (`desired_state.py`).
+`plan.difference` compares the two and returns the `Operation`s that lead from one to the other. Nothing here touches an
+interface.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import Enum
+from ipaddress import IPv6Interface, IPv6Network
+from typing import Protocol, runtime_checkable
+
+from msgspec import Struct
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import Secret
+
+MAX_INTERFACE_NAME = 15
+"""In bytes: Linux's IFNAMSIZ without the terminating zero."""
+DIRECT_MARK = 0x53 << 24
+"""The mark (`fwmark`) on WireGuard's own packets. No route of any mesh applies to packets with this mark."""
+EXIT_MARK = DIRECT_MARK + 1
+"""The mark on packets that have to go through an exit, whatever other routes this host has."""
+SHARED_MARK = DIRECT_MARK + 3
+"""The mark on packets that may take the routes to shared networks, whatever their source address is."""
+
+
+class Table(Enum):
+    """The routing table of a kernel route. It decides for which packets the route is used. `docs/routing.md` lists the
+    rules."""
+
+    MAIN = "main"
+    """For all packets. The longest match counts, also among the host's own routes."""
+    UNMARKED = "unmarked"
+    """For all packets but WireGuard's own. Every route of the host comes first, except its default route."""
+    OWN = "own"
+    """For packets from the interface's own addresses. These routes come before all others."""
+
+
+class WgPeer(Struct, frozen=True):
+    """One `[Peer]` of an interface."""
+
+    public_key: bytes
+    """32 bytes."""
+    allowed_ips: tuple[IPv6Network, ...] = ()
+    """Sorted. No other peer has a prefix that overlaps these."""
+    endpoint: Endpoint | None = None
+    keepalive: int = 0
+    """In seconds; 0 is off."""
+    preshared: Secret | None = None
+    """The preshared key, which both ends mix into their handshakes: 32 bytes."""
+
+
+class InterfaceState(Struct, frozen=True):
+    """The whole state of an interface. `plan.difference` compares it field by field."""
+
+    public_key: bytes
+    """32 bytes, or empty if the interface has no private key yet."""
+    listen_port: int
+    mtu: int
+    up: bool
+    addresses: tuple[IPv6Interface, ...]
+    """Sorted, without link-local addresses, which smegmesh does not manage."""
+    routes: tuple[IPv6Network, ...]
+    """Sorted. The kernel routes through this interface that smegmesh makes in the main table."""
+    peers: Mapping[bytes, WgPeer]
+    """By public key."""
+    unmarked_routes: tuple[IPv6Network, ...] = ()
+    """Sorted. The same in `Table.UNMARKED`."""
+    own_routes: tuple[IPv6Network, ...] = ()
+    """Sorted. The same in `Table.OWN`."""
+    fwmark: int = DIRECT_MARK
+    """The mark on the packets that WireGuard sends."""
+    has_misplaced_routes: bool = False
+    """Whether the `routes` have to move to another table of the kernel. `SetInterface` moves them."""
+
+    def routes_in(self, table: Table) -> tuple[IPv6Network, ...]:
+        match table:
+            case Table.MAIN:
+                return self.routes
+            case Table.UNMARKED:
+                return self.unmarked_routes
+            case Table.OWN:
+                return self.own_routes
+
+
+INITIATION_BYTES = 148
+"""The size of a handshake initiation."""
+_INITIATIONS_ONLY = tuple(number * INITIATION_BYTES for number in range(4))
+"""The bytes of zero to three initiations. Data packets have multiples of 16 bytes, so they never add up to these."""
+SESSION_LIFETIME = 180.0
+"""Seconds after a handshake for which its session may be used (REJECT_AFTER_TIME of WireGuard)."""
+
+
+class PeerStats(Struct, frozen=True):
+    """WireGuard's counters for one peer, and its endpoint, at this moment."""
+
+    endpoint: Endpoint | None
+    age: float | None
+    """Seconds since the last handshake; None if there was none."""
+    received: int
+    """The bytes that have been received."""
+    sent: int
+    """The bytes that have been sent."""
+
+    def has_answered(self, received: int) -> bool:
+        """Whether the peer has sent more than handshake initiations since the counter was at `received`. A peer that
+        sends only initiations does not get the answers."""
+        return self.received - received not in _INITIATIONS_ONLY
+
+
+def has_session(tunnel: PeerStats | None) -> bool:
+    return tunnel is not None and tunnel.age is not None and tunnel.age < SESSION_LIFETIME
+
+
+class Quality(Struct, frozen=True):
+    """The quality of the path to a member, measured with echo requests."""
+
+    round_trip: float
+    """In seconds: the median of the last echo requests."""
+    lost: float
+    """The share of the last echo requests that were not answered."""
+    size: int
+    """Bytes of the largest packet that gets through."""
+
+
+class SetInterface(Struct, frozen=True):
+    """Set the port, the MTU and the mark, and bring the interface up. The backend already has the private
+    key, from `open`."""
+
+    listen_port: int
+    mtu: int
+
+
+class AddAddress(Struct, frozen=True):
+    address: IPv6Interface
+
+
+class RemoveAddress(Struct, frozen=True):
+    address: IPv6Interface
+
+
+class AddRoute(Struct, frozen=True):
+    prefix: IPv6Network
+    table: Table = Table.MAIN
+
+
+class RemoveRoute(Struct, frozen=True):
+    prefix: IPv6Network
+    table: Table = Table.MAIN
+
+
+class SetPeer(Struct, frozen=True):
+    """Add a peer, or change an existing one to this. If `endpoint` is None, the endpoint stays as it is."""
+
+    peer: WgPeer
+    adds: bool = False
+    """Whether the peer keeps its allowed IPs and gets these in addition."""
+
+
+class RemovePeer(Struct, frozen=True):
+    public_key: bytes
+
+
+Operation = SetInterface | AddAddress | RemoveAddress | AddRoute | RemoveRoute | SetPeer | RemovePeer
+KINDS: Mapping[type[Operation], str] = {
+    SetInterface: "set-interface",
+    AddAddress: "add-address",
+    RemoveAddress: "remove-address",
+    AddRoute: "add-route",
+    RemoveRoute: "remove-route",
+    SetPeer: "set-peer",
+    RemovePeer: "remove-peer",
+}
+"""The names of the operations in metrics."""
+
+
+class InterfaceSpec(Struct, frozen=True):
+    """Everything that a backend needs to make an interface, or to adopt the one that a dead daemon left."""
+
+    name: str
+    private_key: Secret
+    listen_port: int
+    mtu: int
+
+
+@runtime_checkable
+class OnHost(Protocol):
+    """The additional methods of a `Backend` with a real interface, on a host that other programs change, too."""
+
+    @property
+    def descriptors(self) -> tuple[int, ...]:
+        """File descriptors that become readable when another program has changed something."""
+
+    def has_changed(self) -> bool:
+        """Whether another program has changed something since the last call."""
+
+    def read_link(self) -> InterfaceState:
+        """Read the state of the interface without the part that WireGuard reports. This is cheap. Raises
+        `device-gone`."""
+
+
+class Backend(Protocol):
+    """One implementation of WireGuard interfaces. Every method raises `LocalError` with code, message and hint.
+
+    A backend has one interface. It belongs to one actor, and only one thread uses it.
+    """
+
+    kind: str
+    """`kernel`, `userspace` or `dry-run`."""
+
+    def open(self, spec: InterfaceSpec) -> None:
+        """Make the interface with its key, port and MTU, or adopt an existing one of this name that is ours.
+
+        Codes: `no-permission`, `no-backend`, `port-in-use`, `interface-taken` (one of this name exists and is not a
+        WireGuard interface of ours).
+        """
+
+    def read(self) -> InterfaceState:
+        """Read the state of the interface. Raises `device-gone` if somebody has removed it."""
+
+    def apply(self, operations: tuple[Operation, ...]) -> None:
+        """Carry out the operations in order. The first failure (code `device-failed`) stops the rest; the next `read`
+        shows which ones took effect."""
+
+    def handshakes(self) -> Mapping[bytes, PeerStats]:
+        """The last handshake, the endpoint and the counters of each peer, by public key."""
+
+    def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
+        """Limit the size of packets on these routes, in bytes. On all other routes the MTU is the limit."""
+
+    def close(self) -> None:
+        """Remove the interface, its routes, its process and its socket. Does nothing if they are already gone."""

@@ -1,0 +1,101 @@
+"""Works out how this node reaches the other members: by a WireGuard tunnel with each of them.
+
+A relay passes on the encrypted packets of a tunnel where there is no direct path. All nodes derive the relay of each
+client from the members and from who is alive (`relays.py`). Everything else is agreed on by the two ends
+(`smeg/paths`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Set as AbstractSet
+
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.model.members import Members
+from smeg.paths.hops import Hops
+from smeg.paths.older.hops import with_older_members
+from smeg.paths.relays import Relays
+
+
+class DerivedPaths:
+    """The paths that every node derives, changed by what this node has agreed on with some members.
+
+    `agreed`: member → the neighbour that gets its packets. `dialled`: members with which a direct tunnel is being made.
+    `silent`: for a client, the peers whose direct tunnels do not answer. `down`: members whose daemon is down while
+    their host is up.
+    """
+
+    def __init__(
+        self,
+        own: Member,
+        members: Members,
+        pruned: AbstractSet[NodeKey],
+        agreed: Mapping[NodeKey, NodeKey],
+        dialled: Iterable[NodeKey],
+        silent: AbstractSet[NodeKey] = frozenset(),
+        down: AbstractSet[NodeKey] = frozenset(),
+    ) -> None:
+        self._own = own
+        self._members = members
+        self._pruned = pruned
+        self._agreed = agreed
+        self._silent = silent
+        self._dialled = {key for key in dialled if key in members}
+        self._direct = {key for key, hop in agreed.items() if key == hop and key in members}
+        self.relays = Relays(members, pruned, down)
+        self.own_relays = self.relays.of(own) if own.role is Role.CLIENT else None
+        """None on a peer, and while no peer is alive."""
+        self._detours: dict[NodeKey, NodeKey] = {}
+        """On a peer: member → the peer that passes on its packets by agreement, and cannot read them."""
+        self._decrypting_detours: dict[NodeKey, NodeKey] = {}
+        for key, hop in agreed.items() if own.role is not Role.CLIENT else ():
+            if key != hop and self._gets_packets(key) and self._gets_packets(hop):
+                (self._decrypting_detours if hop in members.decrypting_relays else self._detours)[key] = hop
+
+    @property
+    def is_exceptional(self) -> bool:
+        """Whether a detour is decrypted, or no living peer can pass on encrypted packets."""
+        return bool(self._decrypting_detours) or self.relays.is_short_of_peers
+
+    def _gets_packets(self, key: NodeKey) -> bool:
+        return key != self._own.key and key in self._members.table and (key not in self._pruned or key in self._direct)
+
+    def hops(self) -> Hops:
+        """The paths to all members."""
+        hops, decrypted = self.hops_to(self._members.table), self.relays.decrypted_members()
+        if not decrypted:
+            return hops
+        kept_open = self._dialled | self._paths_to_clients(self._members.rings.clients)[0]
+        return with_older_members(hops, decrypted, self._own, self._members, self._pruned, self._agreed, kept_open)
+
+    def hops_to(self, keys: Collection[NodeKey]) -> Hops:
+        """The paths to those of these nodes that are members, if relays decrypt the packets of no member."""
+        to = {key: self._decrypting_detours.get(key, key) for key in keys if self._gets_packets(key)}
+        served, relayed = self._paths_to_clients(keys)
+        if self._own.role is not Role.CLIENT:
+            relayed = {key: hop for key, hop in self._detours.items() if key in to} | relayed
+        elif (own_relays := self.own_relays) is not None:
+            without_relay = self._direct | (own_relays.all() - self._silent) | {own_relays.relay}
+            relayed = {key: own_relays.relay for key in to if key not in without_relay}
+        else:
+            # No peer is alive, so this client has only its direct paths.
+            to = {key: key for key in keys if key in self._direct}
+        return Hops(frozenset({*to, *served, *self._dialled.intersection(keys)}), to, None, relayed)
+
+    def _paths_to_clients(self, keys: Iterable[NodeKey]) -> tuple[set[NodeKey], dict[NodeKey, NodeKey]]:
+        """On a peer: the clients among these nodes that it reaches directly, and the relay to each other client."""
+        own, served, relayed = self._own.key, set(), {}
+        for client in map(self._members.table.get, keys) if self._own.role is not Role.CLIENT else ():
+            if client is None or client.role is not Role.CLIENT or (relays := self.relays.of(client)) is None:
+                continue
+            # A spare relay that reaches the client's relay only through others has lost UDP. So its tunnel with the
+            # client takes the same path. The client does not notice that, because it sends nothing to a spare relay.
+            has_lost_udp = relays.spare == own and relays.relay in self._detours
+            if own in relays.all() and not has_lost_udp:
+                # Even if the client is thought dead, because WireGuard learns its new address only from its packets.
+                served.add(client.key)
+            elif self._gets_packets(client.key) and client.key not in self._direct:
+                relayed[client.key] = self._detours.get(relays.relay, relays.relay)
+        return served, relayed

@@ -1,0 +1,69 @@
+"""Makes the first packet of a WireGuard handshake without WireGuard, to test whether a peer answers at an endpoint.
+
+WireGuard answers only if it knows the sender's key as that of a peer. The test changes no session: a handshake that is
+not completed is forgotten. The protocol is Noise_IKpsk2, as in section 5.4 of the WireGuard paper
+(https://www.wireguard.com/papers/wireguard.pdf).
+"""
+
+from __future__ import annotations
+
+import hmac
+import struct
+from hashlib import blake2s
+
+from nacl.bindings import crypto_aead_chacha20poly1305_ietf_encrypt as encrypt
+
+from smeg.documents.keys import Secret, shared_secret, x25519_public
+from smeg.relaying.table import COOKIE, COOKIE_BYTES, INITIATION, RESPONSE, RESPONSE_BYTES, checksum, mac_key
+
+ENTROPY = 36
+"""The number of random bytes for one handshake: its ephemeral private key, and the index by which an answer refers to
+it."""
+_CONSTRUCTION = b"Noise_IKpsk2_25519_ChaChaPoly_BLAKE2s"
+_IDENTIFIER = b"WireGuard v1 zx2c4 Jason@zx2c4.com"
+_TAI64 = 2**62 + 10
+"""The number that TAI64 adds to seconds since 1970."""
+_TIMESTAMP = struct.Struct(">QI")
+_NONCE = bytes(12)
+"""The nonce for every key, because each key encrypts only once."""
+
+
+def initiation(own: Secret, peer: bytes, wall: float, entropy: bytes) -> bytes:
+    """The 148 bytes that start a handshake between the holder of the private key `own` and that of the public key
+    `peer`. `wall`: seconds since 1970. The other side accepts each time only once, and none that is older than the
+    last. Raises `RemoteError` if no handshake is possible with the key `peer`."""
+    ephemeral, index = Secret(entropy[:32]), entropy[32:ENTROPY]
+    public = x25519_public(ephemeral)
+    chain = _hash(_CONSTRUCTION)
+    digest = _hash(_hash(chain + _IDENTIFIER) + peer)
+    digest = _hash(digest + public)
+    (chain,) = _derive(chain, public, 1)
+    chain, key = _derive(chain, shared_secret(ephemeral, peer), 2)
+    static = encrypt(x25519_public(own), digest, _NONCE, key)
+    digest = _hash(digest + static)
+    chain, key = _derive(chain, shared_secret(own, peer), 2)
+    timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + int(wall), int(wall % 1 * 1e9)), digest, _NONCE, key)
+    message = INITIATION + index + public + static + timestamp
+    return message + checksum(message, mac_key(peer)) + bytes(16)
+
+
+def answered(packet: bytes, entropy: bytes) -> bool:
+    """Whether this packet answers the initiation that was made with `entropy`: with a response, or with the cookie of a
+    busy host."""
+    index = entropy[32:ENTROPY]
+    if packet.startswith(RESPONSE):
+        return len(packet) == RESPONSE_BYTES and packet[8:12] == index
+    return packet.startswith(COOKIE) and len(packet) == COOKIE_BYTES and packet[4:8] == index
+
+
+def _hash(data: bytes) -> bytes:
+    return blake2s(data).digest()
+
+
+def _derive(chain: bytes, data: bytes, count: int) -> list[bytes]:
+    """Derives `count` keys (HKDF with BLAKE2s, the KDF of the paper)."""
+    secret = hmac.digest(chain, data, "blake2s")
+    keys: list[bytes] = []
+    for number in range(1, count + 1):
+        keys.append(hmac.digest(secret, (keys[-1] if keys else b"") + bytes([number]), "blake2s"))
+    return keys

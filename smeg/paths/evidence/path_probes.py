@@ -1,0 +1,116 @@
+"""Finds out whether a direct path to a member works, while its tunnel still uses a relay.
+
+The packets come from WireGuard's port, so they open the same NATs and firewalls as the tunnel would. They are not
+WireGuard's, so they change no tunnel. Only an answer proves a path: one that works in one direction only would make the
+other end send where nobody listens. Strangers get no answer, because each packet is signed with a key that only the two
+ends have. There is one key for each direction, so a packet that is sent back proves nothing.
+
+Each packet is as large as one of WireGuard's that carries 1,280 bytes, because every interface has at least this MTU.
+So a path on which only small packets arrive is not used.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from hashlib import blake2s
+from math import inf
+
+from msgspec import Struct
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import Entropy, Secret, possession, x25519_public
+from smeg.errors import RemoteError
+from smeg.paths.evidence.path_size import MIN_MTU
+from smeg.relaying.table import LEAST_DATA_BYTES
+
+MAGIC = b"\xcasmg"
+"""The first octets of each packet. WireGuard drops packets that begin with them."""
+_ASK = b"?"
+_ANSWER = b"!"
+_NONCE_BYTES = 8
+_SIGNATURE_BYTES = 16
+_PADDING = bytes(MIN_MTU + LEAST_DATA_BYTES - len(MAGIC) - len(_ASK) - _NONCE_BYTES - _SIGNATURE_BYTES)
+FIRST_INTERVAL = 0.25
+"""Seconds between two probes at first."""
+INTERVAL_SHARE = 1 / 8
+"""Later the interval is this share of the time since the first probe."""
+LONGEST_INTERVAL = 60.0
+MAX_OBSERVED = 4
+"""The most endpoints of one member that are learned from its own probes."""
+MAX_NONCES = 8
+"""Only the answers to so many latest probes count."""
+
+
+class _ProbedMember(Struct):
+    endpoints: tuple[Endpoint, ...]
+    send_key: bytes
+    receive_key: bytes
+    since: float
+    next_at: float
+    observed: tuple[Endpoint, ...] = ()
+    """Endpoints from which the member's own probes came. Some NATs use another port for each destination."""
+    nonces: tuple[bytes, ...] = ()
+    """The random octets of the latest probes."""
+
+
+class PathProbes:
+    """The probes of one interface. Members are named by their WireGuard keys. Times are monotonic seconds."""
+
+    def __init__(self, own: Secret, entropy: Entropy) -> None:
+        self._own = own
+        self._public = x25519_public(own)
+        self._entropy = entropy
+        self._members: dict[bytes, _ProbedMember] = {}
+        self.answered: dict[bytes, Endpoint] = {}
+        """The members that have answered, and the endpoint of each."""
+
+    def set_members(self, members: Mapping[bytes, tuple[Endpoint, ...]], now: float) -> None:
+        """Probe these endpoints, and forget all other members."""
+        before, self._members = self._members, {}
+        for member, endpoints in members.items():
+            if member in before and before[member].endpoints == endpoints:
+                self._members[member] = before[member]
+                continue
+            # A key that gives no shared secret is skipped. WireGuard makes no tunnel with it, either.
+            with suppress(RemoteError):
+                send_key = possession(self._own, member, MAGIC + member)
+                receive_key = possession(self._own, member, MAGIC + self._public)
+                self._members[member] = _ProbedMember(endpoints, send_key, receive_key, now, now)
+        self.answered = {member: endpoint for member, endpoint in self.answered.items() if member in self._members}
+
+    def due(self, now: float) -> list[tuple[bytes, Endpoint]]:
+        """The packets to send now, and where."""
+        probes = []
+        for member, target in self._members.items():
+            if member in self.answered or now < target.next_at:
+                continue
+            target.next_at = now + min(max(FIRST_INTERVAL, (now - target.since) * INTERVAL_SHARE), LONGEST_INTERVAL)
+            target.nonces = (*target.nonces, self._entropy(_NONCE_BYTES))[-MAX_NONCES:]
+            packet = self._sign(_ASK + target.nonces[-1] + _PADDING, target.send_key)
+            probes += [(packet, endpoint) for endpoint in dict.fromkeys((*target.endpoints, *target.observed))]
+        return probes
+
+    def receive(self, packet: bytes, source: Endpoint) -> bytes | None:
+        """Handle a packet. Returns the answer to it, if it needs one."""
+        content = packet[len(MAGIC) : -_SIGNATURE_BYTES]
+        for member, target in self._members.items():
+            if packet == self._sign(content, target.receive_key):
+                if content[:1] == _ASK:
+                    if source not in target.observed:
+                        target.observed = (*target.observed, source)[-MAX_OBSERVED:]
+                        # Probe the new endpoint at once.
+                        target.next_at = target.since
+                    return self._sign(_ANSWER + content[1:], target.send_key)
+                if content[1 : 1 + _NONCE_BYTES] in target.nonces:
+                    self.answered.setdefault(member, source)
+        return None
+
+    def next_poll(self) -> float:
+        """When the next probe is due. Probes are sent with a poll, which also reports their answers."""
+        waiting = (target.next_at for member, target in self._members.items() if member not in self.answered)
+        return min(waiting, default=inf)
+
+    @staticmethod
+    def _sign(content: bytes, key: bytes) -> bytes:
+        return MAGIC + content + blake2s(content, key=key, digest_size=_SIGNATURE_BYTES).digest()

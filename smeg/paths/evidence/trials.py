@@ -1,0 +1,275 @@
+"""Notices when a tunnel does not answer, and decides when to try another endpoint for it.
+
+A *trial* begins for a new tunnel, and for an old one that is suspected because something was sent and nothing came
+back. A handshake ends it. Until then the tunnel is restarted with each of the member's endpoints in turn, which
+`member_endpoints.py` supplies. After each round comes a longer pause, for as long as the member lives. A tunnel through
+a relay has only one endpoint, so its handshake is just repeated.
+
+Once the first attempt has failed, the tunnel counts as *silent*, and `smeg/paths` looks for another path. All timeouts
+here are for a fast link. On a slow link the slack is added (`smeg/model/slack.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Iterable, Mapping
+from math import inf
+
+from msgspec import Struct, field
+
+from smeg.backoff import Backoff
+from smeg.documents.endpoints import Endpoint
+from smeg.model.interface import PeerStats, has_session
+from smeg.model.slack import Slack
+
+FIRST_TIMEOUT = 2.0
+"""Seconds for the handshake of a new tunnel. The end with the higher key starts 1.5 s after the other."""
+AFTER_RETURN = 3.0
+"""Seconds that a daemon which was down has to make its interface and its handshakes."""
+ATTEMPT_TIMEOUT = 1.0
+"""Seconds for the handshake at every further endpoint."""
+STAGGER = 0.5
+"""Seconds that the end with the higher key waits longer, because handshakes that cross undo each other for 5 s."""
+PAUSE = 5.0
+"""Seconds before all endpoints are tried again. This time doubles with each round."""
+LONGEST_PAUSE = 60.0
+RELAYED_RETRIES = 6
+"""Handshakes through a relay before the first pause."""
+LOWER_KEY_RETRY_INTERVAL = 0.75
+"""Seconds between them at the end with the lower key. The other end waits `ATTEMPT_TIMEOUT`, so they seldom cross."""
+TUNNEL_SUSPECTED_AFTER = 2.0
+"""Seconds without an answer after which a tunnel is suspected."""
+TRUSTED_TUNNEL_SUSPECTED_AFTER = 12.0
+"""The same after a suspicion that was wrong. That happens if packets go in one direction only: a peer that has nothing
+to send answers with an empty packet only after 10 s (KEEPALIVE_TIMEOUT of WireGuard)."""
+TRUST_FOR = 120.0
+"""Seconds after a wrong suspicion for which the longer timeout applies."""
+CONFIRM_TIMEOUT = 0.3
+"""Seconds that a suspected tunnel has to complete a new handshake before it counts as silent."""
+WAKE_DELAY = 0.2
+"""Seconds from the first packet until WireGuard is polled."""
+BUSY_POLL = 1.5
+"""Seconds between two polls while something is sent."""
+TOLERANCE = 0.5
+"""Seconds by which a handshake may precede a suspicion, and still refute it."""
+KEEPALIVE_BYTES = 32
+"""The size of an empty packet, as WireGuard counts it. Such a packet gets no answer."""
+ROUTINE_KEEPALIVES = 2
+"""The most empty packets that WireGuard sends by itself between two polls."""
+
+
+class Trial(Struct):
+    """A tunnel that has not answered yet."""
+
+    since: float
+    """When the tunnel was made, or when the first packet was sent that got no answer."""
+    next_attempt_at: float
+    suspected_at: float = -inf
+    """Handshakes before this time do not end the trial."""
+    pauses: Backoff = field(default_factory=lambda: Backoff(None, PAUSE, LONGEST_PAUSE, inf))
+    tried: dict[Endpoint, float] = field(default_factory=dict)
+    """The endpoints that were tried in this round, and when."""
+    is_silent: bool = False
+    has_higher_key: bool = False
+    """Whether this node has the higher key, so that the other end tries first."""
+    unconfirmed: bool = False
+    """Whether the suspicion may be wrong. The next attempt will show it."""
+    tested_at: float = inf
+    """When the first handshake after an unconfirmed suspicion was started."""
+    retries: int = 0
+
+    def retry(self, now: float) -> None:
+        """Repeat the handshake through a relay. It may have been lost because the relays did not agree on the path."""
+        self._count_attempt(now)
+        self.retries += 1
+        if self.retries < RELAYED_RETRIES:
+            self.next_attempt_at = now + (ATTEMPT_TIMEOUT if self.has_higher_key else LOWER_KEY_RETRY_INTERVAL)
+        else:
+            self.next_attempt_at = now + self.pauses.failed(now)
+
+    def choose(self, candidates: Iterable[Endpoint], now: float) -> Endpoint | None:
+        """The next endpoint to try. None at the end of a round."""
+        self._count_attempt(now)
+        untried = next((endpoint for endpoint in candidates if endpoint not in self.tried), None)
+        if untried is None:
+            self.is_silent = True
+            self.tried.clear()
+            self.next_attempt_at = now + self.pauses.failed(now)
+            return None
+        self.tried[untried] = now
+        self.next_attempt_at = now + ATTEMPT_TIMEOUT
+        return untried
+
+    def _count_attempt(self, now: float) -> None:
+        if self.unconfirmed and self.tested_at == inf:
+            self.tested_at = now
+        else:
+            self.is_silent = True
+            self.unconfirmed = False
+
+    def is_answered(self, tunnel: PeerStats, now: float) -> bool:
+        return tunnel.age is not None and now - tunnel.age > self.suspected_at - TOLERANCE
+
+
+class EndpointTrials:
+    """The trials of one interface. Peers are named by their WireGuard keys. Times are monotonic seconds."""
+
+    def __init__(self, own: bytes, slack: Slack[bytes]) -> None:
+        """`own`: this node's WireGuard key."""
+        self._own = own
+        self._slack = slack
+        self._relayed: Container[bytes] = ()
+        self.pending: dict[bytes, Trial] = {}
+        self._stats: Mapping[bytes, PeerStats] = {}
+        """The counters at the last poll."""
+        self._unanswered_since: dict[bytes, float] = {}
+        self._trusted_until: dict[bytes, float] = {}
+        self._busy_poll_at = inf
+        """When to poll again because something was sent."""
+
+    # Events that begin, hurry or end trials.
+
+    def set_peers(self, peers: Collection[bytes], relayed: Container[bytes]) -> None:
+        """Forget all peers but these. `relayed`: those behind relays."""
+        self._relayed = relayed
+        for by_peer in (self.pending, self._unanswered_since, self._trusted_until):
+            for key in [key for key in by_peer if key not in peers]:
+                del by_peer[key]
+
+    def begin(self, peers: Mapping[bytes, Endpoint], now: float, unreachable: Container[bytes] = ()) -> None:
+        """Handshakes were started at these endpoints. No answer is awaited from `unreachable` peers."""
+        for key, endpoint in peers.items():
+            if key in self._relayed:
+                timeout = ATTEMPT_TIMEOUT + self._stagger(key)
+            else:
+                timeout = 0.0 if key in unreachable else FIRST_TIMEOUT + self._stagger(key)
+            if key not in self.pending:
+                self.pending[key] = Trial(now, now + timeout, tried={endpoint: now}, has_higher_key=self._own > key)
+
+    def _stagger(self, key: bytes) -> float:
+        return STAGGER if self._own > key else 0.0
+
+    def restart(self, peers: Mapping[bytes, Endpoint], now: float) -> None:
+        """These tunnels were restarted at new endpoints."""
+        for key, endpoint in peers.items():
+            trial = self.pending.setdefault(key, Trial(now, now))
+            trial.next_attempt_at = now + FIRST_TIMEOUT
+            trial.tried = {endpoint: now}
+            trial.unconfirmed = False
+            trial.pauses.succeeded()
+
+    def suspect(self, keys: Iterable[bytes], now: float) -> None:
+        """There is other evidence that these tunnels are broken. Test them at once."""
+        for key in keys:
+            self.pending.setdefault(key, Trial(now, now, suspected_at=now))
+
+    def mark_all_silent(self) -> None:
+        """No peer answers by UDP. Count the tunnels as silent without waiting for the first attempt of each."""
+        for trial in self.pending.values():
+            trial.is_silent = True
+
+    def answers_at(self, key: bytes, endpoint: Endpoint, now: float) -> None:
+        """The peer has answered a test packet at this endpoint. Try it now, if it was not tried yet."""
+        if key in self.pending and endpoint not in self.pending[key].tried:
+            self.pending[key].next_attempt_at = now
+
+    def hurry(self, keys: Iterable[bytes], now: float) -> None:
+        """Make the next attempt for these tunnels at once."""
+        for key in self.pending.keys() & keys:
+            self.pending[key].next_attempt_at = min(self.pending[key].next_attempt_at, now)
+
+    def forget(self, keys: Iterable[bytes]) -> None:
+        """These tunnels take another path now, so earlier failures do not count."""
+        for key in keys:
+            self.pending.pop(key, None)
+            self._unanswered_since.pop(key, None)
+
+    # Polls of WireGuard.
+
+    def update(
+        self,
+        stats: Mapping[bytes, PeerStats],
+        now: float,
+        used: Container[bytes] = (),
+        keepalives: Mapping[bytes, int] | None = None,
+    ) -> list[bytes]:
+        """Evaluate a poll. Returns the peers whose trials a handshake has ended.
+
+        `used`: peers for which this host had packets, even if WireGuard has not sent them. `keepalives`: the number of
+        keepalives that this daemon has made WireGuard send to each peer since the last poll."""
+        answered = self._end_answered(stats, now)
+        self._busy_poll_at = inf
+        for key, tunnel in stats.items():
+            last = self._stats.get(key)
+            idle_bytes = KEEPALIVE_BYTES * (ROUTINE_KEEPALIVES + (keepalives.get(key, 0) if keepalives else 0))
+            has_sent = last is not None and (tunnel.sent > last.sent + idle_bytes or key in used)
+            if has_sent:
+                self._busy_poll_at = now + BUSY_POLL
+            if last is None or tunnel.has_answered(last.received):
+                self._unanswered_since.pop(key, None)
+            elif has_sent:
+                self._unanswered_since.setdefault(key, now)
+            if key in self._relayed:
+                self._watch_relayed_handshake(key, tunnel, key in used, now)
+        self._stats = stats
+        self._suspect_unanswered(now)
+        return answered
+
+    def _end_answered(self, stats: Mapping[bytes, PeerStats], now: float) -> list[bytes]:
+        """End the trials of peers that have answered or are gone. Returns those that have answered."""
+        ended = [key for key, trial in self.pending.items() if key not in stats or trial.is_answered(stats[key], now)]
+        for key in ended:
+            if self.pending.pop(key).unconfirmed:
+                self._trusted_until[key] = now + TRUST_FOR
+        for key, trial in self.pending.items():
+            trial.is_silent |= now >= self._silent_at(key, trial)
+        return [key for key in ended if key in stats]
+
+    def _watch_relayed_handshake(self, key: bytes, tunnel: PeerStats, is_used: bool, now: float) -> None:
+        trial, last = self.pending.get(key), self._stats.get(key)
+        if trial is not None and last is not None and tunnel.received > last.received:
+            # The other end has started a handshake, which a retry would destroy.
+            trial.next_attempt_at = max(trial.next_attempt_at, now + CONFIRM_TIMEOUT)
+        if trial is None and is_used and not has_session(tunnel):
+            # A packet has started a handshake. If the other end has started one too, both fail.
+            retry_at = now + ATTEMPT_TIMEOUT - WAKE_DELAY + self._stagger(key)
+            self.pending[key] = Trial(now, retry_at, suspected_at=now, has_higher_key=self._own > key)
+
+    def _suspect_unanswered(self, now: float) -> None:
+        for key, since in self._unanswered_since.items():
+            if key in self.pending:
+                continue
+            is_trusted = now < self._trusted_until.get(key, -inf)
+            timeout = TRUSTED_TUNNEL_SUSPECTED_AFTER if is_trusted else TUNNEL_SUSPECTED_AFTER
+            due = since + timeout + self._slack.of(key)
+            if now >= due:
+                higher = self._own > key
+                self.pending[key] = Trial(since, now, suspected_at=now, has_higher_key=higher, unconfirmed=True)
+            else:
+                self._busy_poll_at = min(self._busy_poll_at, due)
+
+    @property
+    def silent(self) -> dict[bytes, Trial]:
+        return {key: trial for key, trial in self.pending.items() if trial.is_silent}
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether something was sent recently."""
+        return self._busy_poll_at < inf
+
+    def due(self, now: float) -> dict[bytes, Trial]:
+        """The trials whose next attempt is due."""
+        return {key: trial for key, trial in self.pending.items() if self._due_at(key, trial) <= now}
+
+    def next_poll(self) -> float:
+        """When these trials need the next poll. `inf` if they need none."""
+        due = (min(self._due_at(key, trial), self._silent_at(key, trial)) for key, trial in self.pending.items())
+        return min((self._busy_poll_at, *due))
+
+    def _due_at(self, key: bytes, trial: Trial) -> float:
+        """An attempt is later on a slow link, and later still at one of the two ends, so that handshakes do not
+        cross."""
+        return trial.next_attempt_at + self._slack.of(key) * (2 if trial.has_higher_key else 1)
+
+    def _silent_at(self, key: bytes, trial: Trial) -> float:
+        """When a suspected tunnel counts as silent, because the first new handshake was not answered."""
+        return trial.tested_at + CONFIRM_TIMEOUT + self._slack.of(key) if not trial.is_silent else inf

@@ -1,0 +1,227 @@
+"""Tests with which members UDP works, and notices when it works with none. Then `smeg/paths/tcp_fallback.py` takes TCP.
+
+A *test packet* is the first packet of a handshake that is never completed (`initiation.py`), so it changes no session.
+An answer shows that packets get through both ways. Test packets go to
+
+- some other peers when a tunnel falls silent. If none answers, UDP counts as blocked.
+- members with several endpoints, if this node has just started and nobody answers.
+- members that are reached by TCP, every few seconds, because UDP may work again.
+
+WireGuard at the other end takes the source of the test packet for this node's endpoint, until a packet comes by the
+right path. So several keepalives follow each test packet. A single one might overtake the test packet or be lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Set as AbstractSet
+from contextlib import suppress
+from math import inf
+
+from msgspec import Struct, field
+
+from smeg.backoff import Backoff
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import Entropy, NodeKey, Secret
+from smeg.errors import RemoteError
+from smeg.model.interface import PeerStats, WgPeer
+from smeg.model.slack import Slack
+from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
+from smeg.paths.view import View
+
+MEMBERS_TESTED = 3
+"""The number of peers that get a test packet when a tunnel falls silent."""
+ANSWER_TIMEOUT = 0.8
+"""Seconds without any answer after which UDP counts as blocked, on a fast link."""
+NEW_FOR = 3.0
+"""Seconds for which an interface is new. Only then does an unanswered first handshake mean that UDP is blocked: later
+it may be the other node that is new, and not ready yet."""
+TEST_ALL_ENDPOINTS_AFTER = 0.4
+"""Seconds from the first handshake on a new interface until members are tested at all their endpoints."""
+FIRST_RETRY = 1.0
+"""Seconds from the move of a tunnel to TCP until its first test packet."""
+RETRY_INTERVAL = 8.0
+"""Seconds between its further test packets. This time doubles whenever the tunnel returns to UDP and fails there."""
+LONGEST_RETRY_INTERVAL = 600.0
+STABLE_AFTER = 60.0
+"""Seconds after an answer from which the return to UDP counts as a success."""
+FOLLOW_UPS = (0.05, 0.2, 1.0)
+"""Seconds from a test packet until each keepalive."""
+
+
+class _UdpRetry(Struct):
+    """The attempts to use UDP again with one member."""
+
+    next_at: float
+    interval: float = RETRY_INTERVAL
+    answered_at: float | None = None
+    failures: Backoff = field(default_factory=lambda: Backoff(None, 2 * RETRY_INTERVAL, LONGEST_RETRY_INTERVAL, inf))
+
+
+class UdpTests:
+    """The tests of one interface. `wall` gives seconds since 1970. Other times are monotonic seconds."""
+
+    def __init__(self, own: Secret, entropy: Entropy, wall: Callable[[], int], slack: Slack[bytes]) -> None:
+        self._own = own
+        self._entropy = entropy
+        self._wall = wall
+        self._slack = slack
+        self.udp_blocked = False
+        """Whether no member answers by UDP."""
+        self._new_until = -inf
+        """`-inf` once any member has answered."""
+        self._awaited_since = inf
+        """Since when any answer has been awaited."""
+        self._test_all_endpoints_at = inf
+        self._silent: AbstractSet[bytes] = frozenset()
+        """The silent tunnels because of which other peers were tested, by WireGuard key."""
+        self._by_tcp: frozenset[NodeKey] = frozenset()
+        self._retries: dict[NodeKey, _UdpRetry] = {}
+        self._nonces: dict[NodeKey, bytes] = {}
+        """The random bytes of the last test packet to each member."""
+        self._follow_ups: dict[NodeKey, list[float]] = {}
+        """The times of the keepalives that each tested member still has to get."""
+
+    # Whether UDP works at all.
+
+    def opened(self, now: float) -> None:
+        """The interface exists."""
+        self._new_until = now + NEW_FOR
+
+    def is_new(self, now: float) -> bool:
+        """Whether the interface was just made, and no member has answered yet."""
+        return now < self._new_until
+
+    def handshake_started(self, now: float) -> None:
+        if self.is_new(now) and self._awaited_since == inf:
+            self._awaited_since = now
+            self._test_all_endpoints_at = now + TEST_ALL_ENDPOINTS_AFTER
+
+    def handshake_completed(self, at: float) -> None:
+        """The latest handshake by UDP was at this time."""
+        if self._new_until > -inf or at > self._awaited_since:
+            self._udp_works()
+
+    def _udp_works(self) -> None:
+        self.udp_blocked = False
+        self._new_until = -inf
+        self._awaited_since = self._test_all_endpoints_at = inf
+
+    def update(self, now: float) -> None:
+        """Update `udp_blocked`."""
+        self.udp_blocked = now >= self._blocked_at()
+
+    def _blocked_at(self) -> float:
+        return self._awaited_since + ANSWER_TIMEOUT + self._slack.least
+
+    # Test packets and their answers.
+
+    def set_tcp_members(self, members: Iterable[NodeKey], now: float) -> None:
+        """These members are reached by TCP now."""
+        before, self._by_tcp = self._by_tcp, frozenset(members)
+        for key in self._retries.keys() - self._by_tcp:
+            answered_at = self._retries[key].answered_at
+            if answered_at is None or now - answered_at >= STABLE_AFTER:
+                del self._retries[key]
+        for key in self._by_tcp - before:
+            failed = self._retries.get(key)
+            if failed is None:
+                self._retries[key] = _UdpRetry(now + FIRST_RETRY)
+            else:
+                interval = failed.failures.failed(now)
+                self._retries[key] = _UdpRetry(now + interval, interval, failures=failed.failures)
+
+    def due(
+        self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats], now: float
+    ) -> dict[NodeKey, bytes]:
+        """The test packets to send now, by member. `silent`: the WireGuard keys of the tunnels that do not answer."""
+        # Direct paths that have never worked say nothing about UDP, and neither do tunnels by TCP.
+        unproven = {key for key in view.dialled if view.detours.get(key) != key}
+        ignored = (view.members.get(key) for key in unproven | self._by_tcp)
+        silent = silent - {member.certified.wireguard for member in ignored if member is not None}
+        tested = []
+        for key, retry in self._retries.items():
+            if retry.answered_at is None and now >= retry.next_at:
+                retry.next_at = now + retry.interval
+                tested.append(key)
+        if now >= self._test_all_endpoints_at:
+            # A member may be silent only because the first of its endpoints is dead.
+            self._test_all_endpoints_at = inf
+            peers = self._testable_peers(view, frozenset(), stats)
+            tested += [key for key in peers if len(view.members[key].direct_endpoints) > 1][:MEMBERS_TESTED]
+        elif self._update_silent(silent):
+            # If there is no peer to test, this counts as no answer.
+            self._awaited_since = now
+            tested += self._testable_peers(view, silent, stats)[:MEMBERS_TESTED]
+        members = {key: view.members[key].certified.wireguard for key in tested if key in view.members}
+        self._nonces = {key: nonce for key, nonce in self._nonces.items() if key in view.members}
+        self._nonces |= {key: self._entropy(ENTROPY) for key in members}
+        self._follow_ups |= {key: [now + delay for delay in FOLLOW_UPS] for key in members}
+        packets = {}
+        for key, wireguard in members.items():
+            # A member with a key of small order gets no packet, and so does not answer.
+            with suppress(RemoteError):
+                packets[key] = initiation(self._own, wireguard, self._wall(), self._nonces[key])
+        return packets
+
+    def _update_silent(self, silent: AbstractSet[bytes]) -> bool:
+        """Returns whether another tunnel has fallen silent, and no test is under way."""
+        if not silent and not self._by_tcp and (self.udp_blocked or self._silent):
+            self._udp_works()
+        self._silent &= silent
+        if silent <= self._silent or self._awaited_since < inf:
+            return False
+        self._silent = silent
+        return True
+
+    def _testable_peers(
+        self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats]
+    ) -> list[NodeKey]:
+        """The peers that should answer by UDP. Those with the latest handshakes come first."""
+        ages = {}
+        for key in view.members.rings.peers:
+            wireguard = view.members[key].certified.wireguard
+            if key not in self._by_tcp and wireguard in stats and wireguard not in silent:
+                age = stats[wireguard].age
+                ages[key] = inf if age is None else age
+        return sorted(ages, key=lambda key: (ages[key], key))
+
+    def receive(self, packet: bytes, now: float) -> NodeKey | None:
+        """The member that has answered with this packet."""
+        member = next((key for key, nonce in self._nonces.items() if answered(packet, nonce)), None)
+        if member is not None:
+            self._udp_works()
+            del self._nonces[member]
+            if member in self._by_tcp:
+                self._retries[member].answered_at = now
+        return member
+
+    def follow_ups(
+        self, view: View, planned: Mapping[bytes, WgPeer], stats: Mapping[bytes, PeerStats], now: float
+    ) -> dict[bytes, Endpoint]:
+        """The peers that have to get a keepalive now, because they got a test packet, each with its endpoint."""
+        due = [key for key, times in self._follow_ups.items() if times[0] <= now and key in view.members]
+        later = {key: [at for at in times if at > now] for key, times in self._follow_ups.items()}
+        self._follow_ups = {key: times for key, times in later.items() if times}
+        endpoints = {}
+        for key in due:
+            wireguard = view.members[key].certified.wireguard
+            if wireguard in planned and wireguard in stats:
+                wanted, used = planned[wireguard].endpoint, stats[wireguard].endpoint
+                # The other end may have sent a test packet, too. Then `used` has a port where no WireGuard listens.
+                is_same_host = wanted is not None and used is not None and wanted.host == used.host
+                endpoint = wanted if key in self._by_tcp or is_same_host else used
+                if endpoint is not None:
+                    endpoints[wireguard] = endpoint
+        return endpoints
+
+    @property
+    def answering_by_udp(self) -> frozenset[NodeKey]:
+        """Members that are reached by TCP, although their WireGuard answers small packets by UDP."""
+        return frozenset(key for key in self._by_tcp if self._retries[key].answered_at is not None)
+
+    def next_poll(self) -> float:
+        """When these tests need the next poll of WireGuard. `inf` if they need none."""
+        retries = (retry.next_at for retry in self._retries.values() if retry.answered_at is None)
+        follow_ups = (times[0] for times in self._follow_ups.values())
+        return min(self._test_all_endpoints_at, inf if self.udp_blocked else self._blocked_at(), *retries, *follow_ups)

@@ -1,0 +1,318 @@
+"""Decides which endpoint WireGuard uses for each member, and which one is next when the member does not answer.
+
+The candidates are the endpoints in the member's record, the one at which its short code was answered, and those that a
+relay has seen. First comes the one where WireGuard worked last, then one at a host that gossip has reached. For a
+direct path that both ends have agreed on, only the endpoints in the agreement count. A tunnel by TCP has a local port
+instead.
+
+A choice holds until the underlay may have changed: a host name was resolved, or half a minute has passed. Then the
+caller has to call `choose_again`. An endpoint inside the mesh itself is never chosen.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Iterable, Mapping, Sequence
+from math import inf
+from typing import Protocol
+
+from msgspec import Struct
+
+from smeg import messages as m
+from smeg.documents.addresses import overlay_prefix
+from smeg.documents.code_endpoints import tunnel_endpoints
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.errors import Problem
+from smeg.messages.paths import LOCALHOST
+from smeg.model.interface import InterfaceState, PeerStats
+from smeg.model.members import Members
+from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.paths.evidence.trials import Trial
+from smeg.paths.recursive_routes import outside
+from smeg.paths.view import View
+from smeg.problems.tunnels import ENDPOINT_INSIDE_MESH
+from smeg.replacing import replace
+
+MAX_REMEMBERED = 256
+"""The most endpoints that are remembered because WireGuard has worked there."""
+MAX_NAMED = 3
+"""The most members that a problem names."""
+
+
+class Resolver(Protocol):
+    """Finds literal addresses for endpoints. Names are resolved in the background."""
+
+    def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
+        """The literal addresses of these endpoints that may lead to another host, the most promising first."""
+
+    def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
+        """Nobody answers at these endpoints. Resolve their names again, because the addresses may have changed."""
+
+
+class _Choice(Struct, frozen=True):
+    published: tuple[Endpoint, ...]
+    """The endpoints in the member's record when this one was chosen."""
+    endpoint: Endpoint | None
+    is_pinned: bool = False
+    """Whether a trial or an answer has led to this endpoint, and not just the order of the candidates."""
+
+    @property
+    def stays(self) -> bool:
+        """Whether this endpoint is used whatever changes in the underlay: it is pinned, or it is the only one and has a
+        literal address."""
+        return self.is_pinned or self.published == (self.endpoint,)
+
+    @property
+    def is_unpublished(self) -> bool:
+        return self.is_pinned and self.endpoint not in self.published
+
+
+class MemberEndpoints:
+    def __init__(self, mesh: str, resolver: Resolver, worked: Iterable[Endpoint] = ()) -> None:
+        """`worked`: endpoints at which WireGuard has answered to earlier daemons."""
+        self._overlay = overlay_prefix(mesh)
+        self._resolver = resolver
+        self._worked = tuple(worked)[:MAX_REMEMBERED]
+        """The endpoints where WireGuard has answered although others would have been tried first. The latest is the
+        first. They are remembered without their members, because from one host an endpoint leads to one node."""
+        self.gossip_hosts: frozenset[str] = frozenset()
+        """The addresses at which nodes were reached by gossip."""
+        self._choices: dict[NodeKey, _Choice] = {}
+        self._unpublished: set[NodeKey] = set()
+        """The members whose choice `is_unpublished`."""
+        self._moved: set[NodeKey] = set()
+        """The members whose endpoints have changed since `take_moved`, although their records may be the same."""
+        self._checked = Members()
+        self._inside: set[NodeKey] = set()
+        """The members of `_checked` that publish an endpoint inside the mesh."""
+        self._inherited: dict[bytes, Endpoint] = {}
+        """The endpoints at which an adopted interface reached its peers, by WireGuard key."""
+        self._code_endpoints: Mapping[bytes, Endpoint] = {}
+        """The endpoints at which short codes of members were answered, by CURVE key."""
+        self._dialled: dict[NodeKey, Endpoint] = {}
+        """The endpoint that is tried for each member with a tunnel by agreement."""
+        self._extra_endpoints: Mapping[NodeKey, tuple[Endpoint, ...]] = {}
+        """The endpoints at which peers may be, beside those that they publish."""
+        self.by_tcp: Mapping[NodeKey, Endpoint] = {}
+        """Members whose packets go over TCP, each with the local endpoint to which WireGuard sends
+        them."""
+
+    # New information about the endpoints of members.
+
+    def adopt(self, endpoints: Mapping[bytes, Endpoint]) -> None:
+        """These peers answered at these endpoints before this daemon started. Keep the endpoints as long as they
+        work."""
+        self._inherited = dict(endpoints)
+
+    def set_agreements(self, dialled: Container[NodeKey], extra: Mapping[NodeKey, tuple[Endpoint, ...]]) -> None:
+        """The arguments are `dialled` and `extra_endpoints` of `PathsChanged`."""
+        self._moved.update(key for key in self._dialled if key not in dialled)
+        self._dialled = {key: endpoint for key, endpoint in self._dialled.items() if key in dialled}
+        self._extra_endpoints = extra
+
+    def set_tcp(self, by_tcp: Mapping[NodeKey, Endpoint]) -> bool:
+        """Returns whether this changes `by_tcp`."""
+        moved = changed_keys(self.by_tcp, by_tcp)
+        self._moved |= moved
+        self.by_tcp = by_tcp
+        return bool(moved)
+
+    def set_code_endpoints(self, endpoints: Mapping[bytes, Endpoint], members: Members) -> bool:
+        """Short codes of members were answered at these endpoints, by CURVE key. Returns whether any has changed."""
+        moved = {curve for curve, _ in endpoints.items() ^ self._code_endpoints.items()}
+        self._code_endpoints = endpoints
+        for key in map(members.holder, moved):
+            if key is not None:
+                self._replace_choice(key, None)
+        return bool(moved)
+
+    def answers_at(self, member: Member, endpoint: Endpoint) -> None:
+        """Use this endpoint until the member publishes others."""
+        self._replace_choice(member.key, _Choice(member.direct_endpoints, endpoint, is_pinned=True))
+
+    def _replace_choice(self, key: NodeKey, choice: _Choice | None) -> None:
+        if choice != self._choices.get(key):
+            self._moved.add(key)
+            self._store_choice(key, choice)
+
+    def _store_choice(self, key: NodeKey, choice: _Choice | None) -> None:
+        self._unpublished.discard(key)
+        if choice is None:
+            del self._choices[key]
+            return
+        self._choices[key] = choice
+        if choice.is_unpublished:
+            self._unpublished.add(key)
+
+    def use(self, member: Member, endpoint: Endpoint, view: View) -> None:
+        """Use this endpoint for the member from now on."""
+        if member.key not in view.dialled:
+            self.answers_at(member, endpoint)
+        elif self._dialled.get(member.key) != endpoint:
+            self._dialled[member.key] = endpoint
+            self._moved.add(member.key)
+
+    def newly_worked(
+        self, answered: Collection[bytes], stats: Mapping[bytes, PeerStats], view: View, now: float
+    ) -> tuple[Endpoint, ...]:
+        """These peers have answered. Returns the endpoints that are tried first from now on, if they have changed."""
+        before = self._worked
+        for key in answered:
+            endpoint, member = stats[key].endpoint, view.members.with_wireguard(key)
+            endpoints = self._resolver.candidates(self._published_and_code(member), now) if member is not None else ()
+            if endpoint in endpoints and self._in_order(endpoints)[0] != endpoint:
+                self._worked = tuple(dict.fromkeys((endpoint, *self._worked)))[:MAX_REMEMBERED]
+        return self._worked if self._worked != before else ()
+
+    # Choosing endpoints.
+
+    def take_moved(self, view: View) -> set[NodeKey]:
+        """The members that may have another endpoint than at the last call, for another reason than a new record."""
+        moved, self._moved = self._moved, set()
+        # The names in an agreement may have been resolved since.
+        return moved | (view.dialled.keys() - self._dialled.keys())
+
+    def of(self, members: Sequence[Member], view: View, now: float) -> list[Endpoint | None]:
+        """The endpoint for each of these members."""
+        return [self._of(member, view, now) for member in members]
+
+    def _of(self, member: Member, view: View, now: float) -> Endpoint | None:
+        key = member.key
+        choice = self._choices.get(key)
+        if choice is None or choice.published != member.direct_endpoints:
+            choice = self._choose(member, now)
+            self._store_choice(key, choice)
+        if key in view.dialled and key not in self._dialled:
+            candidates = self.all_resolved(member, view, now)
+            if candidates:
+                self._dialled[key] = candidates[0]
+        return self.by_tcp.get(key) or self._dialled.get(key) or choice.endpoint
+
+    def _choose(self, member: Member, now: float) -> _Choice:
+        endpoints = outside(self._published_and_code(member), self._overlay)
+        inherited = self._inherited.pop(member.certified.wireguard, None)
+        if inherited is not None and endpoints:
+            return _Choice(member.direct_endpoints, inherited, is_pinned=True)
+        return _Choice(member.direct_endpoints, next(iter(self._candidates(endpoints, now)), None))
+
+    def choose_again(self, peers: Container[bytes], view: View, now: float) -> bool:
+        """Choose the endpoints of these peers again, because names and routes of the underlay change. Returns whether
+        any peer has another endpoint now."""
+        chosen = {}
+        for key, member in view.members.table.items():
+            if member.certified.wireguard in peers:
+                choice = self._choices.get(key)
+                if choice is None or choice.published != member.direct_endpoints or not choice.stays:
+                    choice = self._choose(member, now)
+                chosen[key] = choice
+        has_moved = False
+        for key in changed_keys(self._choices, chosen):
+            before, choice = self._choices.get(key), chosen.get(key)
+            has_moved |= choice is not None and (before is None or before.endpoint != choice.endpoint)
+            if before is None:
+                # No plan has used an endpoint of this member.
+                self._store_choice(key, choice)
+            else:
+                self._replace_choice(key, choice)
+        return has_moved
+
+    def published(self, member: Member, now: float) -> tuple[Endpoint, ...]:
+        """The resolved endpoints in a member's record."""
+        return self._resolver.candidates(outside(member.record.wireguard, self._overlay), now)
+
+    def all_resolved(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
+        return self._resolver.candidates(self._all(member, view), now)
+
+    def _all(self, member: Member, view: View) -> tuple[Endpoint, ...]:
+        """All endpoints at which a member may be. Names are not resolved."""
+        usual = (*self._published_and_code(member), *self._extra_endpoints.get(member.key, ()))
+        return outside(view.dialled.get(member.key, usual), self._overlay)
+
+    def with_keepalives(self, state: InterfaceState, view: View) -> InterfaceState:
+        """The interface with a keepalive for the members that are reached at endpoints that they do not publish. There
+        may be a NAT in front of these members."""
+        unpublished = map(view.members.get, self._unpublished)
+        keys = {member.certified.wireguard for member in unpublished if member is not None}
+        kept_open = {key: replace(state.peers[key], keepalive=view.keepalive) for key in keys if key in state.peers}
+        return replace(state, peers=TrackedMap.of(state.peers).change(kept_open))
+
+    def try_next(
+        self, trials: Mapping[bytes, Trial], relayed: Mapping[NodeKey, NodeKey], view: View, now: float
+    ) -> list[bytes]:
+        """Choose the next endpoint for each of these peers. `relayed`: member → its relay. Returns the peers whose
+        tunnels have to be restarted."""
+        restarted = []
+        for key, trial in trials.items():
+            member = view.members.with_wireguard(key)
+            if member is None:
+                trial.next_attempt_at = inf
+            elif member.key in relayed:
+                # Only another handshake can help. If the relay itself is silent, another endpoint is tried for it.
+                trial.retry(now)
+                restarted.append(key)
+            elif self._try_next(member, trial, view, now):
+                restarted.append(key)
+        return restarted
+
+    def _try_next(self, member: Member, trial: Trial, view: View, now: float) -> bool:
+        """Choose the next endpoint for a member without a relay. Returns False at the end of a round."""
+        endpoints = self._all(member, view)
+        by_tcp = self.by_tcp.get(member.key)
+        latest = self._of(member, view, now)
+        self._moved.add(member.key)
+        candidates = self._candidates(endpoints, now) if by_tcp is None else [by_tcp]
+        # A tunnel that fell silent may only need another handshake at the same endpoint, so this one is tried first.
+        endpoint = trial.choose(sorted(candidates, key=lambda each: each != latest), now)
+        if endpoint is None:
+            self._resolver.resolve_again(endpoints, now)
+            return False
+        if member.key in view.dialled or by_tcp is None:
+            self.use(member, endpoint, view)
+        return True
+
+    def _published_and_code(self, member: Member) -> tuple[Endpoint, ...]:
+        """The endpoints at which the member's WireGuard may be: those in its record, and where its short code was
+        answered."""
+        return tunnel_endpoints(self._code_endpoints.get(member.certified.curve), member.direct_endpoints)
+
+    def _candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> list[Endpoint]:
+        return self._in_order(self._resolver.candidates(endpoints, now), self.gossip_hosts)
+
+    def _in_order(self, endpoints: tuple[Endpoint, ...], gossip_hosts: Container[str] = ()) -> list[Endpoint]:
+        """First where WireGuard worked last, then at these hosts, then the others."""
+        if len(endpoints) < 2:
+            return list(endpoints)
+        ranks = {endpoint: rank for rank, endpoint in enumerate(self._worked)}
+        return sorted(endpoints, key=lambda each: (ranks.get(each, MAX_REMEMBERED), each.host not in gossip_hosts))
+
+    # Reports.
+
+    def silences(
+        self, trials: Mapping[bytes, Trial], relayed: Container[NodeKey], view: View
+    ) -> dict[NodeKey, m.Silence]:
+        """These trials by member, as other actors get them. Members behind relays are left out, and so are the local
+        ports of tunnels by TCP: both say nothing about the direct path."""
+        silences = {}
+        for wireguard, trial in trials.items():
+            member = view.members.with_wireguard(wireguard)
+            if member is not None and member.key not in relayed:
+                tried = tuple(at for at in trial.tried if at.host != LOCALHOST or at in member.direct_endpoints)
+                silences[member.key] = m.Silence(trial.since, tried)
+        return silences
+
+    def problems(self, view: View) -> list[Problem]:
+        """Reports members that publish an endpoint inside the mesh."""
+        members = view.members
+        for key in members.changed_since(self._checked):
+            self._inside.discard(key)
+            endpoints = members[key].direct_endpoints if key in members else ()
+            if outside(endpoints, self._overlay) != endpoints:
+                self._inside.add(key)
+        self._checked = members
+        names = sorted(members[key].record.name for key in self._inside if key in self._choices)
+        if not names:
+            return []
+        who = ", ".join(names[:MAX_NAMED]) + (f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else "")
+        message = f"{who}: the published endpoint is inside the mesh itself, so this node ignores it"
+        return [ENDPOINT_INSIDE_MESH.problem(message)]

@@ -1,0 +1,116 @@
+"""The paths through relays that decrypt.
+
+WireGuard accepts a packet only from the peer to which it would send the answer. So both ends and all relays derive the
+same path. No packet passes an interface twice, even while nodes disagree about who is alive.
+
+A relay drops out of such a path if both nodes beside it run a newer version: these two have a tunnel of their own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from collections.abc import Set as AbstractSet
+
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.model.members import Members
+from smeg.paths.hops import Hops
+from smeg.paths.relays import ClientRelays, direct_peers, relays_of
+from smeg.replacing import replace
+
+
+def with_older_members(
+    hops: Hops,
+    decrypted: AbstractSet[NodeKey],
+    own: Member,
+    members: Members,
+    pruned: AbstractSet[NodeKey],
+    agreed: Mapping[NodeKey, NodeKey],
+    dialled: Iterable[NodeKey],
+) -> Hops:
+    """Adds the paths to the members whose packets have to be `decrypted` by relays. `hops` has those to all others."""
+    old = older_hops(own, members, pruned, agreed, dialled)
+    if own.key in decrypted:
+        return old
+    to = {key: hop for key, hop in hops.to.items() if key not in decrypted}
+    for key in decrypted - pruned:
+        hop = old.via(key)
+        if hop is not None and hop != key and not members.rings.is_peer(key):
+            last = _last_relay(own, members[key], members, pruned)
+            hop = last if last not in decrypted else old.via(last)
+        if hop is not None:
+            to[key] = hop
+    relayed = {key: relay for key, relay in hops.relayed.items() if key not in decrypted}
+    return Hops((hops.neighbours - decrypted) | old.neighbours, to, None, relayed)
+
+
+def older_hops(
+    own: Member,
+    members: Members,
+    pruned: AbstractSet[NodeKey],
+    agreed: Mapping[NodeKey, NodeKey],
+    dialled: Iterable[NodeKey] = (),
+) -> Hops:
+    """The next hop to each member, if relays decrypt everything. If a client has `agreed` with a peer on a tunnel
+    between them, the tunnel is also used for what this peer relays, because the client's record will soon name the
+    peer."""
+    if own.role is Role.CLIENT:
+        derived = _of_client(own, members, pruned, direct_peers(agreed, members))
+    else:
+        derived = _of_peer(own.key, members, pruned)
+    extra = {key for key in dialled if key in members}
+    neighbours = frozenset(derived.neighbours | extra)
+    others = {key: hop for key, hop in agreed.items() if hop in neighbours and (key in derived.to or key == hop)}
+    # If a relay is itself reached through another member, so are all members behind the relay.
+    behind = {key: others[hop] for key, hop in derived.to.items() if hop in others and hop != others[hop]}
+    return Hops(neighbours, {**derived.to, **behind, **others}, derived.default)
+
+
+def _of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) -> Hops:
+    to = {key: key for key in members.rings.peers if key != own and key not in pruned}
+    neighbours = set(to)
+    for key in members.rings.clients:
+        relays = relays_of(members[key], members, pruned)
+        if relays is None:
+            continue
+        if key not in pruned:
+            to[key] = key if relays.carries_packets_of(own) else relays.relay
+        if relays.carries_packets_of(own) or own == relays.spare:
+            neighbours.add(key)
+    return Hops(neighbours, to)
+
+
+def _of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey], agreed: frozenset[NodeKey]) -> Hops:
+    own_relays = relays_of(own, members, pruned)
+    if own_relays is None:
+        return Hops(frozenset(), {})
+    own_relays = replace(own_relays, direct=own_relays.direct | (agreed - {own_relays.relay}))
+    to = {peer: peer for peer in own_relays.direct}
+    # Without direct tunnels, all other clients are reached through the own relay, whichever relay they have.
+    others = members.rings.clients if own_relays.direct else ()
+    for key in others:
+        their_relays = relays_of(members[key], members, pruned) if key != own.key and key not in pruned else None
+        between = _between(own_relays, their_relays) if their_relays is not None else None
+        if between not in (None, own_relays.relay):
+            to[key] = between
+    return Hops(own_relays.all(), to, own_relays.relay)
+
+
+def _between(own_relays: ClientRelays, their_relays: ClientRelays) -> NodeKey | None:
+    """The only relay between two clients. There is one if the relay of one client also has a tunnel that carries
+    packets of the other. If that is so for the relays of both, both ends use the one with the lower key."""
+    common = [
+        peer
+        for peer in {own_relays.relay, their_relays.relay}
+        if own_relays.carries_packets_of(peer) and their_relays.carries_packets_of(peer)
+    ]
+    return min(common, default=None)
+
+
+def _last_relay(own: Member, client: Member, members: Members, pruned: AbstractSet[NodeKey]) -> NodeKey:
+    """The relay that has a tunnel with this client, on the path from this node."""
+    their_relays, own_relays = (relays_of(each, members, pruned) for each in (client, own))
+    assert their_relays is not None, "the client has a relay"
+    between = _between(own_relays, their_relays) if own.role is Role.CLIENT and own_relays is not None else None
+    return between or their_relays.relay

@@ -1,0 +1,53 @@
+"""Decides which table a route belongs in, so that it never captures the packets that carry the mesh itself.
+
+WireGuard's packets to a member must not be routed into a tunnel, least of all into their own. So they have a mark, and
+routes that could capture them are in a table that marked packets skip. These are the default route, and the routes to
+all networks behind members. Such a network may contain the underlay address of a member. It may also contain a link of
+this host, whose own routes are then used first.
+
+The main table, with the host's own routes, gets only the overlays of other meshes. They are proven to be overlays, and
+no member has an underlay address in them.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterable, Sequence
+from functools import lru_cache
+from ipaddress import IPv6Address, IPv6Network
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.records import Route
+from smeg.model.interface import Table
+
+CACHED = 1 << 14
+"""The most addresses whose number is cached, because each plan needs those of all members."""
+
+
+def table_for(route: Route, endpoints: Sequence[int]) -> Table:
+    """The table for a route. `endpoints`: the `ipv6_numbers` of all endpoints to which packets may be sent."""
+    return Table.MAIN if route.overlay and not _contains_any(route.prefix, endpoints) else Table.UNMARKED
+
+
+def ipv6_numbers(endpoints: Iterable[Endpoint]) -> list[int]:
+    """The IPv6 addresses among these endpoints, as numbers, sorted."""
+    return sorted(number for endpoint in endpoints if (number := _number(endpoint.host)) is not None)
+
+
+def outside(endpoints: tuple[Endpoint, ...], overlay: IPv6Network) -> tuple[Endpoint, ...]:
+    """The endpoints that are not inside the mesh itself. A member cannot be reached at an endpoint inside it."""
+    return tuple(each for each in endpoints if (at := _number(each.host)) is None or not _contains_any(overlay, [at]))
+
+
+def _contains_any(prefix: IPv6Network, numbers: Sequence[int]) -> bool:
+    first = bisect_left(numbers, int(prefix.network_address))
+    return first < len(numbers) and numbers[first] <= int(prefix.broadcast_address)
+
+
+@lru_cache(maxsize=CACHED)
+def _number(host: str) -> int | None:
+    """A literal IPv6 address as a number. None for anything else."""
+    try:
+        return int(IPv6Address(host.partition("%")[0]))
+    except ValueError:
+        return None

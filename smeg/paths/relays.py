@@ -1,0 +1,221 @@
+"""Derives the relay and the spare relay of each client, and chooses the relay that a client's own record names.
+
+Every node derives the same relays from the members and from who is alive. The peer that a client's record names first
+is its relay for as long as that peer lives. Otherwise the relay is the client's best living peer (`Rings.favourites`).
+
+When a relay dies, nobody has to be asked:
+
+1. `smeg/liveness` declares it dead, and every node gets `LivenessChanged` with the relay in `pruned`.
+2. On every node, `relays_of` now returns the former spare, with which the client already has an open tunnel.
+3. `derived_paths.py` gives the tunnels from and to the client the endpoint of the new relay, and the WireGuard device
+   actor applies that like any other change of the interface.
+4. The new relay does not know the sessions of these tunnels, so `smeg/interface/handshakes.py` restarts them
+   (`change_relays`).
+5. On the client, `RelayChoice` names the new relay in the next record. So the client stays there if the old relay
+   returns, until that has been alive for a minute.
+
+A client also leaves a living relay whose tunnel is silent. If it sends nothing itself, it learns that from the other
+members (`smeg/paths/silent_clients.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from collections.abc import Set as AbstractSet
+
+from msgspec import Struct
+
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import MAX_VIA, Member
+from smeg.gossip_versions import Since
+from smeg.model.members import Members
+from smeg.schedule import Schedule
+
+RETURN_AFTER = 60.0
+"""Seconds for which a better peer has to be alive before a client leaves a relay that works."""
+RELAY_TIMEOUT = 5.0
+"""Seconds that a relay has to answer before another is tried."""
+MAX_TRIED = 8
+"""The most relays that are tried in one search."""
+SEARCH_PAUSE = 600.0
+"""Seconds between two searches."""
+
+
+class ClientRelays(Struct, frozen=True):
+    """The live peers with which a client has WireGuard tunnels."""
+
+    relay: NodeKey
+    spare: NodeKey | None
+    """The spare relay. Its tunnel carries nothing until the relay dies."""
+    direct: frozenset[NodeKey]
+    """The peers that the client's record names in addition to its relay."""
+
+    def all(self) -> frozenset[NodeKey]:
+        return self.direct | {key for key in (self.relay, self.spare) if key is not None}
+
+    def carries_packets_of(self, peer: NodeKey) -> bool:
+        """Whether packets between this peer and the client take the tunnel between the two."""
+        return peer == self.relay or peer in self.direct
+
+
+def relays_of(
+    client: Member,
+    members: Members,
+    pruned: AbstractSet[NodeKey],
+    unable: AbstractSet[NodeKey] | None = None,
+    avoided: AbstractSet[NodeKey] | None = None,
+) -> ClientRelays | None:
+    """The relays of a client. None while no peer is alive.
+
+    `unable`: members that relay for nobody. `avoided`: these, and members that relay only for clients that name them.
+    Without these two arguments, all living peers relay, as older versions assume."""
+    unable = pruned if unable is None else unable
+    rings = members.rings
+    favourites = rings.favourites(client.key, unable if avoided is None else avoided)
+    if not favourites:
+        return None
+    via = client.record.via
+    named = [key for key in via if key not in pruned and rings.is_peer(key)]
+    keeps_named_relay = bool(via) and via[0] in named and via[0] not in unable
+    relay = via[0] if keeps_named_relay else favourites[0]
+    spare = next((key for key in favourites if key != relay), None)
+    return ClientRelays(relay, spare, frozenset(named) - {relay})
+
+
+class Relays:
+    """The relays in a mesh at one moment, as every node derives them."""
+
+    def __init__(
+        self, members: Members, pruned: AbstractSet[NodeKey], down: AbstractSet[NodeKey] = frozenset()
+    ) -> None:
+        """`down`: members whose daemon is down while their host is up. They cannot pass on handshakes, so they relay
+        only if there is nobody else."""
+        self._members = members
+        self._pruned = pruned
+        self._unable = pruned | down if down and self._leaves_peers(pruned | down) else pruned
+        avoided = self._unable | members.decrypting_relays if members.decrypting_relays else self._unable
+        self.avoided = avoided if self._leaves_peers(avoided) else self._unable
+        """The members that relay for nobody, or only for clients that name them."""
+        self.is_short_of_peers = not self._leaves_peers(avoided | down if down else avoided)
+        """Whether every peer is dead, is down, or has to decrypt."""
+
+    def _leaves_peers(self, without: AbstractSet[NodeKey]) -> bool:
+        return any(key not in without for key in self._members.rings.peers)
+
+    def of(self, client: Member) -> ClientRelays | None:
+        """The relays of a client. None while no peer is alive."""
+        return relays_of(client, self._members, self._pruned, self._unable, self.avoided)
+
+    def is_decrypted(self, key: NodeKey) -> bool:
+        """Whether relays decrypt the packets of this member: it runs an older version, or is a client whose relay
+        cannot pass on encrypted packets."""
+        decrypting, member = self._members.decrypting_relays, self._members.get(key)
+        if not decrypting or member is None:
+            return False
+        if member.record.protocol < Since.END_TO_END:
+            return True
+        own_relays = self.of(member) if member.role is Role.CLIENT else None
+        return own_relays is not None and own_relays.relay in decrypting
+
+    def decrypted_members(self) -> frozenset[NodeKey]:
+        """All members whose packets relays decrypt."""
+        return frozenset(filter(self.is_decrypted, self._members)) if self._members.decrypting_relays else frozenset()
+
+
+def direct_peers(agreed: Mapping[NodeKey, NodeKey], members: Members) -> frozenset[NodeKey]:
+    """The peers with which a direct tunnel was agreed on."""
+    return frozenset(key for key, hop in agreed.items() if key == hop and members.rings.is_peer(key))
+
+
+class RelayChoice:
+    """Chooses the relay that a client's own record should name.
+
+    The client keeps its relay as long as the relay is alive and the tunnel to it answers. The exception is a better
+    peer that has been alive for `RETURN_AFTER`.
+    """
+
+    def __init__(self, own: NodeKey, relay: NodeKey | None = None) -> None:
+        """`relay` is the one that the last record named."""
+        self._own = own
+        self.relay = relay
+        self._better: tuple[NodeKey, float] | None = None
+        """A better peer than the relay, and when to move to it."""
+        self._tried: frozenset[NodeKey] = frozenset()
+        """Relays whose tunnels did not answer during the present search."""
+        self._next_try_at: float | None = None
+
+    def update(
+        self,
+        members: Members,
+        pruned: frozenset[NodeKey],
+        schedule: Schedule,
+        down: frozenset[NodeKey] = frozenset(),
+        silent: frozenset[NodeKey] = frozenset(),
+        unfit: frozenset[NodeKey] = frozenset(),
+    ) -> None:
+        """Update `relay`. If no peer is alive, it stays the same.
+
+        `down`: peers whose daemon is down while their host is up. Clients go on naming them, and use the spare relay.
+        `silent`: peers whose tunnels do not answer. `unfit`: peers that another member asked this client to avoid.
+        """
+        best = next(iter(members.rings.favourites(self._own, Relays(members, pruned, down).avoided)), None)
+        if best is None:
+            self._better = None
+            self._end_search()
+            return
+        if self.relay is None or self.relay in pruned or not members.rings.is_peer(self.relay):
+            self.relay = best
+        if self.relay in silent | unfit:
+            self._better = None
+            answering = self._neighbours(members, pruned) - silent
+            candidates = answering - unfit
+            if not candidates and self.relay in silent:
+                candidates = answering
+            self.relay = min(candidates, default=self.relay)
+        if self.relay in silent:
+            self._search(members, pruned | down, silent, schedule)
+            return
+        self._end_search()
+        if best == self.relay or best in silent | unfit:
+            self._better = None
+            return
+        if self._better is None or self._better[0] != best:
+            self._better = best, schedule.now + RETURN_AFTER
+        if schedule.is_due(self._better[1]):
+            self.relay = best
+            self._better = None
+
+    def _neighbours(self, members: Members, pruned: frozenset[NodeKey]) -> frozenset[NodeKey]:
+        """The peers with which this client has a tunnel."""
+        own = members.get(self._own)
+        own_relays = Relays(members, pruned).of(own) if own is not None else None
+        return own_relays.all() if own_relays is not None else frozenset()
+
+    def _search(
+        self, members: Members, offline: frozenset[NodeKey], silent: frozenset[NodeKey], schedule: Schedule
+    ) -> None:
+        """No tunnel answers, including that with the relay: try some other peers, each for a while."""
+        if self._next_try_at is None:
+            self._next_try_at = schedule.now + RELAY_TIMEOUT
+        if not schedule.is_due(self._next_try_at):
+            return
+        self._tried |= silent
+        untried = members.rings.favourites(self._own, offline | self._tried)
+        if untried and len(self._tried) < MAX_TRIED:
+            self.relay = untried[0]
+            self._next_try_at = schedule.now + RELAY_TIMEOUT
+        else:
+            self._tried = frozenset()
+            self._next_try_at = schedule.now + SEARCH_PAUSE
+
+    def _end_search(self) -> None:
+        self._tried = frozenset()
+        self._next_try_at = None
+
+    def via(self, exits: Iterable[NodeKey]) -> tuple[NodeKey, ...]:
+        """The peers that the record should name. `exits`: the peers through which the routes lead that the client
+        uses."""
+        if self.relay is None:
+            return ()
+        return (self.relay, *sorted({*exits} - {self.relay, self._own}))[:MAX_VIA]

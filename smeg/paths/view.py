@@ -1,0 +1,74 @@
+"""One mesh as the WireGuard device actor knows it. The paths and the plan of the interface follow from this value."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cached_property
+from ipaddress import IPv6Network
+
+from msgspec import Struct, field
+
+from smeg.documents.certificates import Role
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Route
+from smeg.model.devices.static_clients import StaticClient
+from smeg.model.members import Members
+from smeg.paths.derived_paths import DerivedPaths
+from smeg.paths.hops import Hops
+
+
+class View(Struct, frozen=True, dict=True):
+    """Everything that the interface of one mesh depends on."""
+
+    mesh: str
+    own: NodeKey
+    members: Members
+    pruned: frozenset[NodeKey]
+    routes: tuple[Route, ...]
+    listen_port: int
+    mtu: int
+    keepalive: int
+    """Seconds between the packets with which a client keeps its NAT mapping open."""
+    own_routes: tuple[Route, ...] = ()
+    """Routes for packets from this node's own address, where they differ from `routes`."""
+    static_clients: tuple[StaticClient, ...] = ()
+    """Static clients that have their tunnel with this node."""
+    standby_keys: tuple[bytes, ...] = ()
+    """The keys of devices that their other peer serves. They may shake hands here, but get no addresses."""
+    ipv4: tuple[Route, ...] = ()
+    """IPv4 networks that are reached through members, as mapped IPv6 prefixes. They only become allowed IPs of peers:
+    the Host actor makes the routes."""
+    ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
+    """The same for the IPv4 address of each other member."""
+    device_ipv4: Mapping[IPv6Network, IPv6Network] = field(default_factory=dict)
+    """The IPv4 addresses of devices, by their IPv6 addresses. Both take the same tunnel."""
+    detours: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
+    """The paths that this node has agreed on (`PathsChanged.hops`): member → the neighbour that gets its packets. For a
+    direct path that is the member itself."""
+    dialled: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
+    """Members with which a direct path is being tried or used, and the endpoints where they may be."""
+    dial_back_keys: tuple[bytes, ...] = ()
+    """WireGuard keys with which other nodes shake hands once, to test whether their packets get through."""
+    rekeyed: frozenset[NodeKey] = frozenset()
+    """Members that can still be reached by their former keys, too."""
+    down: frozenset[NodeKey] = frozenset()
+    """Members whose daemon is down while the host is up."""
+    silent_peers: frozenset[NodeKey] = frozenset()
+    """For a client: peers whose tunnels do not answer, or answer only through a relay."""
+
+    @cached_property
+    def paths(self) -> DerivedPaths:
+        """This node has to be a member."""
+        own = self.members[self.own]
+        return DerivedPaths(own, self.members, self.pruned, self.detours, self.dialled, self.silent_peers, self.down)
+
+    @cached_property
+    def hops(self) -> Hops:
+        """How this node, which has to be a member, reaches all others."""
+        return self.paths.hops()
+
+    @property
+    def is_client(self) -> bool:
+        own = self.members.get(self.own)
+        return own is not None and own.role is Role.CLIENT

@@ -1,0 +1,41 @@
+"""WireGuard's UDP port as the daemon uses it. The daemon and the simulator each implement this."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import Protocol
+
+from smeg.documents.endpoints import Endpoint
+from smeg.errors import Problem
+from smeg.relaying.table import Flow
+
+
+class WireGuardPort(Protocol):
+    """WireGuard's UDP port, for packets that are not for or from WireGuard here."""
+
+    opened: bool
+    """Whether this process may use the port."""
+
+    @property
+    def descriptors(self) -> tuple[int, ...]:
+        """The descriptors that become readable when packets have arrived."""
+
+    def receive_sessions(self, sessions: Collection[int]) -> None:
+        """Receive the data packets with these session numbers, too."""
+
+    def offload(self, flows: Collection[Flow]) -> Problem | None:
+        """Have the kernel pass on these packets, as far as it can. The others are still received here. Returns the
+        problem if it refuses all of them."""
+
+    def offloaded_flows(self) -> Collection[Flow]:
+        """The packets that the kernel still passes on for an earlier daemon."""
+
+    def forget(self) -> None:
+        """Remove all offloaded flows from the kernel."""
+
+    def received(self) -> Iterator[tuple[Endpoint, bytes]]:
+        """The packets that have arrived, each with its source."""
+
+    def send(self, payload: bytes, to: Endpoint) -> None: ...
+
+    def close(self) -> None: ...

@@ -1,0 +1,179 @@
+"""Uses WireGuard's UDP port beside WireGuard: relays packets between other members, and sends and answers probes.
+
+`table.py` decides where a packet goes. The daemon passes on each handshake and the first data of its session. Then
+it hands the session to the kernel (`smeg/edges/wireguard/relay_offload.py`).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Collection, Mapping
+from math import inf
+from typing import Protocol
+
+from smeg.documents.endpoints import Endpoint
+from smeg.errors import Problem
+from smeg.model.interface import PeerStats
+from smeg.relaying.port import WireGuardPort
+from smeg.relaying.table import COOKIE, DATA, INITIATION, RESPONSE, Flow, RelayTable
+from smeg.schedule import Schedule
+
+REFRESH_FOR_HANDSHAKE = 1.0
+"""Seconds after which the endpoints of the peers are read again when a handshake is to be passed on."""
+REFRESH_FOR_STRANGER = 0.05
+"""The same when a packet comes from an unknown endpoint: a NAT may have changed the port of a peer."""
+OFFLOAD_DELAY = 0.3
+"""Seconds from a new session until it is handed to the kernel, which passes on its data even while the daemon is
+down."""
+PAUSE_FACTOR = 20.0
+"""The pause after that, as a multiple of the time that it took."""
+MAX_ANSWERS = 64
+
+
+class Probes(Protocol):
+    """The receiver of the packets that are not WireGuard's."""
+
+    answered: dict[bytes, Endpoint]
+
+    def receive(self, packet: bytes, source: Endpoint) -> bytes | None:
+        """Returns the answer to the packet, if it needs one."""
+
+
+class SharedPort:
+    def __init__(
+        self,
+        own: bytes,
+        probes: Probes,
+        watch: Callable[[tuple[int, ...]], None],
+        read_stats: Callable[[], Mapping[bytes, PeerStats]],
+        clock: Callable[[], float],
+    ) -> None:
+        """`own`: the public key of the interface. `clock` gives monotonic seconds."""
+        self._table = RelayTable(own)
+        self._probes = probes
+        self._watch = watch
+        self._read_stats = read_stats
+        self._clock = clock
+        self._port: WireGuardPort | None = None
+        self._relayed: frozenset[bytes] = frozenset()
+        self._refreshed_at = -inf
+        self._sessions: frozenset[int] = frozenset()
+        """The session numbers whose data packets the port receives."""
+        self._flows: frozenset[Flow] = frozenset()
+        """The packets that the kernel passes on."""
+        self._offload_at = inf
+        self._paused_until = -inf
+        self._answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=MAX_ANSWERS)
+        self.problems: tuple[Problem, ...] = ()
+        """Why the kernel does not pass on the packets that this host relays."""
+
+    @property
+    def is_usable(self) -> bool:
+        """Whether this process can send and receive on the port. Otherwise it can neither relay nor probe."""
+        return self._port is not None and self._port.opened
+
+    def opened(self, port: WireGuardPort) -> None:
+        """The interface has this port."""
+        self.stop_relaying()
+        self._port = port
+        self._flows = frozenset(port.offloaded_flows())
+        if self._flows:
+            self._table.set_endpoints(self._read_stats(), (), self._clock())
+            self._table.resume(self._flows, self._clock())
+        self._sessions = frozenset()
+        self._update_filter(port)
+        self._watch(port.descriptors)
+
+    def set_relayed(self, relayed: Collection[bytes]) -> None:
+        """A plan was applied. This node reaches these peers through other relays."""
+        self._relayed = frozenset(relayed)
+        self._refreshed_at = -inf
+
+    def receive(self, now: float) -> bool:
+        """Handle the packets that have arrived. Returns whether a direct path was found."""
+        port = self._port
+        if port is None:
+            return False
+        answered_before, transfers_before = len(self._probes.answered), self._table.transfers_seen
+        for source, packet in port.received():
+            if packet[:4] in (DATA, INITIATION, RESPONSE, COOKIE):
+                self._relay(port, source, packet, now)
+            elif (answer := self._probes.receive(packet, source)) is not None:
+                port.send(answer, source)
+        if self._table.transfers_seen != transfers_before:
+            self._offload_at = min(self._offload_at, max(now, self._paused_until))
+        return len(self._probes.answered) > answered_before
+
+    def _relay(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> None:
+        kind = packet[:4]
+        if not self._table.knows(source):
+            self._refresh_endpoints(port, REFRESH_FOR_STRANGER, now)
+        elif kind != DATA:
+            self._refresh_endpoints(port, REFRESH_FOR_HANDSHAKE, now)
+        endpoint = self._table.pass_on(packet, source, now)
+        if endpoint is not None:
+            if kind != DATA:
+                self._update_filter(port)
+            port.send(packet, endpoint)
+        elif kind in (RESPONSE, COOKIE):
+            self._answers.append((source, packet))
+
+    def _refresh_endpoints(self, port: WireGuardPort, max_age: float, now: float) -> None:
+        if now - self._refreshed_at >= max_age:
+            self._table.set_endpoints(self._read_stats(), self._relayed, now)
+            self._refreshed_at = now
+            if self._flows:
+                self._offload(port)
+
+    def act(self, schedule: Schedule) -> None:
+        if self._port is not None and schedule.is_due(self._offload_at):
+            self._offload_at = inf
+            began = self._clock()
+            self._offload(self._port)
+            ended = self._clock()
+            self._paused_until = ended + PAUSE_FACTOR * (ended - began)
+
+    def _offload(self, port: WireGuardPort) -> None:
+        flows = frozenset(self._table.flows())
+        if flows != self._flows:
+            self._flows = flows
+            problem = port.offload(flows)
+            self.problems = (problem,) if problem is not None else ()
+
+    def _update_filter(self, port: WireGuardPort) -> None:
+        """Receive the data of new sessions, before the ends know that they have one."""
+        sessions = self._table.session_numbers()
+        if sessions != self._sessions:
+            self._offload_at = min(self._offload_at, max(self._clock() + OFFLOAD_DELAY, self._paused_until))
+            self._sessions = sessions
+            port.receive_sessions(sessions)
+
+    def end_sessions(self, one: bytes, other: bytes) -> None:
+        """The packets between these two members take another path from now on."""
+        self._table.end(one, other)
+        if self._port is not None:
+            self._update_filter(self._port)
+            if self._flows:
+                self._offload(self._port)
+
+    def take_answers(self) -> list[tuple[Endpoint, bytes]]:
+        """The answers to this node's own handshakes since the last call, each with its source."""
+        return [self._answers.popleft() for _ in range(len(self._answers))]
+
+    def send(self, packet: bytes, to: Endpoint) -> None:
+        if self._port is not None:
+            self._port.send(packet, to)
+
+    def stop_relaying(self) -> None:
+        """Close the port, and remove the rules from the kernel."""
+        if self._port is not None:
+            self._port.forget()
+        self.close()
+
+    def close(self) -> None:
+        """Close the port. The kernel goes on passing on packets."""
+        if self._port is not None:
+            self._watch(())
+            self._port.close()
+        self._port = None
+        self.problems = ()

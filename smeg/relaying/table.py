@@ -1,0 +1,286 @@
+"""Passes on the packets of WireGuard tunnels between other members, without being able to read them.
+
+The packets arrive at WireGuard's own port, and show their receiver. The first packet of a handshake has a checksum
+that is keyed with the receiver's public key. All others have a number that the receiver has chosen in its own handshake
+packet. So a relay needs no keys, and nobody has to ask before using it. It learns the members' endpoints from its own
+tunnels with them.
+
+A session number counts only between the two ends whose handshake this relay has passed on in both directions. It leads
+to a member, not to an endpoint, because endpoints change.
+
+Source: the WireGuard paper (Donenfeld, 2017), section 5.4.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from hashlib import blake2s
+
+from msgspec import Struct
+
+from smeg.allowance import TokenBuckets
+from smeg.documents.endpoints import Endpoint
+from smeg.model.interface import INITIATION_BYTES, SESSION_LIFETIME, PeerStats
+
+INITIATION, RESPONSE, COOKIE, DATA = (bytes((kind, 0, 0, 0)) for kind in (1, 2, 3, 4))
+"""The first four octets of each kind of packet."""
+RESPONSE_BYTES = 92
+COOKIE_BYTES = 64
+LEAST_DATA_BYTES = 32
+_LABEL_MAC1 = b"mac1----"
+RESPONSE_TIMEOUT = 5.0
+"""Seconds after which a handshake packet is not answered any more (REKEY_TIMEOUT of WireGuard)."""
+CROSSING_WINDOW = 1.0
+"""Seconds for which an initiation blocks one in the opposite direction, because two handshakes that cross undo each
+other."""
+FORMER_RELAY_GRACE = 10.0
+"""Seconds for which a member may go on sending to its former relay. The members do not all change it at once."""
+RELAYED_SESSION_LIFETIME = SESSION_LIFETIME + RESPONSE_TIMEOUT
+HANDSHAKE_RATE = 20.0
+"""The handshakes that one neighbour may begin per second."""
+HANDSHAKE_BURST = 200.0
+TRANSFER_PACKETS = 64
+"""So many large packets of one size to one receiver are a transfer."""
+LEAST_TRANSFER_PACKET_BYTES = 1000
+TRANSFER_PAUSE_SECONDS = 0.3
+"""A transfer gives way to another one of its sender when it has paused for so long."""
+MAX_SENDERS = 4096
+"""The most neighbours whose rate is tracked."""
+
+
+class Flow(Struct, frozen=True):
+    """The data packets of one session, in one direction."""
+
+    source: Endpoint
+    session: int
+    """The number by which the receiver knows the session: octets 4 to 8 of each packet, little-endian."""
+    to: Endpoint
+    packet_bytes: int = 0
+    """The size of the packets in the last transfer of this source, if that went to the same endpoint. Otherwise 0."""
+
+
+class _Run(Struct):
+    """Large packets from one neighbour that have the same receiver and size."""
+
+    to: bytes
+    packet_bytes: int
+    count: int = 0
+    last_at: float = 0.0
+
+
+class _Initiation(Struct):
+    """A handshake that a neighbour has begun."""
+
+    neighbour: bytes
+    member: bytes
+    """The responder. It may be further away than the neighbour that gets the packet."""
+    at: float
+    blocks_until: float
+    """Until when an initiation in the opposite direction is dropped."""
+
+
+class _Session(Struct):
+    """Data packets with one number from one neighbour."""
+
+    to: bytes
+    """The neighbour that gets them."""
+    ends: frozenset[bytes]
+    """The two members whose session it is."""
+    until: float
+
+
+class RelayTable:
+    """The sessions that one interface relays. Members are named by their WireGuard keys. Times are monotonic
+    seconds."""
+
+    def __init__(self, own: bytes) -> None:
+        """`own`: the public key of the interface."""
+        self._own = mac_key(own)
+        self._macs: dict[bytes, bytes] = {}
+        """The key of `mac1` in packets to each member."""
+        self._direct: dict[bytes, Endpoint] = {}
+        self._endpoints: dict[bytes, Endpoint] = {}
+        """The endpoint of each neighbour."""
+        self._former: dict[bytes, tuple[Endpoint, float]] = {}
+        """Members that were neighbours recently: their endpoints, and until when they count."""
+        self._neighbours: dict[Endpoint, bytes] = {}
+        self._next_hops: dict[bytes, bytes] = {}
+        """Member → the neighbour that gets the packets to it."""
+        self._initiations: dict[tuple[bytes, bytes], _Initiation] = {}
+        """The handshakes that were not answered yet, by the neighbour that got the initiation, and the session
+        number."""
+        self._sessions: dict[tuple[bytes, bytes], _Session] = {}
+        """By the neighbour that sends, and the session number."""
+        self._transfers: dict[bytes, _Run] = {}
+        """The last transfer of each neighbour."""
+        self._runs: dict[bytes, _Run] = {}
+        """The packets of each neighbour that may become its next transfer."""
+        self.transfers_seen = 0
+        """Grows whenever a transfer changes `flows`."""
+        self._allowances = TokenBuckets(HANDSHAKE_RATE, HANDSHAKE_BURST, None, MAX_SENDERS)
+
+    def set_endpoints(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes], now: float) -> None:
+        """Update the endpoints of all peers of the interface. The endpoint of a `relayed` peer is that of another
+        relay. If such a peer was a neighbour until now, it may still send its packets here for a moment."""
+        gone = {key: address for key, address in self._direct.items() if key in relayed and key in tunnels}
+        self._former = {key: former for key, former in self._former.items() if key in relayed and now < former[1]}
+        self._former |= {key: (address, now + FORMER_RELAY_GRACE) for key, address in gone.items()}
+        self._direct = {
+            key: tunnel.endpoint
+            for key, tunnel in tunnels.items()
+            if tunnel.endpoint is not None and key not in relayed
+        }
+        self._endpoints = {key: address for key, (address, _) in self._former.items()} | self._direct
+        self._neighbours = {endpoint: key for key, endpoint in self._endpoints.items()}
+        self._next_hops = {key: key for key in self._direct}
+        for key in relayed:
+            endpoint = tunnels[key].endpoint if key in tunnels else None
+            neighbour = self._neighbours.get(endpoint) if endpoint is not None else None
+            if neighbour is not None:
+                self._next_hops[key] = neighbour
+        self._macs = {key: self._macs.get(key) or mac_key(key) for key in self._next_hops}
+
+    def knows(self, source: Endpoint) -> bool:
+        """Whether a neighbour has this endpoint."""
+        return source in self._neighbours
+
+    def pass_on(self, packet: bytes, source: Endpoint, now: float) -> Endpoint | None:
+        """The endpoint to which this packet has to be sent on. None if it is for this host's own WireGuard, or if one
+        of its ends is not a member."""
+        sender, kind = self._neighbours.get(source), packet[:4]
+        if sender is None:
+            return None
+        if kind == DATA and len(packet) >= LEAST_DATA_BYTES:
+            return self._pass_data(packet, sender, now)
+        if kind == INITIATION and len(packet) == INITIATION_BYTES:
+            return self._pass_initiation(packet, sender, now)
+        if kind == RESPONSE and len(packet) == RESPONSE_BYTES:
+            return self._pass_response(packet, sender, now)
+        if kind == COOKIE and len(packet) == COOKIE_BYTES:
+            # A busy host answers with it to either packet of a handshake.
+            initiation = self._initiations.get((sender, packet[4:8]))
+            return self._endpoints.get(initiation.neighbour) if initiation else self._pass_data(packet, sender, now)
+        return None
+
+    def _pass_data(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
+        session = self._sessions.get((sender, packet[4:8]))
+        if session is None:
+            return None
+        if len(packet) >= LEAST_TRANSFER_PACKET_BYTES:
+            self._count(sender, session.to, len(packet), now)
+        return self._endpoints.get(session.to)
+
+    def _count(self, sender: bytes, to: bytes, size: int, now: float) -> None:
+        transfer, run = self._transfers.get(sender), self._runs.get(sender)
+        if transfer is not None and transfer.to == to and transfer.packet_bytes == size:
+            transfer.last_at = now
+            return
+        if run is None or run.to != to or run.packet_bytes != size:
+            run = self._runs[sender] = _Run(to, size)
+        run.count += 1
+        run.last_at = now
+        if run.count >= TRANSFER_PACKETS and (transfer is None or now >= transfer.last_at + TRANSFER_PAUSE_SECONDS):
+            self._transfers[sender] = self._runs.pop(sender)
+            self.transfers_seen += 1
+
+    def _pass_initiation(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
+        if _has_mac(packet, self._own) or not self._allowances.take(sender, now):
+            return None
+        member = self._receiver(packet)
+        if member is None:
+            return None
+        self._expire(now)
+        neighbour = self._next_hops[member]
+        request = neighbour, packet[4:8]
+        # A packet that comes again is in a loop of relays that disagree about the path. A copied number would end
+        # the session or the initiation that has it.
+        if (
+            neighbour == sender
+            or request in self._initiations
+            or request in self._sessions
+            or self._crosses(member, sender, now)
+        ):
+            return None
+        self._initiations[request] = _Initiation(sender, member, now, now + CROSSING_WINDOW)
+        return self._endpoints.get(neighbour)
+
+    def _receiver(self, packet: bytes) -> bytes | None:
+        """The member to which an initiation or a response is addressed."""
+        return next((member for member, key in self._macs.items() if _has_mac(packet, key)), None)
+
+    def _crosses(self, member: bytes, sender: bytes, now: float) -> bool:
+        """Whether `member` has just sent an initiation to the sender itself."""
+        return any(
+            initiation.member == sender
+            and initiation.neighbour == self._next_hops[member]
+            and now < initiation.blocks_until
+            for initiation in self._initiations.values()
+        )
+
+    def _pass_response(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
+        number, request = packet[4:8], (sender, packet[8:12])
+        initiation = self._initiations.get(request)
+        if initiation is None or (initiation.neighbour, number) in self._sessions:
+            return None
+        del self._initiations[request]
+        for earlier in self._initiations.values():
+            if (earlier.member, earlier.neighbour) == (initiation.member, initiation.neighbour):
+                earlier.blocks_until = now
+        # The neighbour may be another relay. Only the response shows which member has started the handshake.
+        ends = frozenset({initiation.member, self._receiver(packet) or initiation.neighbour})
+        self._sessions[request] = _Session(initiation.neighbour, ends, now + RELAYED_SESSION_LIFETIME)
+        self._sessions[initiation.neighbour, number] = _Session(sender, ends, now + RELAYED_SESSION_LIFETIME)
+        return self._endpoints.get(initiation.neighbour)
+
+    def resume(self, flows: Iterable[Flow], now: float) -> None:
+        """Go on with the sessions that an earlier daemon has left to the kernel."""
+        for flow in flows:
+            sender, to = (self._neighbours.get(endpoint) for endpoint in (flow.source, flow.to))
+            if sender is not None and to is not None:
+                number = flow.session.to_bytes(4, "little")
+                self._sessions[sender, number] = _Session(to, frozenset({sender, to}), now + RELAYED_SESSION_LIFETIME)
+
+    def _expire(self, now: float) -> None:
+        self._sessions = {key: session for key, session in self._sessions.items() if now < session.until}
+        senders = {sender for sender, _ in self._sessions}
+        self._runs = {sender: run for sender, run in self._runs.items() if sender in senders}
+        self._transfers = {sender: each for sender, each in self._transfers.items() if sender in senders}
+        self._initiations = {
+            key: initiation for key, initiation in self._initiations.items() if now < initiation.at + RESPONSE_TIMEOUT
+        }
+
+    def end(self, one: bytes, other: bytes) -> None:
+        """The packets between two members take another path from now on. Later packets are dropped, because
+        WireGuard would answer to where the last packet came from."""
+        ends = frozenset({one, other})
+        self._sessions = {key: session for key, session in self._sessions.items() if session.ends != ends}
+
+    def session_numbers(self) -> frozenset[int]:
+        """The numbers of all sessions."""
+        return frozenset(int.from_bytes(number, "little") for _, number in self._sessions)
+
+    def flows(self) -> list[Flow]:
+        """The sessions between neighbours whose endpoints are known."""
+        flows = []
+        for (sender, number), session in self._sessions.items():
+            source, to = self._endpoints.get(sender), self._endpoints.get(session.to)
+            transfer = self._transfers.get(sender)
+            size = transfer.packet_bytes if transfer is not None and transfer.to == session.to else 0
+            if source is not None and to is not None:
+                flows.append(Flow(source, int.from_bytes(number, "little"), to, size))
+        return flows
+
+
+def _has_mac(packet: bytes, key: bytes) -> bool:
+    """Both packets of a handshake end with `mac1` and `mac2`, of 16 octets each."""
+    return checksum(packet[:-32], key) == packet[-32:-16]
+
+
+def mac_key(public: bytes) -> bytes:
+    """The key of `mac1` in packets to the holder of this WireGuard key."""
+    return blake2s(_LABEL_MAC1 + public).digest()
+
+
+def checksum(signed: bytes, key: bytes) -> bytes:
+    """`mac1` of a packet."""
+    return blake2s(signed, key=key, digest_size=16).digest()

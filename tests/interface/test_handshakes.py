@@ -1,0 +1,78 @@
+"""The tunnels in which WireGuard would not find the planned path by itself."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.interface.handshakes import answered_through_relay, left_on_tcp, unknown_to_relays
+from smeg.messages.paths import LOCALHOST
+from smeg.model.interface import PeerStats, WgPeer
+from smeg.paths.view import View
+from tests.paths.test_relays import MESH, NOBODY, clients, everybody, peers
+
+CLIENT = clients()[0]
+FORMER, NEW, PEER = peers()[:3]
+
+
+def wireguard(key: NodeKey) -> bytes:
+    return everybody()[key].certified.wireguard
+
+
+def endpoint(key: NodeKey) -> Endpoint:
+    return everybody()[key].direct_endpoints[0]
+
+
+def restarted(at: Endpoint | None, before: dict[NodeKey, NodeKey]) -> list[bytes]:
+    """The tunnels to restart when `NEW` becomes the relay of a member whose last packets came from `at`."""
+    seen = {wireguard(key): PeerStats(endpoint(key), 1.0, 0, 0) for key in peers()}
+    return unknown_to_relays(everybody(), before, {CLIENT: NEW}, {**seen, wireguard(CLIENT): PeerStats(at, 1.0, 0, 0)})
+
+
+def test_a_tunnel_that_still_uses_the_former_relay_is_restarted() -> None:
+    assert restarted(endpoint(FORMER), {CLIENT: FORMER}) == [wireguard(CLIENT)]
+
+
+def test_a_tunnel_that_was_direct_is_restarted_through_its_first_relay() -> None:
+    assert restarted(Endpoint("198.51.100.1", 4000), {}) == [wireguard(CLIENT)]
+
+
+def test_a_tunnel_stays_if_its_relay_does_or_the_other_end_has_moved_first() -> None:
+    assert restarted(endpoint(NEW), {CLIENT: NEW}) == []
+    assert restarted(endpoint(NEW), {CLIENT: FORMER}) == []
+    assert restarted(Endpoint("198.51.100.1", 4000), {CLIENT: FORMER}) == []
+
+
+def stray(at: Endpoint | None, own: NodeKey = CLIENT, relayed: Iterable[NodeKey] = ()) -> dict[bytes, Endpoint]:
+    """The stray answers of a node with a tunnel to `PEER`, whose last packets came from the endpoint `at`."""
+    peer = WgPeer(wireguard(PEER), (), endpoint(PEER), 25)
+    view = View(MESH.id, own, everybody(), NOBODY, (), 51820, 1420, 25)
+    return answered_through_relay(view, relayed, {wireguard(PEER): PeerStats(at, 1.0, 0, 0)}, {wireguard(PEER): peer})
+
+
+def test_a_tunnel_in_which_the_last_packets_came_through_a_relay_is_found() -> None:
+    assert stray(endpoint(FORMER)) == {wireguard(PEER): endpoint(PEER)}
+
+
+def test_a_member_that_uses_its_own_endpoint_or_a_new_one_is_answered_there() -> None:
+    for at in (None, endpoint(PEER), Endpoint("198.51.100.1", 4000)):
+        assert stray(at) == {}
+
+
+def test_tunnels_that_are_to_use_a_relay_and_those_of_peers_stay_as_they_are() -> None:
+    assert stray(endpoint(FORMER), relayed=[PEER]) == {}
+    assert stray(endpoint(FORMER), own=NEW) == {}
+
+
+def test_a_relayed_tunnel_follows_its_relay_back_from_tcp_to_udp() -> None:
+    by_tcp = Endpoint(LOCALHOST, 40000)
+
+    def repaired(relay_at: Endpoint, ports: dict[NodeKey, int]) -> dict[bytes, Endpoint]:
+        stats = {wireguard(CLIENT): PeerStats(by_tcp, 1.0, 0, 0), wireguard(NEW): PeerStats(relay_at, 1.0, 0, 0)}
+        return left_on_tcp(everybody(), {CLIENT: NEW}, ports, stats)
+
+    for ports in ({}, {NEW: by_tcp.port}):
+        assert repaired(endpoint(NEW), ports) == {wireguard(CLIENT): endpoint(NEW)}
+    assert repaired(by_tcp, {NEW: by_tcp.port}) == {}
+    assert repaired(endpoint(NEW), {CLIENT: by_tcp.port}) == {}, "the client itself has chosen TCP"

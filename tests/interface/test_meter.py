@@ -1,0 +1,191 @@
+"""Measurements by echoes: the largest packet that gets through, the round-trip time, and the loss."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from smeg.documents.keys import NodeKey
+from smeg.interface.meter import (
+    ECHO_INTERVAL,
+    ECHO_TIMEOUT,
+    ECHOES_AVERAGED,
+    MAX_MEASURED,
+    REMEMBER_SIZE_FOR,
+    USED_FOR,
+    Echo,
+    MeasuredPaths,
+)
+from smeg.paths.evidence.path_size import CHECK_INTERVAL, MIN_MTU, RAISE_INTERVAL, SMALL, STEP
+from smeg.schedule import Schedule, act_until_settled
+from tests.builders import QUICK
+
+MTU = 1420
+ONE = NodeKey(bytes(32))
+
+
+class Link:
+    """The path to one member. It lets packets up to a certain size through, and loses some at random."""
+
+    def __init__(self, mtu: int, lost: float = 0.0, seed: int = 0) -> None:
+        self.mtu = mtu
+        self.lost = lost
+        self.random = Random(seed)
+        self.paths = MeasuredPaths()
+        self.now = 0.0
+        self.deadline: float | None = None
+        self.sent = 0
+        self.round_trip = 0.03
+        """Seconds for a round trip."""
+        self.answers: list[tuple[float, Echo, float]] = []
+        """The answers on their way: when each arrives, and how long it takes."""
+
+    def play(self, seconds: float, until: Callable[[], bool] = lambda: False, used: bool = True) -> float:
+        """Act as the actor does, for so many seconds or until the condition holds. Returns the
+        seconds that passed."""
+        started = self.now
+        while self.now < started + seconds and not until():
+            if used:
+                self.paths.used([ONE], MTU, self.now)
+            echoes, self.deadline = act_until_settled(self.paths.due, self.now)
+            for echo in echoes:
+                self.sent += 1
+                if echo.size <= self.mtu and self.random.random() >= self.lost:
+                    self.answers.append((self.now + self.round_trip, echo, self.round_trip))
+            self.now = min(started + seconds, self.now + 1.0 if used else self.deadline or started + seconds)
+            while self.answers and self.answers[0][0] <= self.now:
+                _, echo, took = self.answers.pop(0)
+                self.paths.answered(echo.to, echo.number, took)
+        return self.now - started
+
+    @property
+    def size(self) -> int:
+        return self.paths.sizes().get(ONE, MTU)
+
+
+@QUICK
+@given(st.integers(MIN_MTU, 1500), st.floats(0, 0.2), st.integers(0, 2**32))
+def test_packets_soon_are_as_large_as_the_link_takes_and_no_larger(mtu: int, lost: float, seed: int) -> None:
+    link = Link(mtu, lost, seed)
+    link.play(RAISE_INTERVAL / 2)
+    assert link.size <= max(mtu, MIN_MTU)
+    if not lost:
+        assert link.size > min(mtu, MTU) - STEP
+
+
+def test_a_link_that_takes_less_is_noticed_soon_and_one_that_takes_more_after_a_while() -> None:
+    link = Link(1500)
+    link.play(60)
+    assert link.size == MTU
+    link.mtu = 1340
+    assert link.play(60, lambda: link.size == 1340) <= CHECK_INTERVAL + 4
+    link.mtu = 1500
+    assert link.play(2 * RAISE_INTERVAL, lambda: link.size == MTU) <= RAISE_INTERVAL + CHECK_INTERVAL + 4
+    fresh = Link(1340)
+    assert fresh.play(60, lambda: fresh.size == 1340) <= 3
+
+
+def test_a_path_that_takes_only_small_packets_is_noticed_soon_and_forgotten_when_packets_take_another() -> None:
+    link = Link(MIN_MTU - 1)
+    assert link.play(60, lambda: link.paths.small_packets_only() == {ONE}) <= 4
+    assert link.size == MIN_MTU, "no interface can have a smaller MTU"
+    link.mtu = 1500
+    link.paths.restart()
+    link.play(3)
+    assert (link.size, link.paths.small_packets_only()) == (MTU, frozenset())
+
+
+@pytest.mark.parametrize("idle_for", range(int(CHECK_INTERVAL) + 2))
+@pytest.mark.parametrize("full_for", [0, 12])
+def test_an_upload_that_fills_a_queue_does_not_make_a_path_narrow(idle_for: int, full_for: int) -> None:
+    link = Link(1500)
+    link.play(idle_for)
+    link.round_trip, link.mtu = 2.5, SMALL
+    assert link.play(full_for, lambda: link.size < MTU) == full_for
+    link.mtu = 1500
+    assert link.play(60, lambda: link.size < MTU) == 60
+
+
+def test_a_slow_link_that_takes_less_is_noticed_too() -> None:
+    link = Link(1340)
+    link.round_trip = 2.5
+    assert link.play(120, lambda: link.size == 1340) <= 40
+
+
+def test_a_member_that_answers_no_ping_has_no_size_limit_and_no_quality() -> None:
+    link = Link(0)
+    link.play(120)
+    assert link.size == MTU
+    assert link.paths.quality() == {}
+
+
+def test_time_and_loss_are_those_of_the_last_echoes() -> None:
+    link = Link(1500)
+    link.play(ECHOES_AVERAGED * ECHO_INTERVAL)
+    assert (link.paths.quality()[ONE].round_trip, link.paths.quality()[ONE].lost) == (0.03, 0.0)
+    link.round_trip = 0.2
+    link.lost = 1.0
+    link.play(ECHOES_AVERAGED * ECHO_INTERVAL / 2)
+    assert link.paths.quality()[ONE].lost == pytest.approx(0.5, abs=0.1)
+    link.lost = 0.0
+    link.play(ECHOES_AVERAGED * ECHO_INTERVAL + ECHO_TIMEOUT)
+    assert (link.paths.quality()[ONE].round_trip, link.paths.quality()[ONE].lost) == (0.2, 0.0)
+
+
+def test_echoes_that_are_lost_while_the_tunnel_is_being_made_do_not_count() -> None:
+    link = Link(1500, lost=1.0)
+    link.play(3 * ECHO_INTERVAL)
+    assert link.paths.quality() == {}
+    link.lost = 0.0
+    link.play(ECHO_INTERVAL + ECHO_TIMEOUT)
+    assert link.paths.quality()[ONE].lost == 0.0
+
+
+def test_a_path_that_nobody_uses_costs_nothing_and_its_size_is_remembered_for_a_while() -> None:
+    link = Link(1300)
+    link.play(30)
+    link.play(USED_FOR + ECHO_INTERVAL, used=False)
+    sent = link.sent
+    link.play(REMEMBER_SIZE_FOR / 2, used=False)
+    assert link.sent == sent
+    assert (link.size, link.paths.quality()) == (1300, {})
+    link.play(REMEMBER_SIZE_FOR, used=False)
+    assert (link.size, link.deadline) == (MTU, None)
+
+
+def test_of_many_members_the_first_ones_are_measured() -> None:
+    paths = MeasuredPaths()
+    keys = [NodeKey(number.to_bytes(32, "big")) for number in range(2 * MAX_MEASURED)]
+    paths.used(keys, MTU, 0.0)
+    assert [echo.to for echo in paths.due(Schedule(0.0)) if echo.size == SMALL] == keys[:MAX_MEASURED]
+    # When the first ones have fallen silent, others get their turn.
+    paths.due(Schedule(USED_FOR))
+    paths.used(keys[MAX_MEASURED:], MTU, USED_FOR)
+    assert {echo.to for echo in paths.due(Schedule(USED_FOR))} == set(keys[MAX_MEASURED:])
+
+
+def test_pings_lost_during_an_outage_do_not_count_as_loss() -> None:
+    link = Link(1500)
+    link.play(60)
+    link.mtu = 0
+    link.play(60)
+    assert link.paths.quality()[ONE].lost > 0.3
+    link.mtu = 1500
+    link.play(2 * ECHO_INTERVAL)
+    assert link.paths.quality()[ONE].lost == 0
+
+
+@pytest.mark.parametrize("claimed", [1e300, float("inf")])
+def test_a_reply_with_an_impossible_time_counts_as_lost(claimed: float) -> None:
+    link = Link(1500)
+    link.paths.used([ONE], MTU, 0.0)
+    for echo in link.paths.due(Schedule(0.0)):
+        link.paths.answered(ONE, echo.number, claimed)
+    assert link.paths.quality() == {}
+    link.mtu = 1340
+    link.play(60)
+    assert link.size == 1340

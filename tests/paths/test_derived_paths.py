@@ -1,0 +1,28 @@
+"""Through which member a node reaches the others."""
+
+from __future__ import annotations
+
+import pytest
+
+from smeg.documents.keys import NodeKey
+from smeg.paths.derived_paths import DerivedPaths
+from smeg.paths.relays import Relays
+from tests.paths.test_relays import NOBODY, clients, everybody, peers
+
+
+def relays_of(client: NodeKey) -> tuple[NodeKey, NodeKey]:
+    """The relay of a client, and the spare one."""
+    theirs = Relays(everybody(), NOBODY).of(everybody()[client])
+    assert theirs is not None
+    assert theirs.spare is not None
+    return theirs.relay, theirs.spare
+
+
+@pytest.mark.parametrize("client", clients())
+def test_a_spare_relay_that_has_lost_udp_reaches_the_client_as_it_reaches_the_clients_relay(client: NodeKey) -> None:
+    known = everybody()
+    relay, spare = relays_of(client)
+    assert DerivedPaths(known[spare], known, NOBODY, {}, ()).hops().first(client) == client
+    other = next(key for key in peers() if key not in (relay, spare))
+    found = DerivedPaths(known[spare], known, NOBODY, {relay: other}, ()).hops()
+    assert found.first(relay) == found.first(client) == other

@@ -1,0 +1,341 @@
+"""The relays through which clients are reached. Packets are followed from device to device, by the longest matching
+prefixes of destination and source."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Container, Mapping, Sequence
+from functools import cache
+from ipaddress import IPv6Address, IPv6Network
+from itertools import permutations
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from smeg.documents.certificates import Role
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import MAX_VIA, Member, OwnRecord, Route
+from smeg.interface.desired_state import desired_state
+from smeg.model.interface import InterfaceState
+from smeg.model.members import Members
+from smeg.model.rings import Rings
+from smeg.paths.relays import RELAY_TIMEOUT, RETURN_AFTER, RelayChoice, Relays, relays_of
+from smeg.paths.view import View
+from smeg.replacing import replace
+from smeg.schedule import Schedule
+from tests.builders import QUICK, MadeMesh, NodeLedger, grant, older, secret
+from tests.interface.fabric import Fabric
+
+MESH = MadeMesh("carriers")
+PEERS = 6
+CLIENTS = 5
+NOBODY: frozenset[NodeKey] = frozenset()
+BEYOND = IPv6Network("2001:db8::/32")
+
+
+@cache
+def everybody() -> Members:
+    """Some peers, and some clients behind NAT. No client has chosen a relay."""
+    invite = MESH.invite("clients", uses=CLIENTS, given=grant(Role.CLIENT))
+    founders = [MESH.founder(f"peer {number}") for number in range(PEERS)]
+    clients = [
+        MESH.joined(f"client {number}", invite, founders[0], given=grant(Role.CLIENT)) for number in range(CLIENTS)
+    ]
+    ledger = NodeLedger(MESH.id)
+    for number, node in enumerate((*founders, *clients)):
+        places = (Endpoint("192.0.2.1", 51820 + number),) if node in founders else ()
+        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), places)).raw])
+    assert len(ledger.members) == PEERS + CLIENTS
+    return ledger.members
+
+
+def peers() -> list[NodeKey]:
+    return list(everybody().rings.peers)
+
+
+def clients() -> list[NodeKey]:
+    return list(everybody().rings.clients)
+
+
+def no_endpoints(members: Sequence[Member]) -> list[None]:
+    return [None for _ in members]
+
+
+def first_endpoint(members: Sequence[Member]) -> list[Endpoint | None]:
+    return [next(iter(member.record.wireguard), None) for member in members]
+
+
+def with_vias(vias: Mapping[int, list[int]], members: Members | None = None) -> Members:
+    """The members, after these clients have named these peers in their records."""
+    members = members or everybody()
+    changed: dict[NodeKey, Member | None] = {}
+    for client, via in vias.items():
+        member = members[clients()[client]]
+        named = tuple(peers()[peer] for peer in via)
+        changed[member.key] = replace(member, record=replace(member.record, via=named))
+    return members.change(changed)
+
+
+def fabric_of(views: Mapping[NodeKey, tuple[Members, Container[NodeKey]]], routes: tuple[Route, ...] = ()) -> Fabric:
+    """The devices of all nodes. Each node may have a different view of the members."""
+    devices: dict[NodeKey, InterfaceState] = {}
+    for key, (members, dead) in views.items():
+        pruned = frozenset(other for other in members if other in dead)
+        device = desired_state(View(MESH.id, key, members, pruned, routes, 51820, 1420, 25), first_endpoint)
+        assert device is not None
+        devices[key] = device
+    return Fabric(everybody(), devices)
+
+
+def address(key: NodeKey) -> IPv6Address:
+    return everybody()[key].address
+
+
+VIAS = st.dictionaries(
+    st.integers(0, CLIENTS - 1), st.lists(st.integers(0, PEERS - 1), max_size=PEERS, unique=True), max_size=CLIENTS
+)
+DEAD = st.frozensets(st.integers(0, PEERS + CLIENTS - 1), max_size=8)
+OLD = older(everybody(), everybody())
+"""A mesh in which all relays decrypt."""
+
+
+def in_groups(old: frozenset[int], unable: frozenset[int]) -> Members:
+    """The members. Some run an older version, and some can relay only what they decrypt."""
+    members = older(everybody(), keys(old))
+    changed = {key: replace(members[key], record=replace(members[key].record, relays=False)) for key in keys(unable)}
+    return members.change(changed)
+
+
+SOME = st.frozensets(st.integers(0, PEERS + CLIENTS - 1))
+ANY_AGE = st.one_of(st.just(everybody()), st.just(OLD), st.builds(in_groups, SOME, SOME))
+ABSENT = st.frozensets(st.integers(0, PEERS + CLIENTS - 1), max_size=4)
+
+
+def keys(numbers: frozenset[int]) -> frozenset[NodeKey]:
+    return frozenset([*peers(), *clients()][number] for number in numbers)
+
+
+@QUICK
+@given(ANY_AGE, VIAS, DEAD, ABSENT)
+def test_as_long_as_all_agree_every_packet_arrives_over_two_peers_at_most(
+    mesh: Members, vias: dict[int, list[int]], dead: frozenset[int], absent: frozenset[int]
+) -> None:
+    members = with_vias(vias, mesh).change(dict.fromkeys(keys(absent)))
+    pruned = keys(dead)
+    live = [key for key in members if key not in pruned]
+    fabric = fabric_of({key: (members, pruned) for key in live})
+    connected = any(members[key].role is Role.PEER for key in live)
+    for one, other in permutations(live, 2):
+        path = fabric.walk(one, address(one), address(other))
+        assert (path[-1] == other) == connected
+        if connected:
+            readers = fabric.readers(one, address(one), address(other))
+            assert len(readers) <= 4
+            assert readers[::-1] == fabric.readers(other, address(other), address(one))
+            assert readers == [one, other] or {one, other} & Relays(members, pruned).decrypted_members()
+
+
+@QUICK
+@given(ANY_AGE, VIAS, DEAD, st.integers(0, PEERS + CLIENTS - 1))
+def test_networks_behind_members_are_reached_while_all_nodes_agree(
+    mesh: Members, vias: dict[int, list[int]], dead: frozenset[int], bridge: int
+) -> None:
+    members = with_vias(vias, mesh)
+    behind = [*peers(), *clients()][bridge]
+    pruned = keys(dead) - {behind}
+    live = [key for key in members if key not in pruned]
+    routes = (Route(BEYOND, behind),)
+    views = {key: (members, pruned) for key in live}
+    fabric = fabric_of(views, routes)
+    connected = any(members[key].role is Role.PEER for key in live)
+    far = BEYOND[99]
+    for key in live:
+        if connected and key != behind:
+            assert fabric.walk(key, address(key), far)[-1] == behind
+            assert fabric.walk(behind, far, address(key))[-1] == key
+
+
+@QUICK
+@given(st.data())
+def test_no_packet_is_decrypted_twice_by_a_node_even_if_nodes_disagree(data: st.DataObject) -> None:
+    mesh = OLD
+    views = {key: (with_vias(data.draw(VIAS), mesh), keys(data.draw(DEAD))) for key in everybody()}
+    fabric = fabric_of(views)
+    for one, other in permutations(everybody(), 2):
+        path = fabric.walk(one, address(one), address(other))
+        assert len(path) == len(set(path))
+
+
+def test_the_check_of_source_addresses_prevents_loops() -> None:
+    first, second, third, sender = peers()[:4]
+    client = clients()[0]
+    mesh = OLD
+    views = {key: (mesh, NOBODY) for key in mesh}
+    for at, believed in ((sender, 0), (first, 1), (second, 2), (third, 0)):
+        views[at] = (with_vias({0: [believed]}, mesh), NOBODY)
+    fabric = fabric_of(views)
+    assert fabric.walk(sender, address(sender), address(client)) == [sender, first]
+    around = fabric.walk(sender, address(sender), address(client), careless=True)
+    assert around[:5] == [sender, first, second, third, first]
+
+
+@QUICK
+@given(VIAS, DEAD)
+def test_relays_that_decrypt_and_the_client_itself_find_the_same_one_and_it_has_a_tunnel_with_it(
+    vias: dict[int, list[int]], dead: frozenset[int]
+) -> None:
+    members, pruned = with_vias(vias, OLD), keys(dead)
+    live = [key for key in members if key not in pruned]
+    fabric = fabric_of({key: (members, pruned) for key in live})
+    for client in (key for key in live if members[key].role is Role.CLIENT):
+        found = relays_of(members[client], members, pruned)
+        if found is None:
+            assert not any(members[key].role is Role.PEER for key in live)
+            continue
+        named = members[client].record.via[:1]
+        assert found.relay not in pruned
+        assert (found.relay,) == named or not named or named[0] in pruned
+        assert fabric.owner(client, MESH_ADDRESS) == found.relay
+        for peer in (key for key in live if members[key].role is Role.PEER):
+            expected = client if found.carries_packets_of(peer) else found.relay
+            assert fabric.owner(peer, address(client)) == expected
+            mine = members[client].certified.wireguard in fabric.devices[peer].peers
+            assert mine == (peer in found.all()) == (members[peer].certified.wireguard in fabric.devices[client].peers)
+
+
+MESH_ADDRESS = IPv6Network((int(address(clients()[0])) >> 64 << 64, 64))[0]
+"""An address of the overlay that belongs to no member."""
+
+
+@QUICK
+@given(st.integers(0, CLIENTS - 1), VIAS, DEAD)
+def test_when_a_relay_dies_the_spare_takes_over_and_no_other_client_moves(
+    client: int, vias: dict[int, list[int]], dead: frozenset[int]
+) -> None:
+    members, pruned = with_vias(vias), keys(dead)
+    before = relays_of(members[clients()[client]], members, pruned)
+    if before is None:
+        return
+    after = relays_of(members[clients()[client]], members, pruned | {before.relay})
+    assert (after.relay if after is not None else None) == before.spare
+    for other in clients():
+        was, now = (relays_of(members[other], members, gone) for gone in (pruned, pruned | {before.relay}))
+        assert was is not None
+        assert was.relay == before.relay or (now is not None and now.relay == was.relay)
+
+
+def test_clients_spread_evenly_over_their_relays() -> None:
+    ten = tuple(sorted(NodeKey(secret(f"even {number}").reveal()) for number in range(10)))
+    rings = Rings.of(ten)
+    many = [NodeKey(secret(f"client {number}").reveal()) for number in range(5000)]
+    shares = Counter(rings.favourites(key)[0] for key in many)
+    spares = Counter(rings.favourites(key)[1] for key in many)
+    assert max(shares.values()) < 1.5 * 500
+    assert max(spares.values()) < 1.5 * 500
+
+
+@QUICK
+@given(st.integers(0, CLIENTS - 1), st.frozensets(st.integers(0, PEERS - 1)))
+def test_favourites_are_the_same_whether_the_dead_are_skipped_or_have_never_been(
+    client: int, dead: frozenset[int]
+) -> None:
+    gone = frozenset(peers()[number] for number in dead)
+    left = tuple(key for key in peers() if key not in gone)
+    key = clients()[client]
+    assert everybody().rings.favourites(key, gone) == Rings.of(left).favourites(key)
+
+
+# The relay that a client's record names.
+
+
+def update(choice: RelayChoice, now: float, dead: frozenset[NodeKey] = NOBODY, **others: frozenset) -> float | None:
+    """Returns when the choice wants the next update."""
+    schedule = Schedule(now)
+    choice.update(everybody(), dead, schedule, **others)
+    return update(choice, now, dead, **others) if schedule.acted else schedule.deadline
+
+
+def chosen_at(choice: RelayChoice, dead: frozenset[NodeKey], now: float) -> NodeKey | None:
+    update(choice, now, dead)
+    return choice.relay
+
+
+def test_a_client_moves_at_once_when_its_relay_dies_and_returns_when_that_has_lived_for_a_minute() -> None:
+    own = clients()[0]
+    best, second = everybody().rings.favourites(own)
+    choice = RelayChoice(own)
+    assert chosen_at(choice, NOBODY, 0.0) == best
+    assert chosen_at(choice, frozenset({best}), 1.0) == second
+    assert update(choice, 1.0, frozenset({best})) is None
+    assert chosen_at(choice, NOBODY, 5.0) == second
+    assert update(choice, 5.0) == 5.0 + RETURN_AFTER
+    assert chosen_at(choice, NOBODY, 5.0 + RETURN_AFTER - 0.1) == second
+    assert chosen_at(choice, NOBODY, 5.0 + RETURN_AFTER) == best
+    assert update(choice, 5.0 + RETURN_AFTER) is None
+
+
+def test_a_peer_that_comes_and_goes_gets_no_client_back() -> None:
+    own = clients()[0]
+    best, second = everybody().rings.favourites(own)
+    choice = RelayChoice(own, second)
+    for now in range(0, 600, 30):
+        assert chosen_at(choice, frozenset({best}) if now % 60 else NOBODY, now) == second
+
+
+def test_a_client_keeps_what_its_last_record_named_and_stays_where_it_is_when_all_are_dead() -> None:
+    own = clients()[0]
+    third = next(key for key in peers() if key not in everybody().rings.favourites(own))
+    choice = RelayChoice(own, third)
+    assert chosen_at(choice, NOBODY, 0.0) == third
+    assert chosen_at(choice, frozenset(peers()), 100.0) == third
+
+
+def test_a_record_names_the_relay_first_then_the_peers_of_the_routes_that_are_taken() -> None:
+    own = clients()[0]
+    choice = RelayChoice(own)
+    assert choice.via(peers()) == ()
+    update(choice, 0.0)
+    assert choice.relay is not None
+    assert choice.via([]) == (choice.relay,)
+    others = [key for key in peers() if key != choice.relay]
+    assert choice.via([*peers(), own]) == (choice.relay, *others)
+    many = [NodeKey(secret(f"exit {number}").reveal()) for number in range(MAX_VIA + 1)]
+    assert choice.via(many)[0] == choice.relay
+    assert len(choice.via(many)) == MAX_VIA
+
+
+def test_a_client_leaves_a_relay_that_does_not_answer_and_tries_others_until_one_does() -> None:
+    own = clients()[0]
+    best, second = everybody().rings.favourites(own)
+    choice = RelayChoice(own, best)
+    update(choice, 0.0, silent=frozenset({best}))
+    assert choice.relay == second
+    tried = set()
+    for now in (0.0, 10.0, 20.0):
+        # No other relay answers, either.
+        tried.add(choice.relay)
+        silent = frozenset({best, *tried})
+        assert update(choice, now, silent=silent) == now + RELAY_TIMEOUT
+        update(choice, now + RELAY_TIMEOUT, silent=silent)
+        assert choice.relay not in silent
+    now = 30.0
+    update(choice, now)
+    found = choice.relay
+    update(choice, now + RETURN_AFTER / 2, silent=frozenset({best, second}))
+    assert choice.relay == found
+
+
+def test_a_client_avoids_a_relay_that_does_not_suit_somebody_unless_there_is_no_other() -> None:
+    own = clients()[0]
+    best, second = everybody().rings.favourites(own)
+    choice = RelayChoice(own, best)
+    update(choice, 0.0, unfit=frozenset({best}))
+    assert choice.relay == second
+    for now in range(1, 600, 30):
+        update(choice, now, unfit=frozenset({best}))
+        assert choice.relay == second
+    update(choice, 600.0, unfit=frozenset({best, second}))
+    assert choice.relay == second
+    update(choice, 601.0, silent=frozenset({second}), unfit=frozenset({best, second}))
+    assert choice.relay == best

@@ -1,0 +1,221 @@
+"""A node finds out whether UDP works at all, and with which members it works again."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey, Secret
+from smeg.messages.paths import LOCALHOST
+from smeg.model.interface import INITIATION_BYTES, PeerStats, WgPeer
+from smeg.model.slack import Slack
+from smeg.paths.evidence.udp_tests import (
+    ANSWER_TIMEOUT,
+    FIRST_RETRY,
+    FOLLOW_UPS,
+    MEMBERS_TESTED,
+    NEW_FOR,
+    RETRY_INTERVAL,
+    STABLE_AFTER,
+    TEST_ALL_ENDPOINTS_AFTER,
+    UdpTests,
+)
+from smeg.paths.view import View
+from tests.builders import QUICK, WALL
+from tests.paths.test_relays import MESH, NOBODY, everybody, peers
+
+OWN, *OTHERS = peers()
+SILENT, ANOTHER = (everybody()[key].certified.wireguard for key in OTHERS[:2])
+TIMES = st.floats(0.0, 100.0)
+LISTENS, TEST_PORT = Endpoint("192.0.2.1", 51820), Endpoint("192.0.2.1", 40000)
+ELSEWHERE, SOCKET = Endpoint("198.51.100.7", 9), Endpoint(LOCALHOST, 7)
+
+
+def response(packet: bytes) -> bytes:
+    """The response of WireGuard to a handshake initiation, with only the fields that show which initiation it
+    answers."""
+    return (b"\x02".ljust(8, b"\0") + packet[4:8]).ljust(92, b"\0")
+
+
+class Node:
+    """The tests of one node. All peers are on its interface."""
+
+    def __init__(self) -> None:
+        drawn = iter(range(1, 1000))
+        self.view = View(MESH.id, OWN, everybody(), NOBODY, (), 51820, 1420, 25)
+        self.udp = UdpTests(Secret(b"o" * 32), lambda size: next(drawn).to_bytes(size, "big"), lambda: WALL, Slack())
+
+    def poll(self, silent: Iterable[bytes], now: float) -> dict[NodeKey, bytes]:
+        used = {everybody()[key].certified.wireguard: PeerStats(None, 200.0, 0, 0) for key in OTHERS}
+        return self.udp.due(self.view, {*silent}, used, now)
+
+    def is_blocked(self, now: float) -> bool:
+        self.udp.update(now)
+        return self.udp.udp_blocked
+
+
+# A node that has just started.
+
+
+@QUICK
+@given(TIMES, st.floats(0.0, NEW_FOR / 2), st.lists(st.floats(0.0, NEW_FOR / 3)))
+def test_udp_is_blocked_soon_after_a_new_nodes_first_attempt(opened: float, first: float, more: list[float]) -> None:
+    node = Node()
+    node.udp.opened(opened)
+    began = opened + first
+    for after in [0.0, *sorted(more)]:
+        node.udp.handshake_started(began + after)
+    assert node.udp.next_poll() == began + TEST_ALL_ENDPOINTS_AFTER
+    node.poll((), began + TEST_ALL_ENDPOINTS_AFTER)
+    assert not node.is_blocked(began + 0.9 * ANSWER_TIMEOUT)
+    assert node.is_blocked(began + ANSWER_TIMEOUT)
+
+
+@QUICK
+@given(st.floats(0.0, 0.9 * NEW_FOR), TIMES)
+def test_one_answer_shows_that_udp_works_on_a_new_node(answered: float, later: float) -> None:
+    node = Node()
+    node.udp.opened(0.0)
+    node.udp.handshake_started(0.0)
+    node.is_blocked(answered)
+    node.udp.handshake_completed(answered)
+    node.udp.handshake_started(answered)
+    assert not node.is_blocked(answered + later)
+
+
+@QUICK
+@given(st.floats(NEW_FOR, 1000.0), TIMES)
+def test_udp_is_not_blocked_because_a_new_member_is_slow(came: float, later: float) -> None:
+    node = Node()
+    node.udp.opened(0.0)
+    node.udp.handshake_started(came)
+    assert not node.is_blocked(came + later)
+
+
+# A tunnel that falls silent.
+
+
+def test_udp_is_blocked_if_no_other_member_answers_in_time() -> None:
+    node = Node()
+    asked = node.poll([SILENT], 0.0)
+    assert len(asked) == MEMBERS_TESTED
+    assert OTHERS[0] not in asked
+    assert not node.is_blocked(0.9 * ANSWER_TIMEOUT)
+    assert node.is_blocked(ANSWER_TIMEOUT)
+
+
+@QUICK
+@given(st.integers(0, MEMBERS_TESTED - 1))
+def test_one_answer_shows_that_udp_works(number: int) -> None:
+    node = Node()
+    key, packet = list(node.poll([SILENT], 0.0).items())[number]
+    assert node.udp.receive(response(packet), 0.1) == key
+    assert node.udp.receive(response(packet), 0.2) is None
+    assert not node.is_blocked(10 * ANSWER_TIMEOUT)
+
+
+def test_udp_works_again_when_the_tunnel_answers() -> None:
+    node = Node()
+    node.poll([SILENT], 0.0)
+    assert node.is_blocked(ANSWER_TIMEOUT)
+    assert node.poll((), 2.0) == {}
+    assert not node.is_blocked(2.0)
+
+
+def test_udp_is_still_blocked_while_tunnels_answer_only_by_tcp() -> None:
+    node = Node()
+    node.poll([SILENT], 0.0)
+    assert node.is_blocked(ANSWER_TIMEOUT)
+    node.udp.set_tcp_members(OTHERS[:1], ANSWER_TIMEOUT)
+    node.poll((), ANSWER_TIMEOUT)
+    assert node.is_blocked(ANSWER_TIMEOUT)
+
+
+def test_others_are_asked_again_if_another_tunnel_has_fallen_silent_meanwhile() -> None:
+    node = Node()
+    packet = next(iter(node.poll([SILENT], 0.0).values()))
+    assert node.poll([SILENT, ANOTHER], 0.1) == {}
+    node.udp.receive(response(packet), 0.2)
+    assert not node.is_blocked(ANSWER_TIMEOUT)
+    assert node.poll([SILENT, ANOTHER], ANSWER_TIMEOUT)
+    assert node.poll([SILENT, ANOTHER], 10.0) == {}, "there is no news"
+
+
+# Members whose packets go over TCP.
+
+
+def times(node: Node, since: float, until: float) -> list[float]:
+    """When the member whose packets go over TCP is asked."""
+    polls = (since + number / 2 for number in range(int(2 * (until - since))))
+    return [now for now in polls if OTHERS[0] in node.poll((), now)]
+
+
+def test_a_member_is_asked_until_it_answers_and_less_often_if_udp_fails_again() -> None:
+    node = Node()
+    node.udp.set_tcp_members(OTHERS[:1], 0.0)
+    assert times(node, 0.0, 20.0) == [FIRST_RETRY, FIRST_RETRY + RETRY_INTERVAL, FIRST_RETRY + 2 * RETRY_INTERVAL]
+    (packet,) = node.poll((), 30.0).values()
+    assert node.udp.receive(response(packet), 30.0) == OTHERS[0]
+    assert node.udp.answering_by_udp == {OTHERS[0]}
+    assert times(node, 31.0, 60.0) == []
+    node.udp.set_tcp_members((), 60.0)
+    assert node.udp.answering_by_udp == frozenset()
+    node.udp.set_tcp_members(OTHERS[:1], 70.0)
+    assert times(node, 70.0, 110.0) == [70.0 + 2 * RETRY_INTERVAL, 70.0 + 4 * RETRY_INTERVAL]
+
+
+def test_a_member_whose_tunnel_has_worked_by_udp_for_a_while_is_soon_asked_again() -> None:
+    node = Node()
+    node.udp.set_tcp_members(OTHERS[:1], 0.0)
+    (packet,) = node.poll((), FIRST_RETRY).values()
+    node.udp.receive(response(packet), FIRST_RETRY)
+    node.udp.set_tcp_members((), FIRST_RETRY + STABLE_AFTER)
+    node.udp.set_tcp_members(OTHERS[:1], 100.0)
+    assert times(node, 100.0, 110.0) == [100.0 + FIRST_RETRY, 100.0 + FIRST_RETRY + RETRY_INTERVAL]
+
+
+# Packets from WireGuard's own port, which have to follow each test packet.
+
+
+def follow_up(node: Node, now: float, planned: Endpoint | None, used: Endpoint) -> Endpoint | None:
+    """Where WireGuard sends something to the first member."""
+    peer = {SILENT: WgPeer(SILENT, (), planned)}
+    return node.udp.follow_ups(node.view, peer, {SILENT: PeerStats(used, 1.0, 0, 0)}, now).get(SILENT)
+
+
+def after_a_test(by_tcp: bool) -> Node:
+    """A node that has just asked the first member."""
+    node = Node()
+    if by_tcp:
+        node.udp.set_tcp_members(OTHERS[:1], -FIRST_RETRY)
+    assert OTHERS[0] in node.poll([ANOTHER], 0.0)
+    return node
+
+
+def test_a_member_that_was_asked_gets_several_packets() -> None:
+    node = after_a_test(by_tcp=False)
+    assert node.udp.next_poll() == FOLLOW_UPS[0]
+    polls = [number / 100 for number in range(200)]
+    assert [now for now in polls if follow_up(node, now, LISTENS, LISTENS)] == list(FOLLOW_UPS)
+
+
+def test_keepalives_go_to_its_wireguard_even_if_it_sends_test_packets_too() -> None:
+    for by_tcp, planned, used, expected in (
+        (False, LISTENS, TEST_PORT, LISTENS),
+        (False, LISTENS, ELSEWHERE, ELSEWHERE),
+        (False, LISTENS, SOCKET, SOCKET),
+        (True, SOCKET, TEST_PORT, SOCKET),
+        (False, None, ELSEWHERE, ELSEWHERE),
+    ):
+        assert follow_up(after_a_test(by_tcp), FOLLOW_UPS[0], planned, used) == expected
+
+
+@QUICK
+@given(st.integers(0, 3), st.integers(0, 10**6), st.integers(2, 10**6))
+def test_a_member_that_only_asks_for_a_handshake_has_not_answered(asked: int, before: int, parts: int) -> None:
+    assert not PeerStats(None, None, before + asked * INITIATION_BYTES, 0).has_answered(before)
+    # Packets with data are multiples of 16 bytes.
+    assert PeerStats(None, None, before + 16 * parts, 0).has_answered(before)

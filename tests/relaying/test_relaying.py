@@ -1,0 +1,256 @@
+"""A relay passes on the packets of WireGuard tunnels between members, and nothing else."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import x25519_public
+from smeg.model.interface import PeerStats
+from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
+from smeg.relaying.table import (
+    COOKIE,
+    CROSSING_WINDOW,
+    DATA,
+    FORMER_RELAY_GRACE,
+    HANDSHAKE_BURST,
+    HANDSHAKE_RATE,
+    INITIATION,
+    RELAYED_SESSION_LIFETIME,
+    RESPONSE,
+    RESPONSE_TIMEOUT,
+    TRANSFER_PACKETS,
+    RelayTable,
+    checksum,
+    mac_key,
+)
+from tests.builders import QUICK, WALL, secret
+
+RELAY, SECOND, THIRD, ALICE, BOB, CAROL = SECRETS = [secret(f"relaying {number}") for number in range(6)]
+KEYS = {each: x25519_public(each) for each in SECRETS}
+ENDPOINTS = {each: Endpoint(f"192.0.2.{number}", 51820) for number, each in enumerate(SECRETS, 1)}
+STRANGER = Endpoint("198.51.100.1", 51820)
+A, B, C = (ENDPOINTS[each] for each in (ALICE, BOB, CAROL))
+ONE, TWO = 0x01020304, 0xF0000001
+"""Session numbers."""
+
+
+def octets(number: int) -> bytes:
+    return number.to_bytes(4, "little")
+
+
+def initiate(to, number=ONE, by=ALICE) -> bytes:
+    """The first packet of a handshake."""
+    return initiation(by, KEYS[to], WALL, bytes(ENTROPY - 5) + b"\1" + octets(number))
+
+
+def answer(number: int, to: int, caller=ALICE) -> bytes:
+    """The second packet of a handshake, in which the called member chooses its own number."""
+    signed = (RESPONSE + octets(number) + octets(to)).ljust(60, b"r")
+    return signed + checksum(signed, mac_key(KEYS[caller])) + bytes(16)
+
+
+def data(to: int) -> bytes:
+    return (DATA + octets(to)).ljust(32, b"d")
+
+
+def cookie(to: int) -> bytes:
+    return (COOKIE + octets(to)).ljust(64, b"c")
+
+
+def relay(own=RELAY, through: Mapping = {}, endpoints: Mapping = ENDPOINTS) -> RelayTable:
+    """A relay that has a tunnel with each other member. It reaches some of them `through` other relays."""
+    table = RelayTable(KEYS[own])
+    tunnels = {
+        KEYS[each]: PeerStats(endpoints[through.get(each, each)], 1.0, 0, 0) for each in SECRETS if each is not own
+    }
+    table.set_endpoints(tunnels, [KEYS[each] for each in through], 0.0)
+    return table
+
+
+def connected(table: RelayTable, now: float = 0.0) -> RelayTable:
+    """The relay, after Alice has made a session with Bob. She has the number `ONE`, he has `TWO`."""
+    assert table.pass_on(initiate(BOB), A, now) == B
+    assert table.pass_on(answer(TWO, ONE), B, now) == A
+    return table
+
+
+def test_a_handshake_and_the_data_after_it_reach_the_other_end() -> None:
+    table = connected(relay())
+    assert answered(answer(TWO, ONE), bytes(32) + octets(ONE)), "an answer as WireGuard gives it"
+    assert table.pass_on(data(TWO), A, 1.0) == B
+    assert table.pass_on(data(ONE), B, 1.0) == A
+    assert table.session_numbers() == {ONE, TWO}
+
+
+def test_the_cookies_of_busy_hosts_reach_the_sender_of_either_packet() -> None:
+    table = relay()
+    table.pass_on(initiate(BOB), A, 0.0)
+    assert table.pass_on(cookie(ONE), B, 0.1) == A
+    assert connected(relay()).pass_on(cookie(TWO), A, 0.1) == B
+
+
+def test_packets_for_the_relay_itself_are_left_to_its_wireguard() -> None:
+    assert relay().pass_on(initiate(RELAY), A, 0.0) is None
+
+
+PACKETS = st.one_of(
+    st.binary(max_size=200),
+    st.builds(
+        lambda kind, body, size: (kind + body).ljust(size, b"\0")[:size],
+        st.sampled_from([INITIATION, RESPONSE, COOKIE, DATA]),
+        st.binary(max_size=28),
+        st.sampled_from([4, 8, 31, 32, 64, 92, 148, 1400]),
+    ),
+)
+
+
+@QUICK
+@given(PACKETS, st.sampled_from([A, B, C, STRANGER]))
+def test_packets_of_no_session_get_no_further(packet: bytes, source: Endpoint) -> None:
+    table = connected(relay())
+    assert table.pass_on(packet, source, 1.0) is None
+    assert table.session_numbers() == {ONE, TWO}
+
+
+def test_strangers_reach_nobody_and_nobody_reaches_them() -> None:
+    table = connected(relay())
+    for packet in (initiate(BOB, 7), answer(7, ONE), cookie(ONE), data(ONE), data(TWO)):
+        assert table.pass_on(packet, STRANGER, 1.0) is None
+    unknown = secret("a stranger")
+    assert table.pass_on(initiation(ALICE, x25519_public(unknown), WALL, bytes(ENTROPY)), A, 1.0) is None
+
+
+def test_a_copied_session_number_cuts_nobody_off() -> None:
+    table = relay()
+    table.pass_on(initiate(BOB), A, 0.0)
+    # Carol uses Alice's number before Bob has answered her, and when the session exists.
+    table.pass_on(initiate(BOB, by=CAROL), C, 0.0)
+    assert table.pass_on(answer(TWO, ONE), B, 0.0) == A
+    table.pass_on(initiate(BOB, by=CAROL), C, 0.1)
+    table.pass_on(answer(3, ONE), B, 0.1)
+    # Alice calls Carol, too, who answers with Bob's number.
+    assert table.pass_on(initiate(CAROL, 4), A, 0.2) == C
+    table.pass_on(answer(TWO, 4), C, 0.2)
+    assert table.pass_on(data(TWO), A, 0.3) == B
+    assert table.pass_on(data(ONE), B, 0.3) == A
+    assert table.pass_on(data(TWO), C, 0.3) is None
+
+
+def test_of_two_initiations_that_cross_only_the_first_arrives() -> None:
+    table = relay()
+    assert table.pass_on(initiate(BOB), A, 0.0) == B
+    assert table.pass_on(initiate(ALICE, 5, BOB), B, 0.1) is None
+    assert table.pass_on(initiate(CAROL, 6, BOB), B, 0.1) == C
+    assert table.pass_on(initiate(ALICE, 7, BOB), B, CROSSING_WINDOW) == A, "the first initiation was lost"
+
+
+def test_an_initiation_does_not_loop_between_relays_that_disagree() -> None:
+    relays = {
+        ENDPOINTS[own]: relay(own, {BOB: onwards})
+        for own, onwards in ((RELAY, SECOND), (SECOND, THIRD), (THIRD, RELAY))
+    }
+    source, to, hops = A, ENDPOINTS[RELAY], []
+    while to in relays and len(hops) < 10:
+        hops.append(to)
+        source, to = to, relays[to].pass_on(initiate(BOB), source, 0.0)
+    assert hops == [ENDPOINTS[each] for each in (RELAY, SECOND, THIRD, RELAY)]
+
+
+def test_two_relays_pass_on_the_packets_between_their_clients() -> None:
+    first, second = relay(RELAY, {BOB: SECOND}), relay(SECOND, {ALICE: RELAY})
+    one, other = ENDPOINTS[RELAY], ENDPOINTS[SECOND]
+    for packet, back in ((initiate(BOB), False), (answer(TWO, ONE), True), (data(TWO), False), (data(ONE), True)):
+        if back:
+            assert second.pass_on(packet, B, 0.0) == one
+            assert first.pass_on(packet, other, 0.0) == A
+        else:
+            assert first.pass_on(packet, A, 0.0) == other
+            assert second.pass_on(packet, one, 0.0) == B
+
+
+def test_a_member_whose_endpoint_changes_keeps_its_sessions() -> None:
+    table, moved = connected(relay()), Endpoint("2001:db8::1", 4000)
+    tunnels = {KEYS[each]: PeerStats(endpoint, 1.0, 0, 0) for each, endpoint in {**ENDPOINTS, ALICE: moved}.items()}
+    table.set_endpoints(tunnels, [], 0.0)
+    assert table.pass_on(data(ONE), B, 1.0) == moved
+    assert table.pass_on(data(TWO), moved, 1.0) == B
+    assert table.pass_on(data(TWO), A, 1.0) is None
+
+
+def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
+    # Alice has called Bob and Carol, who are both behind another relay. Carol has called Alice, too.
+    table, at = relay(through={BOB: SECOND, CAROL: SECOND}), ENDPOINTS[SECOND]
+    for packet, source in (
+        (initiate(BOB, 1), A),
+        (answer(11, 1), at),
+        (initiate(CAROL, 2), A),
+        (answer(12, 2), at),
+        (initiate(ALICE, 13, CAROL), at),
+        (answer(3, 13, CAROL), A),
+    ):
+        assert table.pass_on(packet, source, 0.0)
+    table.end(KEYS[BOB], KEYS[ALICE])
+    assert table.session_numbers() == {2, 12, 3, 13}
+    assert [table.pass_on(data(number), A, 1.0) for number in (11, 12, 13)] == [None, at, at]
+    assert [table.pass_on(data(number), at, 1.0) for number in (1, 2, 3)] == [None, A, A]
+    table.end(KEYS[ALICE], KEYS[SECOND])
+    assert table.session_numbers() == {2, 12, 3, 13}, "Carol's session only passes that relay"
+    table.end(KEYS[ALICE], KEYS[CAROL])
+    assert table.session_numbers() == set()
+
+
+def test_sessions_and_initiations_are_forgotten_when_wireguard_does_not_use_them_any_more() -> None:
+    table = connected(relay())
+    assert table.pass_on(initiate(CAROL, 5), A, 1.0) == C
+    table.pass_on(initiate(CAROL, 6), A, 1.0 + RESPONSE_TIMEOUT)
+    assert table.pass_on(answer(7, 5), C, 1.0 + RESPONSE_TIMEOUT) is None
+    table.pass_on(initiate(CAROL, 8), A, RELAYED_SESSION_LIFETIME)
+    assert table.session_numbers() == set()
+
+
+def test_each_member_may_begin_a_limited_number_of_handshakes() -> None:
+    table = relay()
+
+    def passed(count: int, now: float, by=ALICE) -> int:
+        numbers = range(int(now) * 1000, int(now) * 1000 + count)
+        return [table.pass_on(initiate(BOB, number, by), ENDPOINTS[by], now) for number in numbers].count(B)
+
+    assert passed(int(HANDSHAKE_BURST) + 20, 1.0) == HANDSHAKE_BURST
+    assert passed(2 * int(HANDSHAKE_RATE), 2.0) == HANDSHAKE_RATE
+    assert passed(1, 3.0, CAROL) == 1
+
+
+def test_a_member_may_send_to_its_former_relay_until_it_knows_the_new_one() -> None:
+    table = connected(relay())
+    tunnels = {KEYS[each]: PeerStats(ENDPOINTS[CAROL], 1.0, 0, 0) for each in (BOB, CAROL)}
+    tunnels[KEYS[ALICE]] = PeerStats(A, 1.0, 0, 0)
+    for now, expected in ((1.0, A), (1.0 + FORMER_RELAY_GRACE, None)):
+        table.set_endpoints(tunnels, [KEYS[BOB]], now)
+        assert table.pass_on(data(ONE), B, now) == expected
+
+
+def test_a_lost_initiation_blocks_nothing_once_a_later_one_was_answered() -> None:
+    table = relay()
+    assert table.pass_on(initiate(BOB, 5), A, 0.0) == B
+    assert connected(table, 0.1).pass_on(initiate(ALICE, 6, BOB), B, 0.2) == A
+
+
+def test_a_transfer_gives_way_to_another_one_only_when_it_pauses() -> None:
+    table = connected(relay())
+    assert table.pass_on(initiate(CAROL, 5), A, 0.0) == C
+    assert table.pass_on(answer(6, 5), C, 0.0) == A
+
+    def transfers(now, *sent):
+        for session, size in sent:
+            for _ in range(TRANSFER_PACKETS):
+                table.pass_on(data(session).ljust(size), A, now)
+        return {(flow.to, flow.packet_bytes) for flow in table.flows() if flow.packet_bytes}
+
+    assert transfers(1.0, (TWO, 112)) == set()
+    assert transfers(2.0, (TWO, 1452), (6, 1452), (TWO, 1452), (6, 1452)) == {(B, 1452)}
+    assert transfers(3.0, (6, 1452)) == {(C, 1452)}
+    assert transfers(4.0, (6, 1312)) == {(C, 1312)}, "the path has become narrower"
