@@ -22,7 +22,7 @@ from smeg.interface.interface import OpenBackend
 from smeg.interface.underlay import Underlay
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
-from smeg.paths.ml_kem import INSTALLED, MlKem
+from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
 
 MakeEdge = Callable[[Keys], Actor]
 """Makes an actor that touches the outside world."""

@@ -31,7 +31,7 @@ from smeg.model.host_plan import HostSettings
 from smeg.model.interface import InterfaceSpec
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.stored import StoredMesh
-from smeg.paths.core import Paths
+from smeg.paths.agreements.core import Paths
 from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
 

@@ -1,11 +1,11 @@
-"""The actor of one mesh's paths: owns `smeg.paths.core.Paths`."""
+"""The actor of one mesh's paths: owns `smeg.paths.agreements.core.Paths`."""
 
 from __future__ import annotations
 
 from actors.address import ActorKind
 from actors.base import CoreActor
 from actors.runtime import Runtime
-from smeg.paths.core import Paths
+from smeg.paths.agreements.core import Paths
 
 
 class PathsActor(CoreActor):

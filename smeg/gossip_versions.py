@@ -49,9 +49,9 @@ class Since:
     """While a member is older, the roles in the certificates count for everybody (`smeg/model/members.py`), and all
     observers of a member get and judge its heartbeats (`with_release_1` in `smeg/liveness/`)."""
     TCP: Final = 3
-    """Older members are sent no packets of WireGuard over TCP: `smeg/paths/tcp_fallback.py`."""
+    """Older members are sent no packets of WireGuard over TCP: `smeg/paths/agreements/tcp_fallback.py`."""
     EVICTION_ANSWERS: Final = 4
-    """Older members are listed as unable to confirm an eviction: `smeg/paths/evictions.py`."""
+    """Older members are listed as unable to confirm an eviction: `smeg/paths/agreements/evictions.py`."""
 
     # Release 2 speaks version 5.
 
@@ -59,7 +59,7 @@ class Since:
     """While a member is older, there is an epoch in every interval (`smeg/liveness/leader.py`), and no link counts as
     metered (`smeg/model/members.py`)."""
     PRESHARED_KEYS: Final = 5
-    """Tunnels with older members have no preshared key: `smeg/paths/preshared_keys.py`."""
+    """Tunnels with older members have no preshared key: `smeg/paths/agreements/preshared_keys.py`."""
     NEW_KEYS: Final = 5
     """Older admins cannot sign for a new WireGuard key, and older members do not reach the address of the former key.
     `smeg/local/rekeying.py` says so."""
@@ -68,8 +68,8 @@ class Since:
 
     END_TO_END: Final = 6
     """Older members have no tunnel through a relay, so the relay decrypts their packets: `smeg/paths/relays.py`,
-    `smeg/interface/host_forwarding.py`, and all of `smeg/paths/older/`. The same code serves
-    relays that lack the capability NET_RAW."""
+    `smeg/interface/host_forwarding.py`, and all of `smeg/paths/older/` and `smeg/paths/agreements/older/`. The same
+    code serves relays that lack the capability NET_RAW."""
     RULES: Final = 6
     """Older members are listed as not enforcing the rules: `smeg/answers/rules.py`."""
     IPV4: Final = 6

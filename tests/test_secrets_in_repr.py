@@ -13,7 +13,7 @@ from smeg.local.settings import Keys, Origin
 from smeg.model.interface import InterfaceSpec
 from smeg.model.new_keys import KeptKey, PlannedKey
 from smeg.model.stored import StoredMesh
-from smeg.paths.preshared_pairs import KeyRequest, Pair
+from smeg.paths.agreements.preshared_pairs import KeyRequest, Pair
 from smeg.requests import Command
 
 TEXT = "amber-fox"

@@ -14,8 +14,8 @@ from scenarios.script.model import Group
 from scenarios.simulated.stand_ins import LiteralUnderlay, NoPort
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.documents.endpoints import Endpoint
-from smeg.interface.underlay import WireGuardPort
-from smeg.messages.paths import LOCALHOST
+from smeg.model.path_state import LOCALHOST
+from smeg.relaying.port import WireGuardPort
 from smeg.relaying.table import INITIATION, RESPONSE, RESPONSE_BYTES
 
 MAPPING_TIMEOUT = 120.0

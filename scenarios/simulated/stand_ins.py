@@ -19,9 +19,9 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
-from smeg.interface.underlay import WireGuardPort
 from smeg.model.stored import Ended, StoredMesh
-from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
+from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
+from smeg.relaying.port import WireGuardPort
 from smeg.relaying.table import Flow
 from smeg.replacing import replace
 from smeg.routing.problems import NO_TARGET_ANSWERS
@@ -247,7 +247,7 @@ class NoDevice(WireGuardDeviceActor):
 
 class SimulatedMlKem:
     """OpenSSL draws its own random numbers, so equal seeds would give different runs. This has the interface and the
-    sizes of `smeg.paths.ml_kem.MlKem`, and gets its random numbers from the host. It protects nothing."""
+    sizes of `smeg.paths.agreements.ml_kem.MlKem`, and gets its random numbers from the host. It protects nothing."""
 
     def __init__(self, entropy: Entropy) -> None:
         self._entropy = entropy

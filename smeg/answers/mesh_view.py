@@ -27,7 +27,6 @@ from smeg.documents.records import Member, Route
 from smeg.documents.removes import AdminDocument
 from smeg.errors import LocalError
 from smeg.membership.name_conflicts import name_keepers
-from smeg.messages.paths import LOCALHOST
 from smeg.model.devices.evictions import evicted_by_settings
 from smeg.model.devices.static_clients import StaticClient, static_clients
 from smeg.model.enforced_rules import SETTING as RULES
@@ -36,6 +35,7 @@ from smeg.model.interface import InterfaceState, PeerStats, Quality
 from smeg.model.ipv4 import MeshNetwork, network_of
 from smeg.model.members import Members
 from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, unknown_node
+from smeg.model.path_state import PathState
 from smeg.model.rules_value import summary
 from smeg.model.standing import standing_of
 from smeg.paths.relays import Relays
@@ -85,20 +85,10 @@ class MeshView(Struct):
     """The UDP port of the mesh, if another program uses it. Otherwise 0."""
     handshakes: dict[bytes, PeerStats] = field(default_factory=dict)
     """The last handshake, the endpoint and the traffic of each tunnel, by the WireGuard key of its other end."""
-    silent_tunnels: Mapping[NodeKey, m.Silence] = field(default_factory=dict)
-    """Members whose tunnels do not answer."""
-    silent_through_relay: frozenset[NodeKey] = frozenset()
-    """Members that do not answer through their relays."""
-    next_hops: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
-    """The neighbour that gets the packets for a member, where that is not the default path."""
-    tcp: m.TcpTunnels = field(default_factory=lambda: m.TcpTunnels(""))
-    """Members whose packets may go over TCP."""
+    path_states: Mapping[NodeKey, PathState] = field(default_factory=dict)
+    """Members at rest are missing."""
     role_reason: str = ""
     """The reason for this node's role, if its record does not contain it."""
-    direct_tunnels: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
-    """The members with which this node has negotiated a direct tunnel."""
-    small_udp_only: frozenset[NodeKey] = frozenset()
-    """The members that are reached over TCP, because only small packets get through by UDP."""
     history: PathHistory = field(default_factory=PathHistory)
     gone: FormerMembers = field(default_factory=FormerMembers)
     preshared: m.PresharedKeys = field(default_factory=lambda: m.PresharedKeys(""))
@@ -169,15 +159,8 @@ class MeshView(Struct):
                 self.interface_reported = True
             case m.PeerStatsRead():
                 self.handshakes = dict(message.stats)
-            case m.TunnelsSeen():
-                self.silent_tunnels = message.silent
-                self.silent_through_relay = message.silent_through_relay
-            case m.PathsChanged():
-                self.next_hops = message.hops
-                self.direct_tunnels = message.dialled
-                self.small_udp_only = message.small_packets_only
-            case m.TcpTunnels():
-                self.tcp = message
+            case m.PathStates():
+                self.path_states = message.states
             case m.PresharedKeys():
                 self.preshared = message
             case m.MembersFoundAt():
@@ -232,11 +215,10 @@ class MeshView(Struct):
         rules = standing_of(RULES, self.admin_documents, self.authority.clock).setting
         return summary(rules).until if rules is not None else 0
 
-    def uses_tcp(self, key: NodeKey) -> bool:
-        """Whether WireGuard sends packets for a member over TCP."""
-        port, member = self.tcp.all().get(key), self.table.get(key)
-        handshake = self.handshakes.get(member.certified.wireguard) if port is not None and member is not None else None
-        return handshake is not None and handshake.endpoint == Endpoint(LOCALHOST, port or 0)
+    @property
+    def silent_tunnels(self) -> dict[NodeKey, m.Silence]:
+        """Members whose tunnels do not answer without a relay."""
+        return {key: state.silence for key, state in self.path_states.items() if state.silence is not None}
 
     @property
     def pruned(self) -> frozenset[NodeKey]:

@@ -20,6 +20,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import keeps_the_past
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.versions import is_older
+from smeg.paths.choice import Reason
 from smeg.problems.exits import EXIT_IPV6_ONLY, EXIT_PAUSED
 from smeg.problems.interfaces import PORT_TAKEN
 from smeg.problems.members import ADMIN_KEY_ONLY_HERE, OLDER_VERSION, PAST_IS_KEPT, RULES_ON_TRIAL
@@ -52,13 +53,14 @@ def unreached_members(view: MeshView, node: NodeKey, now: float) -> list[Problem
     """A note about living members that packets do not reach: clients, and peers behind relays. A peer whose own tunnel
     is silent is a problem instead (`path_problems`)."""
     silent = {key for key, each in view.silent_tunnels.items() if now - each.since >= CLIENT_SILENT_SECONDS}
-    if view.hears_nobody or not (silent | view.silent_through_relay) - view.pruned:
+    behind_relays = {key for key, state in view.path_states.items() if state.is_silent_through_relay}
+    if view.hears_nobody or not (silent | behind_relays) - view.pruned:
         return []
     paths, is_peer = PathReport(view, node, now), view.table.rings.is_peer
     unreached = [
         key
         for key, path in paths.all().items()
-        if key in view.silent_through_relay or (path.next_hop in silent and not is_peer(key))
+        if key in behind_relays or (path.next_hop in silent and not is_peer(key))
         if paths.condition(key) == "unreachable"
     ]
     if not unreached:
@@ -209,19 +211,19 @@ def _port_busy(view: MeshView) -> list[Problem]:
 
 def _udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:
     """Notes if packets go over TCP because UDP is blocked, or lets only small packets through."""
-    paths = PathReport(view, node).all() if view.tcp.all() else {}
-    over_tcp = {key for key, path in paths.items() if path.kind == "tcp"}
+    paths = PathReport(view, node)
+    reasons = {key: paths.chosen(key).reason for key, state in view.path_states.items() if state.tcp}
     found = []
-    if small := _names(view, over_tcp & view.small_udp_only):
+    if small := _names(view, [key for key in reasons if reasons[key] is Reason.UDP_TOO_NARROW]):
         message = f"only small UDP packets get through between this host and {small}; TCP is used, which is slower"
         found.append(SMALL_PACKETS.problem(message))
-    if blocked := over_tcp - view.small_udp_only:
+    if blocked := [key for key in reasons if reasons[key] is Reason.NO_ANSWER_BY_UDP]:
         name, key = min((view.display_name(key), key) for key in blocked)
         message = (
             f"UDP packets got no answer between this host and {_names(view, blocked)}; TCP is used, which is slower"
         )
         # The side that began to use TCP could not reach the other side's port.
-        endpoints = view.table[key].record.wireguard if key in view.tcp.begun else ()
+        endpoints = view.table[key].record.wireguard if view.path_states[key].own_tcp else ()
         port = (
             f"{endpoints[0].port} of {name}"
             if endpoints

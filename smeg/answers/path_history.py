@@ -55,9 +55,10 @@ class PathHistory:
     def update(self, message: Message, wall: int) -> None:
         """`wall` is in seconds since 1970."""
         match message:
-            case m.TunnelsSeen():
-                before, self._silent = self._silent, message.silent
-                for key, silence in message.silent.items():
+            case m.PathStates():
+                before = self._silent
+                self._silent = {key: state.silence for key, state in message.states.items() if state.silence}
+                for key, silence in self._silent.items():
                     known = before[key].tried if key in before else ()
                     for endpoint in silence.tried:
                         if endpoint not in known:

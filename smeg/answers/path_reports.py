@@ -1,6 +1,7 @@
 """The table of paths: for each member of a mesh the path that packets take to it, since when, why, and how good it is.
 
-`members`, `why`, `status`, the web page, the metrics and the log all show what is worked out here.
+`members`, `why`, `status`, the web page, the metrics and the log all show these words for the values of
+`smeg/paths/choice.py`.
 """
 
 from __future__ import annotations
@@ -15,15 +16,16 @@ from smeg.commands.members import Condition, PathFields, PathKind
 from smeg.commands.routes import AttemptRow
 from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.core import Message
-from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.messages.paths import LOCALHOST
 from smeg.model.interface import PeerStats
-from smeg.paths.derived_paths import DerivedPaths
-from smeg.paths.hops import Hops
+from smeg.paths.choice import ChosenPath, Reason, Way, choose_path
+from smeg.paths.view import View
 
 KINDS: tuple[PathKind, ...] = ("direct", "relay", "tcp", "none")
+_KIND_OF: Mapping[Way, PathKind] = {
+    Way.PUBLISHED: "direct", Way.THROUGH_NAT: "direct", Way.RELAY: "relay", Way.THIRD_PEER: "relay", Way.TCP: "tcp",
+}  # fmt: skip
 STARTING_FOR = 10
 """Seconds after a start in which a missing handshake is no sign of a fault. Other hosts may be booting, too."""
 
@@ -37,61 +39,63 @@ class PathReport:
         self._own = own
         self._now = now
         self._wall = wall
-        self._over_tcp = frozenset(key for key in view.tcp.all() if view.uses_tcp(key))
-        self._hops = self._compute_hops()
-        self._relays = {
-            endpoint: key for key in view.table.rings.peers for endpoint in view.table[key].direct_endpoints
-        }
-        self._relays |= {Endpoint(LOCALHOST, port): key for key, port in view.tcp.all().items()}
-        """The members that may relay, by their endpoints."""
+        self._mesh = View(view.id, own, view.table, view.pruned, (), 0, 0, 0, states=view.path_states, down=view.down)
 
     def all(self) -> dict[NodeKey, Path]:
         """The paths to all other members."""
         return {key: self.path(key) for key in self._view.table.table if key != self._own}
 
+    def chosen(self, member: NodeKey) -> ChosenPath:
+        view, mesh = self._view, self._mesh
+        if self._own not in view.table or member not in view.table:
+            return ChosenPath(Way.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY)
+        planned = view.plan.peers.get(view.table[member].certified.wireguard) if view.plan is not None else None
+        return choose_path(member, mesh, mesh.hops, planned.endpoint if planned else None, self._endpoint)
+
     def path(self, member: NodeKey) -> Path:
-        view = self._view
         if member == self._own:
             return Path("self", member)
-        next_hop = self.next_hop(member) if member not in view.pruned else None
-        if next_hop is None or next_hop in view.silent_tunnels:
-            return Path("none", next_hop)
-        if next_hop != member:
-            return Path("none" if member in view.silent_through_relay else "relay", next_hop)
-        return Path("tcp" if member in self._over_tcp else "direct", member)
+        chosen = self.chosen(member)
+        return Path(_KIND_OF[chosen.way] if chosen.works else "none", chosen.next_hop)
 
     def condition(self, member: NodeKey) -> Condition:
         """The state of a member, but `unreachable` if it is alive and there is no path to it."""
         state = self._view.state_of(member)
         # A node that is no member itself has no paths at all, and a problem that says so.
-        is_cut_off = state == "alive" and self._hops is not None and self.path(member).kind == "none"
+        is_cut_off = state == "alive" and self._own in self._view.table and self.path(member).kind == "none"
         return "unreachable" if is_cut_off else state
 
-    def reason(self, member: NodeKey, path: Path) -> str:
-        """Why this path to a member is not direct. Empty if it is."""
-        view = self._view
-        match path.kind:
-            case "relay":
-                return self._why_relayed(member)
-            case "tcp" if member in view.small_udp_only:
+    def reason(self, member: NodeKey) -> str:
+        """Why the path to a member is not direct. Empty if it is."""
+        view, chosen = self._view, self.chosen(member)
+        next_hop = chosen.next_hop or member
+        match chosen.reason if member != self._own else None:
+            case None:
+                return ""
+            case Reason.OWN_IS_CLIENT:
+                return f"this node is a client{self._failed_attempt(member)}"
+            case Reason.MEMBER_IS_CLIENT:
+                return f"it is a client{self._failed_attempt(member)}"
+            case Reason.NO_DIRECT_ANSWER:
+                return "WireGuard gets no direct answer from it"
+            case Reason.UDP_TOO_NARROW:
                 return "only small packets get through by UDP"
-            case "tcp":
+            case Reason.NO_ANSWER_BY_UDP:
                 return "no packet gets through by UDP"
-            case "none" if path.next_hop is not None and path.next_hop in view.silent_tunnels:
-                return self._why_silent(path.next_hop)
-            case "none" if path.next_hop is not None:
-                name, relay = view.display_name(member), view.display_name(path.next_hop)
+            case Reason.NEXT_HOP_SILENT:
+                return self._why_silent(next_hop)
+            case Reason.SILENT_THROUGH_RELAY:
+                name, relay = view.display_name(member), view.display_name(next_hop)
                 return f"WireGuard gets no answer from {name} through its relay {relay}"
-            case "none" if member in view.pruned:
+            case Reason.DEAD:
                 return pruned_reason(view, member)
-            case "none":
+            case Reason.NO_RELAY:
                 return no_relay_reason(view) if member in view.table else "it gets no traffic"
-        return ""
 
     def describe(self, member: NodeKey) -> str:
         """The path to a member and the reason for it, for the log."""
         path = self.path(member)
-        reason = self.reason(member, path)
+        reason = self.reason(member)
         text: str = path.kind
         if path.kind == "relay" and path.next_hop is not None:
             text += f" {self._view.display_name(path.next_hop)}"
@@ -100,13 +104,15 @@ class PathReport:
     def fields(self, member: NodeKey) -> PathFields:
         """The path to a member, its age and the reason for it, and its quality while it is in use."""
         path, view = self.path(member), self._view
-        reason = self.reason(member, path)
+        reason = self.reason(member)
         fields: PathFields = {"path": path.kind, "tried": []}
         if path.kind == "relay" and path.next_hop is not None:
             fields["relay"] = view.display_name(path.next_hop)
         if reason:
             fields["reason"] = reason
-        silence = view.silent_tunnels.get(path.next_hop) if path.kind == "none" and path.next_hop is not None else None
+        silence = (
+            self._mesh.state_of(path.next_hop).silence if path.kind == "none" and path.next_hop is not None else None
+        )
         if silence is not None:
             fields["silent"] = round(self._now - silence.since, 1)
             fields["tried"] = [str(endpoint) for endpoint in silence.tried]
@@ -140,33 +146,9 @@ class PathReport:
         found = Counter(path.kind for key, path in self.all().items() if key not in self._view.pruned)
         return {kind: found[kind] for kind in KINDS}
 
-    def _compute_hops(self) -> Hops | None:
-        """The neighbour to which the interface sends packets for each member. None while this node is not a member."""
-        view, own = self._view, self._view.table.get(self._own)
-        if own is None:
-            return None
-        silent = view.silent_tunnels.keys() - self._over_tcp
-        return DerivedPaths(own, view.table, view.pruned, view.next_hops, view.direct_tunnels, silent, view.down).hops()
-
     def _has_tunnel(self, member: NodeKey) -> bool:
         """Whether this node has a tunnel with the member itself, directly or through a relay."""
-        return self._hops is not None and self._hops.via(member) == member
-
-    def next_hop(self, member: NodeKey) -> NodeKey | None:
-        """The neighbour that gets the packets for a member: the member itself, or its relay.
-
-        If WireGuard has reached the member, the endpoint that it uses decides. Otherwise the planned path does.
-        """
-        view = self._view
-        if self._hops is None or member not in view.table:
-            return None
-        planned, used = self._hops.first(member), self._endpoint(member)
-        if used is None or planned is None or not self._has_tunnel(member):
-            return planned
-        if planned != member and used == self._endpoint(planned):
-            return planned
-        is_direct = used in view.table[member].direct_endpoints or member in self._over_tcp
-        return member if is_direct else self._relays.get(used, member)
+        return self._mesh.hops.via(member) == member
 
     def _endpoint(self, member: NodeKey) -> Endpoint | None:
         """The endpoint at which WireGuard has reached a member."""
@@ -185,16 +167,10 @@ class PathReport:
             return f"this node has just started, and waits for the first handshake with {name}"
         return _silence_reason(view, key)
 
-    def _why_relayed(self, member: NodeKey) -> str:
-        view = self._view
-        clients = [key for key in (self._own, member) if view.table[key].role is Role.CLIENT]
-        if not clients:
-            return "WireGuard gets no direct answer from it"
-        reason = "this node is a client" if self._own in clients else "it is a client"
-        since = view.history.changed_at.get(member, 0)
-        tried = view.history.wireguard.get(member, {}).values()
-        failed = any(attempt.at >= since for attempt in tried)
-        return f"{reason}, and an attempt at a direct tunnel failed" if failed else reason
+    def _failed_attempt(self, member: NodeKey) -> str:
+        history = self._view.history
+        since, tried = history.changed_at.get(member, 0), history.wireguard.get(member, {}).values()
+        return ", and an attempt at a direct tunnel failed" if any(attempt.at >= since for attempt in tried) else ""
 
     def endpoints(self, key: NodeKey) -> list[AttemptRow]:
         """The endpoints of a member, with the result of the last attempt at each: by WireGuard, and by gossip."""
@@ -205,7 +181,7 @@ class PathReport:
             rows.append({"endpoint": str(endpoint), "by": protocol, "result": result, "age": age})
 
         used = self._endpoint(key) if key not in view.silent_tunnels else None
-        if used is not None and key not in self._over_tcp:
+        if used is not None and self.chosen(key).way is not Way.TCP:
             add(used, "wireguard", "answered", view.handshakes[member.certified.wireguard].age)
         failed = view.history.wireguard.get(key, {})
         for endpoint, attempt in failed.items():
@@ -223,7 +199,7 @@ def affects_paths(message: Message, view: MeshView) -> bool:
     """Whether this message may change the path to a member. `view` is the mesh before the message."""
     if isinstance(message, m.PeerStatsRead):
         return _reached_endpoints(message.stats) != _reached_endpoints(view.handshakes)
-    return isinstance(message, m.TunnelsSeen | m.PathsChanged | m.TcpTunnels)
+    return isinstance(message, m.PathStates)
 
 
 def _reached_endpoints(handshakes: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint | None]:

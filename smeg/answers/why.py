@@ -111,7 +111,7 @@ class Tracer:
             paths = PathReport(view, self._own)
             path = paths.path(owner)
             if path.kind == "none":
-                raise _Unreached(paths.reason(owner, path))
+                raise _Unreached(paths.reason(owner))
 
     def _destination(self, text: str) -> tuple[IPv6Address, str]:
         """The address that a text stands for, and the name of its owner if that is known."""
@@ -185,7 +185,7 @@ class Tracer:
             # The routes are reported a moment after the members.
             raise _Unreached(f"the route leads to {view.display_name(key)}, which is no longer a member")
         owner, own = self._tunnel_owner(view, to), view.table.get(self._own)
-        first = PathReport(view, self._own).next_hop(owner) if owner is not None else None
+        first = PathReport(view, self._own).chosen(owner).next_hop if owner is not None else None
         if first is None and view.plan is not None and own is not None and own.role is Role.CLIENT:
             raise _Unreached(no_relay_reason(view))
         if first is None or first == key:

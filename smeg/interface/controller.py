@@ -93,6 +93,9 @@ class InterfaceController:
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
+        return [*self._keep_interface(schedule), m.PathStates(self._mesh, self._planner.view.states)]
+
+    def _keep_interface(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
         out: list[Message] = []
         if schedule.is_due(self._check_at):

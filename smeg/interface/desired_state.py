@@ -25,13 +25,14 @@ from smeg.model import ipv4
 from smeg.model.interface import InterfaceState, Table, WgPeer
 from smeg.model.load_sharing import OVERLAY_BITS
 from smeg.model.tracked_map import TrackedMap
+from smeg.paths.choice import choose_path
 from smeg.paths.hops import Hops
 from smeg.paths.recursive_routes import ipv6_numbers, table_for
 from smeg.paths.view import View
 from smeg.prefixes import prefix as prefix_of
 
 ChooseEndpoints = Callable[[Sequence[Member]], Sequence[Endpoint | None]]
-"""Chooses an endpoint for each of these members: a literal address to which this host has a route, or None."""
+"""The UDP endpoint to try for each of these members: a literal address to which this host has a route, or None."""
 Tables = Mapping[Table, set[IPv6Network]]
 """The kernel routes in each table."""
 Prefixes = Mapping[NodeKey, list[IPv6Network]]
@@ -57,16 +58,16 @@ def member_peers(
 ) -> dict[bytes, WgPeer]:
     """The peers for these neighbours. Each gets its IPv4 address, and what any of `prefixes` gives it."""
     table = view.members.table
-    # WireGuard finds a neighbour at its own endpoint, or at that of the relay to it.
     endpoints = choose([table[hops.relayed.get(member.key, member.key)] for member in neighbours])
     # Only clients have to keep a NAT mapping open. The tunnel with the relay does it for all tunnels that it relays.
     keepalive = view.keepalive if view.is_client else 0
     peers = {}
-    for member, endpoint in zip(neighbours, endpoints, strict=True):
+    for member, in_turn in zip(neighbours, endpoints, strict=True):
         key, wireguard = member.key, member.certified.wireguard
         allowed = [prefix for by_neighbour in prefixes for prefix in by_neighbour.get(key, ())]
         if key in view.ipv4_addresses and _takes_ipv4(view, hops, key):
             allowed.append(view.ipv4_addresses[key])
+        endpoint = choose_path(key, view, hops, in_turn).endpoint
         peers[wireguard] = WgPeer(wireguard, tuple(sorted(allowed)), endpoint, 0 if key in hops.relayed else keepalive)
     return peers
 

@@ -16,9 +16,9 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.messages.paths import LOCALHOST
 from smeg.model.interface import PeerStats, WgPeer, has_session
 from smeg.model.members import Members
+from smeg.model.path_state import LOCALHOST
 from smeg.model.slack import Slack
 from smeg.model.tracked_map import changed_keys
 from smeg.paths.evidence.trials import EndpointTrials

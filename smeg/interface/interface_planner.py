@@ -1,6 +1,6 @@
 """Collects the newest messages about a mesh, and computes the desired state of its interface from them.
 
-`planned_peers.py` does the computation, and `member_endpoints.py` chooses the endpoints. This file adds the preshared
+`planned_peers.py` does the computation, and `smeg/paths/choice.py` chooses the paths. This file adds the preshared
 keys, notices when the last plan is outdated, and answers questions about that plan.
 """
 
@@ -15,13 +15,14 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.interface.former_keys import still_used
 from smeg.interface.planned_peers import PlannedPeers
-from smeg.messages.paths import LOCALHOST
 from smeg.model.devices.static_clients import StaticClient, still_valid
 from smeg.model.interface import InterfaceState, PeerStats, WgPeer, has_session
+from smeg.model.path_state import Agreed, Agreement
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.paths.hops import Hops
 from smeg.paths.inherited_paths import inherited_paths
 from smeg.paths.member_endpoints import MemberEndpoints, Resolver
+from smeg.paths.states import path_states
 from smeg.paths.view import View
 from smeg.replacing import replace
 
@@ -56,9 +57,8 @@ class InterfacePlanner:
         self.endpoints = MemberEndpoints(view.mesh, resolver, worked)
         self.tcp = m.TcpTunnels(view.mesh)
         self._wall = wall
-        self._silent: AbstractSet[NodeKey] = frozenset()
-        """Members whose tunnels do not answer, or would not without a relay."""
-        self._wanted_by_tcp: frozenset[NodeKey] = frozenset()
+        self._paths = m.PathsChanged(view.mesh)
+        self._seen = m.TunnelsSeen(view.mesh, {})
         self._preshared = m.PresharedWanted(view.mesh, 0, {})
         self._state_without_keys: InterfaceState | None = None
         """The last plan, without preshared keys."""
@@ -81,22 +81,18 @@ class InterfacePlanner:
             case m.MembersChanged(members=members):
                 self._set_view(replace(view, members=members, rekeyed=still_used(members, self._wall())))
                 self._forget_relayed({key for key in members.changed_since(view.members) if key not in members}, view)
-                self._update_silent_peers()
             case m.LivenessChanged():
                 self._set_view(replace(view, pruned=message.pruned, down=message.down))
             case m.PathsChanged():
-                self._set_view(replace(view, detours=message.hops, dialled=message.dialled))
-                self.endpoints.set_agreements(message.dialled, message.extra_endpoints)
-                self._wanted_by_tcp = message.by_tcp
-                self._update_silent_peers()
-                self._update_tcp_endpoints()
+                self._paths, self.is_outdated = message, True
+                self._update_states()
             case m.TunnelsSeen():
-                self._silent = message.silent.keys()
-                self._update_silent_peers()
+                self._seen = message
+                self._update_states()
             case m.TcpTunnels():
                 self.is_outdated |= message.served != self.tcp.served
                 self.tcp = message
-                self._update_tcp_endpoints()
+                self._update_states()
             case m.HostsReached():
                 self.endpoints.gossip_hosts = message.hosts
             case m.MembersFoundAt():
@@ -127,17 +123,11 @@ class InterfacePlanner:
         if gone:
             self._hops = replace(self._hops, relayed=TrackedMap.of(self.relayed).change(dict.fromkeys(gone)))
 
-    def _update_silent_peers(self) -> None:
-        """A client reaches peers through its relay while their tunnels do not answer, unless these take TCP."""
-        candidates = self._silent - self._wanted_by_tcp if self.is_client() else ()
-        silent = frozenset(filter(self.view.members.rings.is_peer, candidates))
-        if silent != self.view.silent_peers:
-            self._set_view(replace(self.view, silent_peers=silent))
-
-    def _update_tcp_endpoints(self) -> None:
-        """A tunnel takes TCP once the two ends have agreed on it, and the Gossip actor has opened a local port."""
-        by_tcp = {key: Endpoint(LOCALHOST, port) for key, port in self.tcp.begun.items() if key in self._wanted_by_tcp}
-        self.is_outdated |= self.endpoints.set_tcp(by_tcp)
+    def _update_states(self) -> None:
+        before, after = self.view, replace(self.view, states=path_states(self._paths, self.tcp, self._seen))
+        self.view = after
+        self.endpoints.keep_dialled(after.dialled)
+        self.is_outdated |= (before.silent_peers, before.by_tcp) != (after.silent_peers, after.by_tcp)
 
     def drop_expired(self) -> None:
         """Remove the tunnels of static clients and of former keys that have expired."""
@@ -175,7 +165,12 @@ class InterfacePlanner:
         endpoints = {key: peers[wireguard].endpoint for key, wireguard in direct.items()}
         dialled = {key: (endpoint,) for key, endpoint in endpoints.items() if endpoint is not None}
         if hops:
-            self.view = replace(self.view, detours=hops, dialled=dialled)
+            agreements = {
+                key: Agreement(Agreed.DIRECT, dialled.get(key, ())) if key == hop else Agreement(Agreed.DETOUR, (), hop)
+                for key, hop in hops.items()
+            }
+            self._paths = replace(self._paths, agreements=agreements)
+            self._update_states()
         return [m.PathsInherited(self.view.mesh, hops, dialled)]
 
     # The plan.

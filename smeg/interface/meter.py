@@ -4,8 +4,8 @@ While this host exchanges packets with a member, it sends the member an echo req
 kernel answers, whatever else runs there. `path_size.py` adds larger requests. If these get no answer,
 
 - the routes to and through the member get a smaller MTU (`smeg/interface/route_sizes.py`);
-- and if even the smallest MTU is too large, `PathsMeasured` makes `smeg/paths/tcp_fallback.py` move the tunnel to TCP,
-  if the member is a live peer or a relay of this node.
+- and if even the smallest MTU is too large, `PathsMeasured` makes `smeg/paths/agreements/tcp_fallback.py` move the
+  tunnel to TCP, if the member is a live peer or a relay of this node.
 """
 
 from __future__ import annotations

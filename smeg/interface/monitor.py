@@ -32,8 +32,8 @@ from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.meter import PathMeter
 from smeg.interface.reports import TunnelReports
 from smeg.interface.underlay import Underlay
-from smeg.messages.paths import LOCALHOST
 from smeg.model.interface import PeerStats, has_session
+from smeg.model.path_state import LOCALHOST
 from smeg.model.slack import Slack
 from smeg.paths.evidence.path_probes import PathProbes
 from smeg.paths.evidence.traffic import members_at, next_hops_to
@@ -146,7 +146,7 @@ class TunnelMonitor:
         return sorted(key for key in self._interface.planned if key not in relayed or has_session(stats.get(key)))
 
     def _paths_changed(self, now: float) -> None:
-        planner, by_tcp = self._planner, self._endpoints.by_tcp
+        planner, by_tcp = self._planner, self._planner.view.by_tcp
         self._meter.restart()
         self._udp.set_tcp_members(by_tcp, now)
         self._udp_restored &= by_tcp.keys()
@@ -189,7 +189,7 @@ class TunnelMonitor:
             self._poll_by(now + WAKE_DELAY)
         self._poll_fast_while_connecting(now)
         # After a move between UDP and TCP, the other end learns from a packet where to answer.
-        before, after = self._planned_by_tcp, self._endpoints.by_tcp
+        before, after = self._planned_by_tcp, self._planner.view.by_tcp
         moved = [key for key in {**before, **after} if before.get(key) != after.get(key)]
         self.handshakes.send_keepalives(planner.wireguard_keys(moved).values(), now)
         self._planned_by_tcp = after
@@ -225,7 +225,7 @@ class TunnelMonitor:
 
     def _poll_fast_while_connecting(self, now: float) -> None:
         """Both ends wait for the handshake of a new path, which takes only a round trip."""
-        report, by_tcp = self._reports.seen, self._endpoints.by_tcp
+        report, by_tcp = self._reports.seen, self._planner.view.by_tcp
         dialling = self._planner.view.dialled.keys() - report.direct_works
         is_expected = dialling or now < self._returning_until or self._devices.is_connecting(now)
         if is_expected or by_tcp.keys() & report.silent.keys() or (report.udp_blocked and not by_tcp):
@@ -319,7 +319,7 @@ class TunnelMonitor:
         WireGuard's, a relay drops this node's packets for a moment. But from WireGuard's port, it would move a tunnel
         from TCP to UDP too early."""
         endpoints = self._endpoints.published(self._planner.view.members[key], now)
-        if key in self._endpoints.by_tcp or not self.port.is_usable:
+        if key in self._planner.view.by_tcp or not self.port.is_usable:
             self._underlay.send_from_other_port(packet, endpoints)
         else:
             for endpoint in endpoints:
@@ -337,7 +337,7 @@ class TunnelMonitor:
             if member is None:
                 continue
             self._endpoints.answers_at(member, endpoint)
-            if key in self._endpoints.by_tcp:
+            if key in self._planner.view.by_tcp:
                 self._update_probes(now)
             else:
                 self._trials.answers_at(member.certified.wireguard, endpoint, now)

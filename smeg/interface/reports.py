@@ -10,8 +10,8 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.messages.paths import LOCALHOST
 from smeg.model.interface import PeerStats
+from smeg.model.path_state import LOCALHOST
 from smeg.paths.evidence.trials import EndpointTrials
 from smeg.replacing import replace
 

@@ -10,17 +10,8 @@ from msgspec import Struct, field
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.model.interface import Quality
-
-LOCALHOST = "127.0.0.1"
-"""The address at which this host's WireGuard finds members whose packets go over TCP."""
-
-
-class Silence(Struct, frozen=True):
-    """A tunnel that does not answer."""
-
-    since: float
-    tried: tuple[Endpoint, ...]
-    """Endpoints to which handshakes were sent since then, the latest last."""
+from smeg.model.path_state import Agreement, PathState
+from smeg.model.path_state import Silence as Silence
 
 
 class TunnelsSeen(Struct, frozen=True):
@@ -70,20 +61,33 @@ class PathsChanged(Struct, frozen=True):
     """All exceptions from the paths that every node derives from the list of members."""
 
     mesh: str
-    hops: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
-    """Member → the neighbour that gets the packets to it. For a direct path that is the member itself."""
-    dialled: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
-    """Members with which a direct path is being tried or used, and the endpoints where they may be."""
+    agreements: Mapping[NodeKey, Agreement] = field(default_factory=dict)
     relays: bool = False
     """Whether other members send packets to each other through this node."""
     unfit: frozenset[NodeKey] = frozenset()
     """Peers that this node should not choose as its relay, because they do not work for some member."""
-    extra_endpoints: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
-    """Peers whose own tunnel does not answer, and endpoints where they may be in addition to the published ones."""
-    by_tcp: frozenset[NodeKey] = frozenset()
-    """Members to which this node's WireGuard sends over TCP."""
-    small_packets_only: frozenset[NodeKey] = frozenset()
-    """Members whose packets go over TCP because only small ones get through by UDP."""
+
+    @property
+    def hops(self) -> dict[NodeKey, NodeKey]:
+        """Member → the neighbour that gets the packets to it. For a direct path that is the member itself."""
+        return {key: hop for key, each in self.agreements.items() if (hop := each.hop_to(key))}
+
+    @property
+    def dialled(self) -> dict[NodeKey, tuple[Endpoint, ...]]:
+        """Members with which a direct path is being tried or used, and the endpoints where they may be."""
+        return {key: each.endpoints for key, each in self.agreements.items() if each.is_dialled}
+
+    @property
+    def by_tcp(self) -> frozenset[NodeKey]:
+        """Members to which this node's WireGuard sends over TCP."""
+        return frozenset(key for key, each in self.agreements.items() if each.begins_tcp)
+
+
+class PathStates(Struct, frozen=True):
+    """The state of the path to each member that is not at rest."""
+
+    mesh: str
+    states: Mapping[NodeKey, PathState]
 
 
 class PairMoved(Struct, frozen=True):

@@ -9,8 +9,8 @@ The kernel measures the round-trip time of every gossip connection (`round_trip.
 | until a tunnel is restarted or silent | the slack; twice that at the higher key | `smeg/paths/evidence/trials.py` |
 | until the node with the higher key starts a handshake | the slack | `smeg/interface/handshakes.py` |
 | until UDP counts as blocked | the least slack | `smeg/paths/evidence/udp_tests.py` |
-| for the agreement on a relay | the slacks of the relay and the other end | `smeg/paths/detours.py` |
-| for the agreement on TCP | the least slack | `smeg/paths/tcp_fallback.py` |
+| for the agreement on a relay | the slacks of relay and member | `smeg/paths/agreements/detours.py` |
+| for the agreement on TCP | the least slack | `smeg/paths/agreements/tcp_fallback.py` |
 """
 
 from __future__ import annotations

@@ -1,13 +1,11 @@
-"""Paths that two members agree on: a direct one, a third peer as relay, or TCP. Also the preshared key of their tunnel.
+"""Chooses the path that packets take to each member. Begin with `choice.py`.
 
-A firewall begins to drop the packets between two peers:
+A user copies a file to a member behind NAT:
 
-1. The WireGuard device actor reports the silent tunnel, and `core.py` passes that to `detours.py`.
-2. WireGuard answers to where the last packet came from, so both ends have to change paths together. One sends a signed
-   `RELAY` (`path_messages.py`) through a third peer, and the other answers `AGREED`.
-3. On both ends, `PathsChanged` makes the WireGuard device actor give the tunnel the endpoint of that peer.
-4. If no peer reaches both, `tcp_fallback.py` moves the tunnel to TCP. Either ends when the direct path works again.
+1. That member is at rest, so `choice.py` takes the relay that every node derives (`derived_paths.py`, `relays.py`).
+2. `evidence/traffic.py` notices the packets, and `agreements/direct_paths.py` agrees with the member to send probes.
+3. A probe is answered (`evidence/path_probes.py`). `member_endpoints.py` notes where, and both ends agree to move.
+4. `states.py` puts that agreement into the member's state, and `choice.py` now takes the direct path.
 
-`direct_paths.py` tells the opposite case, from a relay to a direct path. `older` has the agreements with members of
-older versions.
+`agreements/` runs in the Paths actor, and the rest in the WireGuard device actor.
 """

@@ -1,9 +1,8 @@
-"""Decides which endpoint WireGuard uses for each member, and which one is next when the member does not answer.
+"""Decides which of a member's UDP endpoints has its turn, and which is next when the member does not answer.
 
 The candidates are the endpoints in the member's record, the one at which its short code was answered, and those that a
 relay has seen. First comes the one where WireGuard worked last, then one at a host that gossip has reached. For a
-direct path that both ends have agreed on, only the endpoints in the agreement count. A tunnel by TCP has a local port
-instead.
+direct path that both ends have agreed on, only the endpoints in the agreement count.
 
 A choice holds until the underlay may have changed: a host name was resolved, or half a minute has passed. Then the
 caller has to call `choose_again`. An endpoint inside the mesh itself is never chosen.
@@ -24,9 +23,9 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import Problem
-from smeg.messages.paths import LOCALHOST
 from smeg.model.interface import InterfaceState, PeerStats
 from smeg.model.members import Members
+from smeg.model.path_state import LOCALHOST
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.paths.evidence.trials import Trial
 from smeg.paths.recursive_routes import outside
@@ -92,11 +91,6 @@ class MemberEndpoints:
         """The endpoints at which short codes of members were answered, by CURVE key."""
         self._dialled: dict[NodeKey, Endpoint] = {}
         """The endpoint that is tried for each member with a tunnel by agreement."""
-        self._extra_endpoints: Mapping[NodeKey, tuple[Endpoint, ...]] = {}
-        """The endpoints at which peers may be, beside those that they publish."""
-        self.by_tcp: Mapping[NodeKey, Endpoint] = {}
-        """Members whose packets go over TCP, each with the local endpoint to which WireGuard sends
-        them."""
 
     # New information about the endpoints of members.
 
@@ -105,18 +99,10 @@ class MemberEndpoints:
         work."""
         self._inherited = dict(endpoints)
 
-    def set_agreements(self, dialled: Container[NodeKey], extra: Mapping[NodeKey, tuple[Endpoint, ...]]) -> None:
-        """The arguments are `dialled` and `extra_endpoints` of `PathsChanged`."""
+    def keep_dialled(self, dialled: Container[NodeKey]) -> None:
+        """The agreements on direct paths with all other members have ended."""
         self._moved.update(key for key in self._dialled if key not in dialled)
         self._dialled = {key: endpoint for key, endpoint in self._dialled.items() if key in dialled}
-        self._extra_endpoints = extra
-
-    def set_tcp(self, by_tcp: Mapping[NodeKey, Endpoint]) -> bool:
-        """Returns whether this changes `by_tcp`."""
-        moved = changed_keys(self.by_tcp, by_tcp)
-        self._moved |= moved
-        self.by_tcp = by_tcp
-        return bool(moved)
 
     def set_code_endpoints(self, endpoints: Mapping[bytes, Endpoint], members: Members) -> bool:
         """Short codes of members were answered at these endpoints, by CURVE key. Returns whether any has changed."""
@@ -187,7 +173,7 @@ class MemberEndpoints:
             candidates = self.all_resolved(member, view, now)
             if candidates:
                 self._dialled[key] = candidates[0]
-        return self.by_tcp.get(key) or self._dialled.get(key) or choice.endpoint
+        return self._dialled.get(key, choice.endpoint)
 
     def _choose(self, member: Member, now: float) -> _Choice:
         endpoints = outside(self._published_and_code(member), self._overlay)
@@ -226,7 +212,7 @@ class MemberEndpoints:
 
     def _all(self, member: Member, view: View) -> tuple[Endpoint, ...]:
         """All endpoints at which a member may be. Names are not resolved."""
-        usual = (*self._published_and_code(member), *self._extra_endpoints.get(member.key, ()))
+        usual = (*self._published_and_code(member), *view.state_of(member.key).agreement.endpoints)
         return outside(view.dialled.get(member.key, usual), self._overlay)
 
     def with_keepalives(self, state: InterfaceState, view: View) -> InterfaceState:
@@ -258,7 +244,7 @@ class MemberEndpoints:
     def _try_next(self, member: Member, trial: Trial, view: View, now: float) -> bool:
         """Choose the next endpoint for a member without a relay. Returns False at the end of a round."""
         endpoints = self._all(member, view)
-        by_tcp = self.by_tcp.get(member.key)
+        by_tcp = view.by_tcp.get(member.key)
         latest = self._of(member, view, now)
         self._moved.add(member.key)
         candidates = self._candidates(endpoints, now) if by_tcp is None else [by_tcp]

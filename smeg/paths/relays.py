@@ -15,7 +15,7 @@ When a relay dies, nobody has to be asked:
    returns, until that has been alive for a minute.
 
 A client also leaves a living relay whose tunnel is silent. If it sends nothing itself, it learns that from the other
-members (`smeg/paths/silent_clients.py`).
+members (`smeg/paths/agreements/silent_clients.py`).
 """
 
 from __future__ import annotations

@@ -14,6 +14,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.members import Members
+from smeg.model.path_state import AT_REST, PathState
 from smeg.paths.derived_paths import DerivedPaths
 from smeg.paths.hops import Hops
 
@@ -43,19 +44,45 @@ class View(Struct, frozen=True, dict=True):
     """The same for the IPv4 address of each other member."""
     device_ipv4: Mapping[IPv6Network, IPv6Network] = field(default_factory=dict)
     """The IPv4 addresses of devices, by their IPv6 addresses. Both take the same tunnel."""
-    detours: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
-    """The paths that this node has agreed on (`PathsChanged.hops`): member → the neighbour that gets its packets. For a
-    direct path that is the member itself."""
-    dialled: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
-    """Members with which a direct path is being tried or used, and the endpoints where they may be."""
+    states: Mapping[NodeKey, PathState] = field(default_factory=dict)
+    """The state of the path to each member that is not at rest."""
     dial_back_keys: tuple[bytes, ...] = ()
     """WireGuard keys with which other nodes shake hands once, to test whether their packets get through."""
     rekeyed: frozenset[NodeKey] = frozenset()
     """Members that can still be reached by their former keys, too."""
     down: frozenset[NodeKey] = frozenset()
     """Members whose daemon is down while the host is up."""
-    silent_peers: frozenset[NodeKey] = frozenset()
-    """For a client: peers whose tunnels do not answer, or answer only through a relay."""
+
+    def state_of(self, member: NodeKey) -> PathState:
+        return self.states.get(member, AT_REST)
+
+    @cached_property
+    def detours(self) -> Mapping[NodeKey, NodeKey]:
+        """Member → the neighbour that gets its packets by agreement. For a direct path that is the member itself."""
+        return {key: hop for key, state in self.states.items() if (hop := state.agreement.hop_to(key))}
+
+    @cached_property
+    def dialled(self) -> Mapping[NodeKey, tuple[Endpoint, ...]]:
+        """Members with which a direct path is being tried or used, and the endpoints where they may be."""
+        agreements = ((key, state.agreement) for key, state in self.states.items())
+        return {key: each.endpoints for key, each in agreements if each.is_dialled}
+
+    @cached_property
+    def by_tcp(self) -> Mapping[NodeKey, Endpoint]:
+        """The local endpoint of each member to which this node sends by TCP."""
+        return {key: state.chosen_tcp for key, state in self.states.items() if state.chosen_tcp is not None}
+
+    @cached_property
+    def silent_peers(self) -> frozenset[NodeKey]:
+        """The peers that a client reaches through its relay, because their tunnels are silent and do not take TCP."""
+        silent = (key for key, state in self.states.items() if state.silence and not state.agreement.begins_tcp)
+        return frozenset(filter(self.members.rings.is_peer, silent) if self.is_client else ())
+
+    @cached_property
+    def neighbours_by_endpoint(self) -> Mapping[Endpoint, NodeKey]:
+        """The members that may relay."""
+        published = {at: key for key in self.members.rings.peers for at in self.members[key].direct_endpoints}
+        return published | {state.tcp: key for key, state in self.states.items() if state.tcp is not None}
 
     @cached_property
     def paths(self) -> DerivedPaths:
@@ -68,7 +95,7 @@ class View(Struct, frozen=True, dict=True):
         """How this node, which has to be a member, reaches all others."""
         return self.paths.hops()
 
-    @property
+    @cached_property
     def is_client(self) -> bool:
         own = self.members.get(self.own)
         return own is not None and own.role is Role.CLIENT

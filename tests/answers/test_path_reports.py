@@ -19,9 +19,12 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.interface.desired_state import desired_state
 from smeg.model.interface import PeerStats, Quality
+from smeg.model.path_state import PathState
 from smeg.model.route_policy import RoutePolicy
+from smeg.paths.states import path_states
 from smeg.paths.view import View
 from tests.builders import QUICK, MadeMesh, Node, NodeLedger
+from tests.paths.agreements import agreed
 
 HOME = MadeMesh("home")
 OWN, *OTHERS = (HOME.founder(label, serial=number) for number, label in enumerate(("own", "a", "b", "c", "d"), 1))
@@ -58,7 +61,9 @@ class FedDashboard:
         tcp: Mapping[NodeKey, int] | None = None,
         wall: int = WALL,
     ) -> None:
-        view = View(HOME.id, OWN.key, self.members, dead, (), 51820, 1420, 25, detours=hops or {})
+        tunnels = m.TcpTunnels(HOME.id, tcp or {}), m.TunnelsSeen(HOME.id, silent or {})
+        states = path_states(agreed(HOME.id, hops or {}), *tunnels)
+        view = View(HOME.id, OWN.key, self.members, dead, (), 51820, 1420, 25, states=states)
         plan = desired_state(view, lambda members: [ENDPOINT for _ in members])
         seen = {
             member.certified.wireguard: PeerStats(LOCAL if key in (tcp or {}) else ENDPOINT, 3.0, 0, 0)
@@ -67,9 +72,7 @@ class FedDashboard:
         assert plan is not None
         self.feed(
             m.LivenessChanged(HOME.id, None, dead),
-            m.TunnelsSeen(HOME.id, silent or {}),
-            m.PathsChanged(HOME.id, hops or {}),
-            m.TcpTunnels(HOME.id, tcp or {}),
+            m.PathStates(HOME.id, states),
             m.PeerStatsRead(HOME.id, seen),
             m.InterfaceApplied(HOME.id, plan),
             wall=wall,
@@ -173,7 +176,7 @@ def test_each_change_of_a_path_is_logged_once() -> None:
 
 def test_tcp_is_logged_once_packets_take_it() -> None:
     fed, (one, *_) = FedDashboard(), OTHERS
-    fed.feed(m.TcpTunnels(HOME.id, {one.key: LOCAL.port}))
+    fed.feed(m.PathStates(HOME.id, {one.key: PathState(own_tcp=LOCAL)}))
     assert fed.logged() == []
     fed.change(tcp={one.key: LOCAL.port})
     fed.change()
@@ -256,7 +259,9 @@ def test_a_peer_without_living_members_is_healthy_and_has_a_note() -> None:
 def test_a_node_that_has_just_started_blames_no_firewall_for_a_missing_handshake() -> None:
     fed, one = FedDashboard(), OTHERS[0]
     fed.feed(m.MeshAnnounced(HOME.id, "home", "starting"), m.MembersChanged(HOME.id, fed.members))
-    fed.feed(m.PeerStatsRead(HOME.id, {}), m.TunnelsSeen(HOME.id, {one.key: m.Silence(NOW, (ENDPOINT,))}))
+    fed.feed(
+        m.PeerStatsRead(HOME.id, {}), m.PathStates(HOME.id, {one.key: PathState(silence=m.Silence(NOW, (ENDPOINT,)))})
+    )
 
     def reason(seconds: int) -> str:
         rows = fed.dashboard.members("home", wall=WALL + seconds)["members"]
@@ -282,7 +287,7 @@ def test_a_client_that_packets_do_not_reach_is_unreachable_and_gets_a_note(is_re
 
     if is_relayed:
         assert (fed.paths()[name], seen()) == ("relay", ([], []))
-        fed.feed(m.TunnelsSeen(HOME.id, {}, silent_through_relay=frozenset({client.key})))
+        fed.feed(m.PathStates(HOME.id, {client.key: PathState(is_silent_through_relay=True)}))
     else:
         fed.change(dead=frozenset({other_peer.key}), silent={client.key: m.Silence(NOW - 20, ())})
         fed.feed(m.PeerStatsRead(HOME.id, {}))

@@ -14,7 +14,7 @@ from smeg.errors import RemoteError
 from smeg.liveness.beat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.messages import Channel
-from smeg.paths import path_messages
+from smeg.paths.agreements import path_messages
 from smeg.wire import PayloadKind, pack, unpack
 from tests.fuzzing.target import Target, choose, choosing
 from tests.odd_annexes import MeshWithLiar

@@ -25,6 +25,7 @@ from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.actors.device_bench import CONFIGURED, HOME, OTHER, members
 from tests.builders import WALL
+from tests.paths.agreements import agreed
 
 MESH = HOME.id
 FAR_MESH = overlay_prefix("a" * 32)
@@ -206,7 +207,7 @@ class ChangingMesh:
             key = self.random.choice([key, *hops, *dialled])
             hops.pop(key, None)
             dialled.pop(key, None)
-        self._paths = replace(self._paths, hops=hops, dialled=dialled)
+        self._paths = agreed(MESH, hops, dialled, sorted(self._paths.by_tcp))
         self.planner.handle(self._paths)
 
     def _fall_silent(self) -> None:
@@ -215,7 +216,7 @@ class ChangingMesh:
 
     def _use_tcp(self) -> None:
         ports = {self._other(): self.random.randrange(40000, 40003) for _ in range(self.random.randrange(3))}
-        self._paths = replace(self._paths, by_tcp=frozenset(ports))
+        self._paths = agreed(MESH, self._paths.hops, self._paths.dialled, ports)
         self.planner.handle(self._paths)
         self.planner.handle(m.TcpTunnels(MESH, ports))
 

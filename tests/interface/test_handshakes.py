@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.interface.handshakes import answered_through_relay, left_on_tcp, unknown_to_relays
-from smeg.messages.paths import LOCALHOST
 from smeg.model.interface import PeerStats, WgPeer
+from smeg.model.path_state import LOCALHOST
 from smeg.paths.view import View
 from tests.paths.test_relays import MESH, NOBODY, clients, everybody, peers
 

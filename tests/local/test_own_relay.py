@@ -13,6 +13,7 @@ from smeg.local.relay import OwnRelay
 from smeg.paths.relays import RETURN_AFTER
 from smeg.schedule import Schedule
 from tests.builders import MadeMesh, Node, NodeLedger, grant, older, record_of
+from tests.paths.agreements import agreed
 
 MESH = MadeMesh("own relay")
 PEERS = [MESH.founder(f"peer {number}") for number in range(4)]
@@ -51,7 +52,7 @@ class Own:
 
     def agrees(self, *keys: NodeKey) -> None:
         """Set the members with which the node has direct tunnels, beside its relay."""
-        self.relay.update(m.PathsChanged(MESH.id, {key: key for key in keys}))
+        self.relay.update(agreed(MESH.id, {key: key for key in keys}))
 
     def via(self, now: float) -> tuple[NodeKey, ...]:
         self.schedule = Schedule(now)

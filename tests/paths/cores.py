@@ -11,7 +11,7 @@ from random import Random
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.paths.core import Paths
+from smeg.paths.agreements.core import Paths
 from tests.builders import WALL, MadeMesh, Node, NodeLedger
 
 MESH = MadeMesh("home")

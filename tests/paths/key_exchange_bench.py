@@ -11,8 +11,8 @@ from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Secret
 from smeg.model.interface import PeerStats
-from smeg.paths.core import Paths
-from smeg.paths.ml_kem import INSTALLED
+from smeg.paths.agreements.core import Paths
+from smeg.paths.agreements.ml_kem import INSTALLED
 from tests.builders import WALL, MadeMesh, Node, NodeLedger, grant
 
 MESH = MadeMesh("home")

@@ -15,7 +15,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.model.interface import PeerStats
-from smeg.paths.path_messages import Kind, PathMessage, forward, read, write
+from smeg.paths.agreements.path_messages import Kind, PathMessage, forward, read, write
 from tests.paths.cores import KEYS, MESH, NODES, Cores, ledger_of
 
 Pair = frozenset[NodeKey]
@@ -47,7 +47,7 @@ class Peers(Cores):
         return self.reports[one].hops.get(other)
 
     def has_detours(self) -> bool:
-        return any(report.hops or report.extra_endpoints for report in self.reports.values())
+        return any(report.hops for report in self.reports.values())
 
     def arrives(self, one: NodeKey, other: NodeKey) -> bool:
         """Whether a packet arrives and is accepted. Through a relay, both ends have to name the same one, and it has to
@@ -84,8 +84,8 @@ def test_two_that_are_relayed_learn_more_endpoints_of_each_other() -> None:
         inner = Endpoint(f"192.168.1.{last}", 51820)
         peers.send(key, m.TunnelsSeen(MESH.id, {silent: m.Silence(0.0, ())}, own_endpoints=(inner,)))
     peers.run(4.0)
-    assert peers.reports[one].extra_endpoints == {other: (Endpoint("192.168.1.3", 51820), outer[other])}
-    assert peers.reports[other].extra_endpoints == {one: (Endpoint("192.168.1.2", 51820), outer[one])}
+    assert peers.reports[one].agreements[other].endpoints == (Endpoint("192.168.1.3", 51820), outer[other])
+    assert peers.reports[other].agreements[one].endpoints == (Endpoint("192.168.1.2", 51820), outer[one])
     peers.block()
     peers.run(4.0)
     assert not peers.has_detours()

@@ -11,7 +11,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.model.interface import PeerStats
-from smeg.paths.direct_paths import IDLE_TIMEOUT, KEEP_WHILE_PRUNED
+from smeg.paths.agreements.direct_paths import IDLE_TIMEOUT, KEEP_WHILE_PRUNED
 from tests.builders import NodeLedger, grant
 from tests.paths.cores import MESH, Cores
 

@@ -12,6 +12,7 @@ from smeg.paths.inherited_paths import inherited_paths
 from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.builders import QUICK
+from tests.paths.agreements import states
 from tests.paths.test_relays import ANY_AGE, MESH, NOBODY, clients, everybody, first_endpoint, peers
 
 
@@ -39,7 +40,7 @@ def agreements(draw: st.DrawFn) -> tuple[View, dict[NodeKey, NodeKey]]:
 def test_the_interface_shows_what_was_agreed_on_and_nothing_else(drawn: tuple[View, dict[NodeKey, NodeKey]]) -> None:
     view, agreed = drawn
     dialled = {key: () for key, hop in agreed.items() if key == hop}
-    left = desired_state(replace(view, detours=agreed, dialled=dialled), first_endpoint)
+    left = desired_state(replace(view, states=states(agreed, dialled)), first_endpoint)
     assert left is not None
     assert inherited_paths(view, left.peers.values()) == agreed
 

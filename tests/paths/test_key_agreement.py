@@ -14,9 +14,9 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.paths.key_agreement import Ends, accept, complete, name_of, offer
-from smeg.paths.key_messages import KeyMessage, Step, pack, read
-from smeg.paths.ml_kem import INSTALLED
+from smeg.paths.agreements.key_agreement import Ends, accept, complete, name_of, offer
+from smeg.paths.agreements.key_messages import KeyMessage, Step, pack, read
+from smeg.paths.agreements.ml_kem import INSTALLED
 from smeg.replacing import replace
 from tests.paths.key_exchange_bench import Couple
 
@@ -107,7 +107,7 @@ OLD_OPENSSL = "from cryptography.hazmat.backends.openssl import backend; backend
 
 @pytest.mark.parametrize("installation", [OLD_PACKAGE, OLD_OPENSSL], ids=["package", "openssl"])
 def test_an_installation_without_ml_kem_is_recognized(installation: str) -> None:
-    script = f"{installation}; from smeg.paths.ml_kem import INSTALLED; assert INSTALLED is None"
+    script = f"{installation}; from smeg.paths.agreements.ml_kem import INSTALLED; assert INSTALLED is None"
     subprocess.run([sys.executable, "-c", script], check=True)
 
 

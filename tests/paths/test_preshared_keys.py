@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg import messages as m
-from smeg.paths.preshared_keys import RENEW_AFTER
+from smeg.paths.agreements.preshared_keys import RENEW_AFTER
 from tests.paths.key_exchange_bench import REJECT, Couple
 from tests.variations import long_cases
 

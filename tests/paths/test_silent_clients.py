@@ -6,8 +6,8 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
+from smeg.paths.agreements.silent_clients import RESTART_INTERVAL
 from smeg.paths.relays import Relays
-from smeg.paths.silent_clients import RESTART_INTERVAL
 from tests.builders import grant
 from tests.paths.cores import KEYS, MESH, NODES, Cores, ledger_of
 

@@ -13,8 +13,8 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.datagrams import SERVED_FOR
-from smeg.messages.paths import LOCALHOST
 from smeg.model.interface import PeerStats
+from smeg.model.path_state import LOCALHOST
 from smeg.paths.evidence.udp_tests import ANSWER_TIMEOUT
 from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, ledger_of
 

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
-from smeg.messages.paths import LOCALHOST
 from smeg.model.interface import INITIATION_BYTES, PeerStats, WgPeer
+from smeg.model.path_state import LOCALHOST
 from smeg.model.slack import Slack
 from smeg.paths.evidence.udp_tests import (
     ANSWER_TIMEOUT,

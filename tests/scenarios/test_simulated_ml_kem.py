@@ -6,7 +6,7 @@ from random import Random
 
 from scenarios.simulated.stand_ins import SimulatedMlKem
 from smeg.documents.keys import NodeKey, Secret
-from smeg.paths.key_agreement import Ends, accept, complete, offer
+from smeg.paths.agreements.key_agreement import Ends, accept, complete, offer
 
 ENDS = Ends("home", (NodeKey(b"1" * 32), b"a" * 32), (NodeKey(b"2" * 32), b"b" * 32))
 

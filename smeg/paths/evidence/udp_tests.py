@@ -1,4 +1,5 @@
-"""Tests with which members UDP works, and notices when it works with none. Then `smeg/paths/tcp_fallback.py` takes TCP.
+"""Tests with which members UDP works, and notices when it works with none. Then `smeg/paths/agreements/tcp_fallback.py`
+takes TCP.
 
 A *test packet* is the first packet of a handshake that is never completed (`initiation.py`), so it changes no session.
 An answer shows that packets get through both ways. Test packets go to

@@ -17,8 +17,8 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
-from smeg.paths.context import PathContext
-from smeg.paths.path_messages import Kind, PathMessage
+from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.path_messages import Kind, PathMessage
 
 REQUEST_INTERVAL = 0.5
 """Seconds between two requests to a member that has not answered."""

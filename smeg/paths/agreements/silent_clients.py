@@ -10,9 +10,9 @@ from __future__ import annotations
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.paths.context import PathContext
-from smeg.paths.member_backoffs import MemberBackoffs
-from smeg.paths.path_messages import Kind, PathMessage
+from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.member_backoffs import MemberBackoffs
+from smeg.paths.agreements.path_messages import Kind, PathMessage
 
 RESTART_INTERVAL = 10.0
 """The shortest time in seconds between two restarts of a tunnel, however many members ask."""

@@ -10,13 +10,13 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
-from smeg.messages.paths import LOCALHOST
 from smeg.model.interface import PeerStats
 from smeg.model.members import Members
+from smeg.model.path_state import LOCALHOST
 from smeg.model.slack import Slack
+from smeg.paths.agreements.path_messages import NOT_ABOUT_PATHS, Kind, PathMessage, nearby, write
 from smeg.paths.evidence.path_size import MIN_MTU
 from smeg.paths.evidence.trials import AFTER_RETURN
-from smeg.paths.path_messages import NOT_ABOUT_PATHS, Kind, PathMessage, nearby, write
 from smeg.paths.relays import ClientRelays, Relays
 from smeg.schedule import Schedule
 

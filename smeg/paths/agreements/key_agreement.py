@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret
 from smeg.errors import RemoteError
-from smeg.paths.ml_kem import CIPHERTEXT_BYTES, SEED_BYTES, MlKem
+from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, SEED_BYTES, MlKem
 
 NAME_BYTES = 16
 """Bytes of the name by which messages refer to a key."""

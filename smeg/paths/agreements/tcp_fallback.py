@@ -18,9 +18,11 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.gossip_versions import Since
-from smeg.paths.context import PathContext
-from smeg.paths.member_backoffs import MemberBackoffs
-from smeg.paths.path_messages import Kind, PathMessage
+from smeg.model.path_state import NO_AGREEMENT, Agreement
+from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.member_backoffs import MemberBackoffs
+from smeg.paths.agreements.path_messages import Kind, PathMessage
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 DELAY = 5.0
@@ -61,12 +63,10 @@ class TcpFallback:
         self._delays: dict[NodeKey, float] = {}
         self._pauses = MemberBackoffs(PAUSE, LONGEST_PAUSE)
 
-    def begun(self) -> frozenset[NodeKey]:
-        return frozenset(self._begun)
-
-    def small_packets_only(self) -> frozenset[NodeKey]:
-        """The members with a tunnel by TCP because only small packets get through by UDP."""
-        return frozenset(self._small_packets_only & {*self._begun, *self._context.tcp.served})
+    def add_to(self, agreements: dict[NodeKey, Agreement]) -> None:
+        for key in sorted({*self._begun, *(self._small_packets_only & self._context.tcp.served.keys())}):
+            begins, is_narrow = key in self._begun, key in self._small_packets_only
+            agreements[key] = replace(agreements.get(key, NO_AGREEMENT), begins_tcp=begins, is_udp_too_narrow=is_narrow)
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Give up tunnels that do not answer or are not needed any more, and ask for those that are needed."""

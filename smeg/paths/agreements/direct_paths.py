@@ -20,9 +20,11 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.model.members import Members
-from smeg.paths.context import PathContext
-from smeg.paths.member_backoffs import MemberBackoffs
-from smeg.paths.path_messages import Kind, PathMessage, candidate_endpoints
+from smeg.model.path_state import Agreed, Agreement
+from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.member_backoffs import MemberBackoffs
+from smeg.paths.agreements.negotiation import Event, State
+from smeg.paths.agreements.path_messages import Kind, PathMessage, candidate_endpoints
 from smeg.schedule import Schedule
 
 KEEP_WHILE_PRUNED = 10.0
@@ -45,27 +47,28 @@ MAX_DIRECT_PATHS = 32
 
 
 class DirectPath(Struct):
+    state: State = State.DERIVED
     request_number: int = 0
     """The number of the last message that this end wrote about the path."""
     endpoints: tuple[Endpoint, ...] = ()
     """The endpoints where the other end may be. Empty until it has agreed."""
     used_at: float = 0.0
-    in_use: bool = False
-    """Whether packets between the two take the path."""
-    switch_requested: bool = False
-    """Whether the other end was asked to use the path from now on."""
     fails_at: float = 0.0
     """When the path is given up, unless it has answered or the other end has confirmed that it still has it."""
-    confirm_at: float | None = None
-    """When to ask again whether the other end still has the path. None if that is known."""
+    confirm_at: float = 0.0
+    """When to ask again whether the other end still has an inherited path."""
     pruned_since: float | None = None
     """Since when the other end has been thought dead."""
+
+    @property
+    def in_use(self) -> bool:
+        return self.state.agreed is Agreed.DIRECT
 
     def ends_at(self) -> float:
         """When the path ends if nothing more happens."""
         if self.pruned_since is not None:
             return self.pruned_since + KEEP_WHILE_PRUNED
-        return self.used_at + IDLE_TIMEOUT if self.in_use and self.confirm_at is None else self.fails_at
+        return self.used_at + IDLE_TIMEOUT if self.state is State.DIRECT else self.fails_at
 
 
 class DirectPaths:
@@ -74,12 +77,12 @@ class DirectPaths:
         self._paths: dict[NodeKey, DirectPath] = {}
         self._pauses = MemberBackoffs(PAUSE, LONGEST_PAUSE)
 
-    def hops(self) -> dict[NodeKey, NodeKey]:
-        return {key: key for key, path in sorted(self._paths.items()) if path.in_use}
-
-    def dialled(self) -> dict[NodeKey, tuple[Endpoint, ...]]:
-        """The members with which a path is tried or used, and the endpoints where they may be."""
-        return {key: path.endpoints for key, path in sorted(self._paths.items()) if path.endpoints}
+    def agreements(self) -> dict[NodeKey, Agreement]:
+        return {
+            key: Agreement(path.state.agreed, path.endpoints, self._context.detours.get(key))
+            for key, path in sorted(self._paths.items())
+            if path.state.agreed is not Agreed.NOTHING
+        }
 
     def resume(self, dialled: Mapping[NodeKey, tuple[Endpoint, ...]], now: float) -> None:
         """An earlier daemon had these paths. They stay in use, and the other ends are asked whether they still have
@@ -87,7 +90,7 @@ class DirectPaths:
         for key, endpoints in dialled.items():
             if key not in self._paths and len(self._paths) < MAX_DIRECT_PATHS:
                 self._paths[key] = DirectPath(
-                    endpoints=endpoints, used_at=now, in_use=True, fails_at=now + PROBE_TIMEOUT, confirm_at=now
+                    State.INHERITED, endpoints=endpoints, used_at=now, fails_at=now + PROBE_TIMEOUT, confirm_at=now
                 )
 
     def has_path(self, key: NodeKey) -> bool:
@@ -111,7 +114,9 @@ class DirectPaths:
             # answers, no packet arrives, so the other end does not know that a path is needed.
             return []
         message = context.new_message(Kind.DIAL, key)
-        self._paths[key] = DirectPath(message.number, fails_at=now + AGREEMENT_TIMEOUT)
+        self._paths[key] = DirectPath(
+            State.DERIVED.after(Event.ASKED_TO_DIAL), message.number, fails_at=now + AGREEMENT_TIMEOUT
+        )
         return context.send_via_relays(message)
 
     def end_rekeyed(self, members: Members) -> None:
@@ -148,11 +153,11 @@ class DirectPaths:
                 del self._paths[key]
                 if fails:
                     self._pauses.failed(key, now)
-            elif schedule.is_due(path.confirm_at):
+            elif path.state is State.INHERITED and schedule.is_due(path.confirm_at):
                 path.confirm_at = now + CONFIRM_INTERVAL
                 out += self._request_use(key, path)
-            elif not path.in_use and not path.switch_requested and key in context.direct_works and context.own < key:
-                path.switch_requested = True
+            elif path.state is State.PROBING and key in context.direct_works and context.own < key:
+                path.state = path.state.after(Event.ASKED_FOR_DIRECT)
                 out += self._request_use(key, path)
         return out
 
@@ -166,14 +171,14 @@ class DirectPaths:
         include those that it publishes, if it can be dialled."""
         published = self._context.members[message.author].record.wireguard
         path.endpoints = tuple(dict.fromkeys((*candidate_endpoints(message, self._context.own_endpoints), *published)))
+        path.state = path.state.after(Event.ENDPOINTS_LEARNED)
         path.used_at = now
         path.fails_at = now + PROBE_TIMEOUT
         self._paths[message.author] = path
 
     def _use(self, key: NodeKey, path: DirectPath) -> None:
         """Packets take this path from now on."""
-        path.in_use = True
-        path.confirm_at = None
+        path.state = path.state.after(Event.DIRECT_AGREED)
         self._pauses.succeeded(key)
 
     def handle_request(self, message: PathMessage, now: float) -> list[Message]:
@@ -198,8 +203,7 @@ class DirectPaths:
         path = self._paths.get(message.author)
         if path is None or path.request_number != message.number:
             return
-        path.confirm_at = None
         if not path.endpoints:
             self._open(path, message, now)
-        elif path.switch_requested:
+        elif path.state in (State.SWITCH_ASKED, State.INHERITED):
             self._use(message.author, path)

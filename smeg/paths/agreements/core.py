@@ -21,16 +21,16 @@ from smeg.allowance import TokenBuckets
 from smeg.core import Message
 from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.errors import LocalError, RemoteError
-from smeg.paths.context import PathContext
-from smeg.paths.detours import Detours
-from smeg.paths.direct_paths import DirectPaths
-from smeg.paths.evictions import EvictionChecks
-from smeg.paths.ml_kem import INSTALLED, MlKem
-from smeg.paths.older.unfit_relays import UnfitRelays
-from smeg.paths.path_messages import Kind, PathMessage, forward, read
-from smeg.paths.preshared_keys import KeyNegotiator
-from smeg.paths.silent_clients import SilentClients
-from smeg.paths.tcp_fallback import TcpFallback
+from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.detours import Detours
+from smeg.paths.agreements.direct_paths import DirectPaths
+from smeg.paths.agreements.evictions import EvictionChecks
+from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
+from smeg.paths.agreements.older.unfit_relays import UnfitRelays
+from smeg.paths.agreements.path_messages import Kind, PathMessage, forward, read
+from smeg.paths.agreements.preshared_keys import KeyNegotiator
+from smeg.paths.agreements.silent_clients import SilentClients
+from smeg.paths.agreements.tcp_fallback import TcpFallback
 from smeg.schedule import Schedule, Scheduled
 
 MESSAGE_RATE = 50.0
@@ -147,22 +147,14 @@ class Paths(Scheduled):
         out = self._detours.act(schedule)
         self._context.detours = self._detours.hops()
         out += self._direct.act(schedule)
-        hops = {**self._context.detours, **self._direct.hops()}
-        self._context.agreed = hops.keys()
+        agreements = self._detours.agreements() | self._direct.agreements()
+        self._context.agreed = {key for key, each in agreements.items() if each.hop_to(key)}
         out += self._tcp.act(schedule)
+        self._tcp.add_to(agreements)
         out += self._silent_clients.notify()
         if schedule.is_due(self._relays_until):
             self._relays_until = None
-        report = m.PathsChanged(
-            self._mesh,
-            hops,
-            self._direct.dialled(),
-            relays=self._relays_until is not None,
-            unfit=self._unfit.avoided(schedule),
-            extra_endpoints=self._detours.extra_endpoints(),
-            by_tcp=self._tcp.begun(),
-            small_packets_only=self._tcp.small_packets_only(),
-        )
+        report = m.PathsChanged(self._mesh, agreements, self._relays_until is not None, self._unfit.avoided(schedule))
         if report != self._reported or self._must_report:
             self._must_report = False
             self._reported = report

@@ -17,8 +17,10 @@ from smeg.backoff import Backoff
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.paths.context import PathContext
-from smeg.paths.path_messages import Kind, PathMessage, candidate_endpoints
+from smeg.model.path_state import Agreed, Agreement
+from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.negotiation import Event, State
+from smeg.paths.agreements.path_messages import Kind, PathMessage, candidate_endpoints
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -46,9 +48,9 @@ class PendingRequest(Struct):
 
 
 class Detour(Struct):
+    state: State = State.DERIVED
     relay: NodeKey | None = None
     """The member through which packets go. None for the path that every node derives."""
-    pending: PendingRequest | None = None
     last_request: PendingRequest | None = None
     """The last request, even if it was answered or has expired."""
     crossed_request: tuple[PathMessage, NodeKey] | None = None
@@ -63,13 +65,18 @@ class Detour(Struct):
     endpoints: tuple[Endpoint, ...] = ()
     """The endpoints where the other end may be, according to itself and to the relay."""
 
+    @property
+    def pending(self) -> PendingRequest | None:
+        return self.last_request if self.state in (State.RELAY_ASKED, State.RETURN_ASKED) else None
+
     def moved(self, relay: NodeKey | None, now: float) -> None:
         """Packets take this path from now on."""
         if now - self.changed_at >= STABLE_AFTER:
             self.pauses.succeeded()
+        self.state = self.state.after(Event.ENDED if relay is None else Event.RELAY_AGREED)
         self.relay = relay
         self.changed_at = now
-        self.pending = self.crossed_request = None
+        self.crossed_request = None
         self.refused.clear()
 
     def note_crossing(self, message: PathMessage, sender: NodeKey, now: float) -> None:
@@ -77,11 +84,11 @@ class Detour(Struct):
         agrees to the other's request while there is still time."""
         self.crossed_request = message, sender
         if self.pending is not None:
-            self.pending = replace(self.pending, until=min(self.pending.until, now + DETOUR_TIMEOUT / 2))
+            self.last_request = replace(self.pending, until=min(self.pending.until, now + DETOUR_TIMEOUT / 2))
 
     def timed_out(self, now: float) -> None:
         """The other end has not agreed in time."""
-        request, self.pending = self.pending, None
+        request, self.state = self.pending, self.state.after(Event.NO_ANSWER)
         if request is not None:
             self.refused.add(request.relay)
         # If the other end does not agree to return to the tunnel, the tunnel does not answer there. It will ask itself
@@ -106,18 +113,17 @@ class Detours:
     def hops(self) -> dict[NodeKey, NodeKey]:
         return {key: detour.relay for key, detour in sorted(self._detours.items()) if detour.relay is not None}
 
-    def extra_endpoints(self) -> dict[NodeKey, tuple[Endpoint, ...]]:
-        """More endpoints for peers that are reached through a relay. Their own tunnel may answer there."""
+    def agreements(self) -> dict[NodeKey, Agreement]:
         return {
-            key: detour.endpoints
+            key: Agreement(detour.state.agreed, detour.endpoints, detour.relay)
             for key, detour in sorted(self._detours.items())
-            if detour.relay is not None and detour.endpoints
+            if detour.state.agreed is not Agreed.NOTHING
         }
 
     def resume(self, hops: Mapping[NodeKey, NodeKey], now: float) -> None:
         """An earlier daemon had agreed on these relays."""
         for key, relay in hops.items():
-            self._detours.setdefault(key, Detour(relay, changed_at=now))
+            self._detours.setdefault(key, Detour(State.DETOUR, relay, changed_at=now))
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Ask for another path where one is needed."""
@@ -180,7 +186,8 @@ class Detours:
     def _ask(self, key: NodeKey, detour: Detour, kind: Kind, relay: NodeKey, now: float) -> list[Message]:
         message = self._context.new_message(kind, key)
         until = now + DETOUR_TIMEOUT + self._context.slack.of(relay) + self._context.slack.of(key)
-        detour.pending = detour.last_request = PendingRequest(kind, message.number, relay, until)
+        detour.state = detour.state.after(Event.ASKED_FOR_RELAY if kind is Kind.RELAY else Event.ASKED_FOR_DIRECT)
+        detour.last_request = PendingRequest(kind, message.number, relay, until)
         # The relay may no longer reach the other end, which has then left the relay without telling this node. So the
         # request also goes to the other end directly.
         hops = (relay, key) if kind is Kind.DIRECT else (relay,)

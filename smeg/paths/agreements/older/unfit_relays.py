@@ -14,9 +14,9 @@ from msgspec import Struct, field
 from smeg.backoff import Backoff
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.paths.context import PathContext
-from smeg.paths.detours import Detours
-from smeg.paths.path_messages import Kind, PathMessage
+from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.detours import Detours
+from smeg.paths.agreements.path_messages import Kind, PathMessage
 from smeg.schedule import Schedule
 
 PAUSE = 5.0

@@ -13,8 +13,8 @@ from msgspec import Struct
 
 from smeg.errors import RemoteError
 from smeg.messages.paths import NoKeyReason
-from smeg.paths.key_agreement import NAME_BYTES, NO_KEY
-from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES
+from smeg.paths.agreements.key_agreement import NAME_BYTES, NO_KEY
+from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES
 
 _HEAD = struct.Struct(f">c B Q {NAME_BYTES}s")
 

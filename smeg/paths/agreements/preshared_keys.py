@@ -26,13 +26,13 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.gossip_versions import Since
-from smeg.paths.context import PathContext
-from smeg.paths.key_agreement import Ends, accept, complete, name_of, offer
-from smeg.paths.key_messages import KeyMessage, Step, pack, read
-from smeg.paths.ml_kem import MlKem
-from smeg.paths.path_messages import Kind, PathMessage
-from smeg.paths.preshared_pairs import KeyRequest, Pair
-from smeg.paths.tunnels_in_use import TunnelsInUse
+from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.key_agreement import Ends, accept, complete, name_of, offer
+from smeg.paths.agreements.key_messages import KeyMessage, Step, pack, read
+from smeg.paths.agreements.ml_kem import MlKem
+from smeg.paths.agreements.path_messages import Kind, PathMessage
+from smeg.paths.agreements.preshared_pairs import KeyRequest, Pair
+from smeg.paths.agreements.tunnels_in_use import TunnelsInUse
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

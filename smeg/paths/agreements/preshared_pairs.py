@@ -8,8 +8,8 @@ from msgspec import Struct
 
 from smeg.documents.keys import NodeKey, Secret
 from smeg.messages.paths import NoKeyReason, PresharedKey
-from smeg.paths.key_agreement import NO_KEY, name_of
-from smeg.paths.key_messages import Step
+from smeg.paths.agreements.key_agreement import NO_KEY, name_of
+from smeg.paths.agreements.key_messages import Step
 
 PAUSE = 1.0
 """Seconds before a member that did not answer is asked again."""

@@ -1,0 +1,83 @@
+"""The state of the path to one member: the agreement with that member, and the evidence from its tunnel.
+
+`smeg/paths/choice.py` chooses the path from this state. A member at rest has no state.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from msgspec import Struct
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+
+LOCALHOST = "127.0.0.1"
+"""The address at which this host's WireGuard finds members whose packets go over TCP."""
+
+
+class Agreed(Enum):
+    """The UDP path on which the two ends have agreed. `smeg/paths/agreements/negotiation.py` has the steps between
+    these."""
+
+    NOTHING = auto()
+    """Packets take the path that every node derives."""
+    PROBING = auto()
+    """Both ends send probes for a direct path through NAT. Packets do not take that path yet."""
+    DIRECT = auto()
+    DETOUR = auto()
+    """A third peer relays between two peers."""
+
+
+class Agreement(Struct, frozen=True):
+    udp: Agreed = Agreed.NOTHING
+    endpoints: tuple[Endpoint, ...] = ()
+    """The endpoints at which the other end may be, according to itself and to relays."""
+    third_peer: NodeKey | None = None
+    begins_tcp: bool = False
+    """Whether this node sends by TCP. The other end only answers that way."""
+    is_udp_too_narrow: bool = False
+    """Whether either end has begun TCP because only small packets get through by UDP."""
+
+    @property
+    def is_dialled(self) -> bool:
+        """Whether only the `endpoints` of this agreement are tried."""
+        return self.udp in (Agreed.PROBING, Agreed.DIRECT)
+
+    def hop_to(self, member: NodeKey) -> NodeKey | None:
+        """The neighbour that gets the packets for the other end. None for the neighbour that every node derives."""
+        return member if self.udp is Agreed.DIRECT else self.third_peer
+
+
+class Silence(Struct, frozen=True):
+    """A tunnel that does not answer."""
+
+    since: float
+    tried: tuple[Endpoint, ...]
+    """Endpoints to which handshakes were sent since then, the latest last."""
+
+
+NO_AGREEMENT = Agreement()
+
+
+class PathState(Struct, frozen=True):
+    agreement: Agreement = NO_AGREEMENT
+    own_tcp: Endpoint | None = None
+    """The local endpoint of the tunnel by TCP that this node has begun."""
+    served_tcp: Endpoint | None = None
+    """The local endpoint of the tunnel by TCP that the member has begun."""
+    silence: Silence | None = None
+    """Set while the member does not answer without a relay."""
+    is_silent_through_relay: bool = False
+
+    @property
+    def chosen_tcp(self) -> Endpoint | None:
+        """A tunnel takes TCP once the two ends have agreed on it, and the Gossip actor has opened a local port."""
+        return self.own_tcp if self.agreement.begins_tcp else None
+
+    @property
+    def tcp(self) -> Endpoint | None:
+        return self.own_tcp or self.served_tcp
+
+
+AT_REST = PathState()

@@ -1,0 +1,73 @@
+"""The steps by which this node and one member agree on a UDP path: all states, and all transitions between them.
+
+`direct_paths.py` and `detours.py` send the messages and keep the timers that cause these events.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import Enum, auto
+
+from smeg.model.path_state import Agreed
+
+
+class Event(Enum):
+    ASKED_TO_DIAL = auto()
+    ASKED_FOR_DIRECT = auto()
+    ASKED_FOR_RELAY = auto()
+    ENDPOINTS_LEARNED = auto()
+    """The other end has sent `DIAL`, or has agreed to this end's."""
+    DIRECT_AGREED = auto()
+    RELAY_AGREED = auto()
+    NO_ANSWER = auto()
+    ENDED = auto()
+
+
+class State(Enum):
+    DERIVED = auto()
+    """Packets take the path that every node derives."""
+    DIAL_ASKED = auto()
+    PROBING = auto()
+    SWITCH_ASKED = auto()
+    """A probe was answered, and the other end has to agree to the direct path."""
+    DIRECT = auto()
+    INHERITED = auto()
+    """An earlier daemon used a direct path, and the other end has to confirm that it still does."""
+    RELAY_ASKED = auto()
+    DETOUR = auto()
+    RETURN_ASKED = auto()
+    """The tunnel answers without the third peer again, and the other end has to agree to leave that peer."""
+
+    def after(self, event: Event) -> State:
+        """An event without a transition changes nothing: messages may be repeated, late, or cross each other."""
+        return State.DERIVED if event is Event.ENDED else _TRANSITIONS[self].get(event, self)
+
+    @property
+    def agreed(self) -> Agreed:
+        return _AGREED.get(self, Agreed.NOTHING)
+
+
+_TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
+    State.DERIVED: {
+        Event.ASKED_TO_DIAL: State.DIAL_ASKED,
+        Event.ENDPOINTS_LEARNED: State.PROBING,
+        Event.ASKED_FOR_RELAY: State.RELAY_ASKED,
+        Event.RELAY_AGREED: State.DETOUR,
+    },
+    State.DIAL_ASKED: {Event.ENDPOINTS_LEARNED: State.PROBING, Event.DIRECT_AGREED: State.DIRECT},
+    State.PROBING: {Event.ASKED_FOR_DIRECT: State.SWITCH_ASKED, Event.DIRECT_AGREED: State.DIRECT},
+    State.SWITCH_ASKED: {Event.DIRECT_AGREED: State.DIRECT},
+    State.DIRECT: {},
+    State.INHERITED: {Event.DIRECT_AGREED: State.DIRECT},
+    State.RELAY_ASKED: {Event.RELAY_AGREED: State.DETOUR, Event.NO_ANSWER: State.DERIVED},
+    State.DETOUR: {Event.ASKED_FOR_DIRECT: State.RETURN_ASKED},
+    State.RETURN_ASKED: {Event.RELAY_AGREED: State.DETOUR, Event.NO_ANSWER: State.DETOUR},
+}
+_AGREED = {
+    State.PROBING: Agreed.PROBING,
+    State.SWITCH_ASKED: Agreed.PROBING,
+    State.DIRECT: Agreed.DIRECT,
+    State.INHERITED: Agreed.DIRECT,
+    State.DETOUR: Agreed.DETOUR,
+    State.RETURN_ASKED: Agreed.DETOUR,
+}

@@ -1,0 +1,1 @@
+"""Agreements between members whose packets relays decrypt, because one of the two runs an older version."""

@@ -1,0 +1,119 @@
+"""Chooses the path to a member: which endpoint its tunnel uses, and why. The planner, `why` and `status` all call
+`choose_path`. The first row that applies decides:
+
+| If | The way is | WireGuard is given |
+|---|---|---|
+| the member is dead, or a client has no living relay | `NONE` | |
+| two peers have agreed on a detour | `THIRD_PEER` | the endpoint of that peer |
+| one end is a client, and the two have no direct tunnel (`derived_paths.py`) | `RELAY` | the endpoint of the relay |
+| this node has begun a tunnel by TCP | `TCP` | a local port |
+| both ends have agreed on a direct path | `THROUGH_NAT` | an endpoint from the agreement |
+| otherwise | `PUBLISHED` | an endpoint from the member's record |
+
+`member_endpoints.py` says whose turn it is among several endpoints. `smeg/model/path_state.py` has the state from which
+the rest follows: handshakes, probes and agreements change only that state.
+
+WireGuard answers to where the last packet came from. So if it was observed at another endpoint than it was given, the
+observed endpoint decides the way.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum, auto
+
+from msgspec import Struct
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.model.path_state import Agreed
+from smeg.paths.hops import Hops
+from smeg.paths.view import View
+
+Observed = Callable[[NodeKey], Endpoint | None]
+"""Returns the endpoint at which WireGuard has reached a member."""
+
+
+class Way(Enum):
+    PUBLISHED = auto()
+    THROUGH_NAT = auto()
+    RELAY = auto()
+    THIRD_PEER = auto()
+    TCP = auto()
+    NONE = auto()
+
+
+class Reason(Enum):
+    """Why a path is not direct, or does not work."""
+
+    OWN_IS_CLIENT = auto()
+    MEMBER_IS_CLIENT = auto()
+    NO_DIRECT_ANSWER = auto()
+    NO_ANSWER_BY_UDP = auto()
+    UDP_TOO_NARROW = auto()
+    NEXT_HOP_SILENT = auto()
+    SILENT_THROUGH_RELAY = auto()
+    DEAD = auto()
+    NO_RELAY = auto()
+
+
+class ChosenPath(Struct, frozen=True):
+    way: Way
+    reason: Reason | None
+    """None for a direct path that works."""
+    next_hop: NodeKey | None = None
+    """The neighbour to which the packets are sent: the member itself or a relay."""
+    endpoint: Endpoint | None = None
+    """The endpoint that WireGuard is given."""
+    observed: Endpoint | None = None
+
+    @property
+    def works(self) -> bool:
+        """Whether nothing shows that packets are lost."""
+        return self.way is not Way.NONE and self.reason not in (Reason.NEXT_HOP_SILENT, Reason.SILENT_THROUGH_RELAY)
+
+
+def choose_path(
+    member: NodeKey, view: View, hops: Hops, in_turn: Endpoint | None, observed: Observed = lambda _: None
+) -> ChosenPath:
+    """`in_turn` is the UDP endpoint to try for the member, or for its relay if it has one."""
+    first = view.state_of(hops.relayed.get(member, member))
+    endpoint = first.chosen_tcp or in_turn
+    next_hop, used = _next_hop(member, view, hops, observed), observed(member)
+    if next_hop is None or member in view.pruned:
+        return ChosenPath(Way.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY, None, endpoint, used)
+    way, reason = _own_way(member, view, used) if next_hop == member else _relayed_way(member, view)
+    if view.state_of(next_hop).silence is not None:
+        reason = Reason.NEXT_HOP_SILENT
+    elif next_hop != member and view.state_of(member).is_silent_through_relay:
+        reason = Reason.SILENT_THROUGH_RELAY
+    return ChosenPath(way, reason, next_hop, endpoint, used)
+
+
+def _next_hop(member: NodeKey, view: View, hops: Hops, observed: Observed) -> NodeKey | None:
+    planned, used = hops.first(member), observed(member)
+    if (
+        used is None
+        or planned is None
+        or hops.via(member) != member
+        or (planned != member and used == observed(planned))
+    ):
+        return planned
+    if used in view.members[member].direct_endpoints or used == view.state_of(member).tcp:
+        return member
+    return view.neighbours_by_endpoint.get(used, member)
+
+
+def _own_way(member: NodeKey, view: View, used: Endpoint | None) -> tuple[Way, Reason | None]:
+    state = view.state_of(member)
+    if state.tcp is not None and (used or state.chosen_tcp) == state.tcp:
+        return Way.TCP, Reason.UDP_TOO_NARROW if state.agreement.is_udp_too_narrow else Reason.NO_ANSWER_BY_UDP
+    return Way.THROUGH_NAT if state.agreement.udp is Agreed.DIRECT else Way.PUBLISHED, None
+
+
+def _relayed_way(member: NodeKey, view: View) -> tuple[Way, Reason]:
+    if view.is_client:
+        return Way.RELAY, Reason.OWN_IS_CLIENT
+    if view.members.rings.is_peer(member):
+        return Way.THIRD_PEER, Reason.NO_DIRECT_ANSWER
+    return Way.RELAY, Reason.MEMBER_IS_CLIENT

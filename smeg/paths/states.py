@@ -1,0 +1,26 @@
+"""Collects the state of each member's path from the agreements, the tunnels by TCP and the polls of WireGuard."""
+
+from __future__ import annotations
+
+from smeg import messages as m
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.model.path_state import LOCALHOST, NO_AGREEMENT, PathState
+
+
+def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, seen: m.TunnelsSeen) -> dict[NodeKey, PathState]:
+    """Members at rest are left out."""
+    return {
+        key: PathState(
+            paths.agreements.get(key, NO_AGREEMENT),
+            _local(tcp.begun.get(key)),
+            _local(tcp.served.get(key)),
+            seen.silent.get(key),
+            key in seen.silent_through_relay,
+        )
+        for key in sorted({*paths.agreements, *tcp.all(), *seen.silent, *seen.silent_through_relay})
+    }
+
+
+def _local(port: int | None) -> Endpoint | None:
+    return None if port is None else Endpoint(LOCALHOST, port)

@@ -1,0 +1,21 @@
+"""Makes the agreements and the states of paths for tests."""
+
+from smeg import messages as m
+from smeg.model.path_state import Agreed, Agreement, PathState
+
+
+def agreed(mesh, hops=(), dialled=(), by_tcp=()):
+    """The `PathsChanged` that has these properties."""
+    hops, dialled, agreements = dict(hops), dict(dialled), {}
+    for key in (*hops, *dialled, *by_tcp):
+        if hops.get(key) == key:
+            udp, third_peer = Agreed.DIRECT, None
+        else:
+            third_peer = hops.get(key)
+            udp = Agreed.PROBING if key in dialled else Agreed.DETOUR if third_peer else Agreed.NOTHING
+        agreements[key] = Agreement(udp, dialled.get(key, ()), third_peer, key in by_tcp)
+    return m.PathsChanged(mesh, agreements)
+
+
+def states(hops=(), dialled=()):
+    return {key: PathState(each) for key, each in agreed("", hops, dialled).agreements.items()}
