@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from itertools import product
 
-from smeg.host.ipv6_rules import ipv6_rules, own_address_rules
+from smeg.host.ipv6_rules import GOSSIP_RULE, ipv6_rules, own_address_rules
 from smeg.host.layout import Layout
 from smeg.host.nft_text import collapsed
 from smeg.model.exits import GOSSIP_DSCP
@@ -50,6 +50,20 @@ _GOSSIP_CLASS = GOSSIP_DSCP << 2
 
 
 def routing_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
+    return (_inside_other_vpn(rule, layout) for rule in _all_rules(layout, gossip_ports))
+
+
+def _inside_other_vpn(rule: RoutingRule, layout: Layout) -> RoutingRule:
+    """Gossip avoids the meshes by the main table, which would also take it past a VPN whose rule comes later. There
+    gossip jumps to the rules just before that VPN's."""
+    diverted_at = layout.facts.overtaken.get(rule.family, 0)
+    is_for_gossip = rule.table == MAIN_TABLE and (rule.tos == _GOSSIP_CLASS or rule.priority == GOSSIP_RULE)
+    return (
+        replace(rule, table=0, goto=diverted_at - 1) if is_for_gossip and diverted_at > INTERFACE_RULES.stop else rule
+    )
+
+
+def _all_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
     for family in (4, 6):
         rules = [
             *_exit_rules(layout, family, gossip_ports),
