@@ -79,6 +79,9 @@ class Meshes:
             start_vpn(self._world)
         if new.vpn == "before":
             self.host.start()
+        if new.vpn == "before" and new.phone:
+            # The new interface cannot dial the phone, and an idle phone renews its session only after two minutes.
+            shell(self._phone, "wg-quick down ./wg0.conf", "wg-quick up ./wg0.conf")
         self._aim_laptop_at_host()
         self._converge()
 
