@@ -1,8 +1,8 @@
 """Computes what this node's interface in one mesh should look like: a pure function of members, liveness and routes.
 
-`derived_paths.py` works out with which members this node has tunnels, and which tunnel leads to which member. The
-prefixes behind a member go into the same tunnel as its address, as the chosen routes say. A pruned member gets
-no routes, so none leads into a dead tunnel.
+`smeg/paths/derived_paths.py` works out with which members this node has tunnels, and which tunnel leads to which
+member. The prefixes behind a member go into the same tunnel as its address, as the chosen routes say. A pruned member
+gets no routes, so none leads into a dead tunnel.
 
 WireGuard gives each prefix to one peer, and each packet to the peer with the longest match. So the prefixes of two
 peers may contain each other, but are never equal. While routes converge, a route for forwarded packets and a route

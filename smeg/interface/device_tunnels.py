@@ -1,8 +1,8 @@
 """Watches the tunnels with devices: when they shook hands, and whether one connects that its other peer serves.
 
-A file that is switched on begins with a handshake. Its first packet wakes the actor (`shared_port.py`), so nothing is
-polled for this. When this node begins to stand by for a device, it ends their session. So every session from then on
-means that the device has switched to this node.
+A file that is switched on begins with a handshake. Its first packet wakes the actor (`smeg/relaying/shared_port.py`),
+so nothing is polled for this. When this node begins to stand by for a device, it ends their session. So every session
+from then on means that the device has switched to this node.
 
 The device may have done so just before. Then it would not notice the end of the session for a while. So this node
 begins a handshake, which is answered only if its file is still on.

@@ -169,7 +169,7 @@ class Interface:
         return self._on_host is not None and self._on_host.has_changed()
 
     def is_link_unchanged(self) -> bool:
-        """Whether addresses, routes and rules are as planned. Peers are not checked, because reading thousands is
+        """Whether addresses and routes are as planned. Peers are not checked, because reading thousands is
         slow."""
         if self._on_host is None or self._cached is None:
             return True

@@ -1,7 +1,8 @@
 """Measures the paths that are in use: the round-trip time, the loss, and how large packets may be.
 
 While this host exchanges packets with a member, it sends the member an echo request every few seconds. The member's
-kernel answers, whatever else runs there. `path_size.py` adds larger requests. If these get no answer,
+kernel answers, whatever else runs there. `smeg/paths/evidence/path_size.py` adds larger requests. If these get no
+answer,
 
 - the routes to and through the member get a smaller MTU (`smeg/interface/route_sizes.py`);
 - and if even the smallest MTU is too large, `PathsMeasured` makes `smeg/paths/agreements/tcp_fallback.py` move the

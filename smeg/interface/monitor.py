@@ -3,9 +3,10 @@
 WireGuard is polled every few seconds, and more often while packets are sent. While none pass, the next packet wakes the
 actor. So a node learns early that it needs a direct path to a member, and few packets take a relay. Each poll
 
-1. sends the probes that seek direct paths (`path_probes.py`);
+1. sends the probes that seek direct paths (`smeg/paths/evidence/path_probes.py`);
 2. restarts tunnels that do not answer, each at its next endpoint (`smeg/paths/evidence/trials.py`);
-3. tests whether UDP works at all, and whether it works again with members that are reached by TCP (`udp_tests.py`);
+3. tests whether UDP works at all, and whether it works again with members that are reached by TCP
+   (`smeg/paths/evidence/udp_tests.py`);
 4. reports the silent tunnels (`TunnelsSeen`) and the used ones (`TunnelsUsed`) to `smeg/paths`, which agrees on other
    paths (`reports.py`).
 """

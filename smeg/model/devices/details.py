@@ -24,7 +24,7 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     wireguard: bytes
     """The key of the device. Details of an earlier device with the same name do not count."""
     ipv4: str = ""
-    """The IPv4 address in its file (`device_numbers.py`)."""
+    """The IPv4 address in its file (`numbers.py`)."""
     added: int = 0
     """When its peer chose that address, in seconds since 1970."""
     exit: bool = False
@@ -34,7 +34,7 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     spare_wireguard: bytes = b""
     """The WireGuard key of that peer, as the file has it."""
     proof: bytes = b""
-    """See `device_proofs.py`. Empty if the key was made on the device."""
+    """See `proofs.py`. Empty if the key was made on the device."""
     file: FileFacts | None = None
 
     def fields(self) -> dict[str, Any]:

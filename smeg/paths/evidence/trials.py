@@ -2,8 +2,8 @@
 
 A *trial* begins for a new tunnel, and for an old one that is suspected because something was sent and nothing came
 back. A handshake ends it. Until then the tunnel is restarted with each of the member's endpoints in turn, which
-`member_endpoints.py` supplies. After each round comes a longer pause, for as long as the member lives. A tunnel through
-a relay has only one endpoint, so its handshake is just repeated.
+`smeg/paths/member_endpoints.py` supplies. After each round comes a longer pause, for as long as the member lives. A
+tunnel through a relay has only one endpoint, so its handshake is just repeated.
 
 Once the first attempt has failed, the tunnel counts as *silent*, and `smeg/paths` looks for another path. All timeouts
 here are for a fast link. On a slow link the slack is added (`smeg/model/slack.py`).
