@@ -6,22 +6,17 @@ NAT sends nothing back to hosts behind itself. A firewall does the same without 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address
 
 from scenarios.script.model import Group
-from scenarios.simulated.stand_ins import LiteralUnderlay, NoPort
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.documents.endpoints import Endpoint
 from smeg.model.path_state import LOCALHOST
-from smeg.relaying.port import WireGuardPort
-from smeg.relaying.table import INITIATION, RESPONSE, RESPONSE_BYTES
 
 MAPPING_TIMEOUT = 120.0
 """Seconds without a packet after which a mapping is forgotten (nf_conntrack_udp_timeout_stream)."""
-UDP_TEST_PORT = 61000
-"""The port from which hosts are asked whether UDP gets through, if it is not WireGuard's."""
 FIRST_RANDOM_PORT = 32768
 """The first port that a NAT uses if it does not keep a host's own."""
 HOMES = 3
@@ -133,7 +128,6 @@ class Internet:
         self._passes = passes
         self._tcp = tcp
         self.sites = sites
-        self.ports: dict[tuple[str, int], SimulatedPort] = {}
         self.blocked: set[frozenset[str]] = set()
         """Pairs of hosts between which UDP is blocked."""
         self.index_addresses()
@@ -167,13 +161,6 @@ class Internet:
         other = self._sites_by_address.get(to.host)
         return self._enter(site, to, source, now) if other is None else self._arrive(site, other, to.port, source)
 
-    def answers(self, name: str, port: int, initiation: bytes, to: Endpoint) -> list[tuple[Endpoint, bytes]]:
-        """The response to a handshake initiation with its source, if packets get through both ways."""
-        found = self.send(name, port, to)
-        if found is None or self.send(*found) is None:
-            return []
-        return [(to, (RESPONSE + bytes(4) + initiation[4:8]).ljust(RESPONSE_BYTES, b"\0"))]
-
     def _enter(self, site: Site, to: Endpoint, source: Endpoint, now: float) -> tuple[str, int, Endpoint] | None:
         """Like `send`, for a packet to a NAT, if there is one at this address."""
         nat = self._nats.get(to.host)
@@ -192,66 +179,3 @@ class Internet:
 
 def _is_public(site: Site, address: str) -> bool:
     return site.nat is None or ":" in address
-
-
-class SimulatedPort(NoPort):
-    """Packets that are not WireGuard's, from and to a host's WireGuard port. `wireguard.py` simulates relays."""
-
-    def __init__(self, name: str, port: int, internet: Internet) -> None:
-        self._name = name
-        self._port = port
-        self._internet = internet
-        self._arrived: list[tuple[Endpoint, bytes]] = []
-        internet.ports[name, port] = self
-
-    def received(self) -> Iterator[tuple[Endpoint, bytes]]:
-        arrived, self._arrived = self._arrived, []
-        return iter(arrived)
-
-    def send(self, payload: bytes, to: Endpoint) -> None:
-        if payload[:4] == INITIATION:
-            self._arrived += self._internet.answers(self._name, self._port, payload, to)
-            return
-        found = self._internet.send(self._name, self._port, to)
-        there = self._internet.ports.get(found[:2]) if found is not None else None
-        if found is not None and there is not None:
-            there._arrived.append((found[2], payload))
-
-    def close(self) -> None:
-        if self._internet.ports.get((self._name, self._port)) is self:
-            del self._internet.ports[self._name, self._port]
-
-
-class InternetUnderlay(LiteralUnderlay):
-    """The underlay as one host knows it, and the addresses in packets through its interfaces."""
-
-    def __init__(self, site: Site, internet: Internet) -> None:
-        self._site = site
-        self._internet = internet
-        self._answers: list[tuple[Endpoint, bytes]] = []
-
-    def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
-        """The endpoints in the order of the resolver: first those on the host's own link, then those to which it has a
-        route."""
-        site = self._site
-        near = site.nat.inside if site.nat is not None else {}
-        known = [each for each in endpoints if each.host not in site.addresses]
-        return tuple(sorted(known, key=lambda each: (each.host not in near, site.address(each.host) is None)))
-
-    def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
-        return tuple(Endpoint(address, port) for address in self._site.addresses)
-
-    def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
-        for endpoint in endpoints:
-            self._answers += self._internet.answers(self._site.name, UDP_TEST_PORT, packet, endpoint)
-
-    def open_port(self, port: int) -> WireGuardPort:
-        return SimulatedPort(self._site.name, port, self._internet)
-
-    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
-        found, self._answers = self._answers, []
-        return found
-
-    def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
-        found, self._site.recent_addresses = frozenset(self._site.recent_addresses), set()
-        return found

@@ -14,10 +14,12 @@ from actors.environment import ActorEnvironment, OptionalActor
 from actors.own_addresses import REFRESH_SOON
 from actors.rules import RulesActor
 from scenarios.simulated.gossip import LaterGossip, Moved, SimulatedGossip
-from scenarios.simulated.internet import Internet, InternetUnderlay
+from scenarios.simulated.internet import Internet
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.stand_ins import NoDevice, Prober, ProbeResult
 from scenarios.simulated.tunnels import SimulatedInterface
+from scenarios.simulated.underlay import InternetUnderlay
+from scenarios.simulated.wireguard import WireGuard
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
@@ -75,6 +77,7 @@ class SimulatedHost(Host):
         self.arguments: Mapping[str, Any] = {}
         """The settings with which the daemon is started each time."""
         self._observe = observe
+        self._underlay: Callable[[], InternetUnderlay] | None = None
         self._make_interface = make_interface
         self._probe_succeeds = True
         self._tables: dict[str, DryRunRulesTable] = {}
@@ -101,12 +104,11 @@ class SimulatedHost(Host):
         if self.has_rules:
             optional[ActorKind.RULES] = OptionalActor(self._rules)
         environment = replace(super()._environment(settings), ledger=self._ledger, optional=optional)
-        if self.internet is None:
-            return environment
-        return replace(environment, underlay=partial(InternetUnderlay, self.internet.sites[self.name], self.internet))
+        return environment if self._underlay is None else replace(environment, underlay=self._underlay)
 
-    def attach(self, internet: Internet) -> None:
-        self.internet, site = internet, internet.sites[self.name]
+    def attach(self, wireguard: WireGuard) -> None:
+        self.internet, site = wireguard.internet, wireguard.internet.sites[self.name]
+        self._underlay = partial(InternetUnderlay, site, wireguard)
         self.address = site.addresses[0]
         self.world.network.set_addresses(self.station, () if site.nat is not None else site.addresses)
 

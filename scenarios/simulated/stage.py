@@ -88,10 +88,11 @@ class SimulatedStage:
     def _build_networks(self) -> WireGuard:
         runtime, network, sites = self.world.runtime, self.world.network, make_sites(self._groups)
         internet = Internet(lambda: runtime.time, network.connects, sites, network.tcp)
+        wireguard = WireGuard(runtime, internet, lambda name: runtime.time + self.hosts[name].runtime.wall_error)
         for host in self.hosts.values():
-            host.attach(internet)
+            host.attach(wireguard)
         network.separate((one, other) for one, other in combinations(sites, 2) if not sites[one].meets(sites[other]))
-        return WireGuard(runtime, internet)
+        return wireguard
 
     def _interface(self, host: str) -> SimulatedInterface:
         return self.tunnels.interface(host, self._tracer.packets)

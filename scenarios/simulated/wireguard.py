@@ -1,13 +1,15 @@
 """Simulated WireGuard interfaces that shake hands. Packets between them pass only where NATs and firewalls let them.
 
 They follow WireGuard's times: a handshake at most every 5 s, new keys after two minutes, and another handshake if
-nothing has come back for 15 s. Packets arrive at once, so a round trip takes no time.
+nothing has come back for 15 s. A handshake is refused if its time is before that of the sender's last one. Packets
+arrive at once, so a round trip takes no time.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from ipaddress import IPv6Address
 from itertools import count
 from math import inf
 
@@ -15,8 +17,10 @@ from actors.virtual import VirtualRuntime
 from scenarios.simulated.internet import Internet
 from scenarios.simulated.packets import Packets
 from scenarios.simulated.tunnels import REKEY_TIMEOUT, SimulatedInterface
+from smeg.documents.addresses import host_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.model.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, RemovePeer, SetPeer, WgPeer
+from smeg.relaying import table
 from smeg.replacing import replace
 
 REKEY_AFTER = 120.0
@@ -39,6 +43,8 @@ class Tunnel:
     """The number of the session that both ends have since their last handshake. 0 if there is none."""
     handshake_at: float = -inf
     initiated_at: float = -inf
+    newest_stamp: float = -inf
+    """The peer's time in the last initiation that was accepted."""
     gives_up_at: float = -inf
     sent_at: float = -inf
     unanswered: float = inf
@@ -48,11 +54,14 @@ class Tunnel:
 
 
 class WireGuard:
-    """The interfaces of all hosts."""
+    """The interfaces of all hosts. `wall` gives the time of a host."""
 
-    def __init__(self, runtime: VirtualRuntime, internet: Internet) -> None:
+    def __init__(self, runtime: VirtualRuntime, internet: Internet, wall: Callable[[str], float]) -> None:
         self.runtime = runtime
         self.internet = internet
+        self.wall = wall
+        self.arrived: dict[tuple[str, int], list[tuple[Endpoint, bytes]]] = {}
+        """By host and port: the packets that a daemon reads beside its WireGuard, with their sources."""
         self.devices: dict[str, dict[int, HandshakingInterface]] = {name: {} for name in internet.sites}
         """By host and port."""
         self.numbers = count(1)
@@ -68,6 +77,12 @@ class WireGuard:
             if peer.public_key in device.tunnels:
                 return device.send(peer.public_key, FULL)
         return None
+
+    def answers(self, host: str, port: int, initiation: bytes, to: Endpoint) -> list[tuple[Endpoint, bytes]]:
+        """A daemon sends a handshake initiation of its own from this port. Returns the response with its source."""
+        if any(device.is_test_answered(port, initiation, to) for device in self.devices[host].values()):
+            return [(to, (table.RESPONSE + bytes(4) + initiation[4:8]).ljust(RESPONSE, b"\0"))]
+        return []
 
     def forget(self, host: str) -> None:
         """The host has lost its power."""
@@ -155,23 +170,63 @@ class HandshakingInterface(SimulatedInterface):
             self._runtime.call(now + KEEPALIVE_TIMEOUT, other._acknowledge, (self.key, back, now))
         return other.host
 
+    def ping(self, to: IPv6Address) -> None:
+        """Send an echo request to the address of a peer, which answers it."""
+        key = next((key for key, peer in self.read().peers.items() if host_prefix(to) in peer.allowed_ips), None)
+        host = self.send(key, FULL) if key is not None else None
+        for other in self._wireguard.devices[host].values() if host is not None else ():
+            other.send(self.key, FULL)
+
+    def is_test_answered(self, port: int, initiation: bytes, to: Endpoint) -> bool:
+        """Send an initiation that WireGuard has not made. The receiver treats it like any other."""
+        signed, mac = initiation[:-32], initiation[-32:-16]
+        key = next((key for key in self.tunnels if table.checksum(signed, table.mac_key(key)) == mac), None)
+        found = self._arrive(key, port, to) if key is not None else None
+        if found is None:
+            return False
+        other, seen = found
+        self._wireguard.arrived.get((other.host, other._port), []).append((seen, initiation))
+        if not other._accepts_initiation(self, seen):
+            return False
+        if self._wireguard.relays:
+            return other._arrive(self.key, other._port, seen) is not None
+        return self._wireguard.internet.send(other.host, other._port, seen) is not None
+
     def _reach(self, key: bytes, to: Endpoint | None) -> tuple[HandshakingInterface, Tunnel, Endpoint] | None:
         """The peer's interface if a packet gets there and is accepted, the peer's tunnel, and the endpoint from which
-        the packet seems to come. Other interfaces on the way relay the packet."""
+        the packet seems to come."""
+        found = self._arrive(key, self._port, to)
+        if found is None or self.key not in found[0].tunnels:
+            return None
+        return found[0], found[0].tunnels[self.key], found[1]
+
+    def _arrive(self, key: bytes, port: int, to: Endpoint | None) -> tuple[HandshakingInterface, Endpoint] | None:
+        """The interface with this key if a packet from this port gets there, and the endpoint from which the packet
+        seems to come. Other interfaces on the way relay the packet."""
         at, via = self, list[HandshakingInterface]()
         while to is not None and at not in via:
             via.append(at)
-            arrived = self._wireguard.internet.send(at.host, at._port, to)
+            arrived = self._wireguard.internet.send(at.host, port, to)
             other = self._wireguard.devices[arrived[0]].get(arrived[1]) if arrived is not None else None
             if arrived is None or other is None or not other.up:
                 return None
             if other.key == key:
                 self._wireguard.relays = tuple(each.host for each in via[1:])
-                return (other, other.tunnels[self.key], arrived[2]) if self.key in other.tunnels else None
-            # A relay passes on packets between its peers.
-            relays = {key, self.key} <= other.tunnels.keys()
-            at, to = other, other.tunnels[key].endpoint if relays else None
+                return other, arrived[2]
+            # A relay passes on packets between its peers. It knows a neighbour only by the endpoint of their tunnel.
+            if not {key, self.key, at.key} <= other.tunnels.keys() or other.tunnels[at.key].endpoint != arrived[2]:
+                return None
+            at, port, to = other, other._port, other.tunnels[key].endpoint
         return None
+
+    def _accepts_initiation(self, sender: HandshakingInterface, source: Endpoint) -> bool:
+        tunnel, stamp = self.tunnels.get(sender.key), self._wireguard.wall(sender.host)
+        if tunnel is None or stamp < tunnel.newest_stamp:
+            return False
+        tunnel.endpoint, tunnel.newest_stamp = source, stamp
+        tunnel.received += INITIATION
+        tunnel.sent += RESPONSE
+        return True
 
     def _initiate(self, key: bytes, tunnel: Tunnel) -> bool:
         """Ask for a handshake. Returns whether the peer has answered."""
@@ -183,9 +238,8 @@ class HandshakingInterface(SimulatedInterface):
         tunnel.initiated_at = now
         tunnel.sent += INITIATION
         found = self._reach(key, tunnel.endpoint)
-        if found is not None:
+        if found is not None and found[0]._accepts_initiation(self, found[2]):
             other, back, seen = found
-            back.endpoint, back.received, back.sent = seen, back.received + INITIATION, back.sent + RESPONSE
             answer = other._reach(self.key, seen)
             if answer is not None and answer[0] is self:
                 tunnel.received += RESPONSE

@@ -14,7 +14,7 @@ from scenarios.script.actions import NatRebind
 from scenarios.script.files import library
 from scenarios.script.reading import read
 from scenarios.script.selectors import Everyone
-from scenarios.simulated.internet import UDP_TEST_PORT
+from scenarios.simulated.underlay import UDP_TEST_PORT
 from scenarios.simulated.wireguard import Tunnel
 from smeg.gossip_versions import Since
 from smeg.model.record_settings import MeshSettings

@@ -1,0 +1,81 @@
+"""The underlay as the daemon of one simulated host uses it: its addresses, and the packets that it sends itself."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ipaddress import IPv6Address
+
+from scenarios.simulated.internet import Site
+from scenarios.simulated.stand_ins import LiteralUnderlay, NoPort
+from scenarios.simulated.wireguard import WireGuard
+from smeg.documents.endpoints import Endpoint
+from smeg.interface.meter import HOST_PING
+from smeg.relaying.port import WireGuardPort
+from smeg.relaying.table import INITIATION
+
+UDP_TEST_PORT = 61000
+"""The port from which hosts are asked whether UDP gets through, if it is not WireGuard's."""
+
+
+class SimulatedPort(NoPort):
+    """The packets that a daemon sends and reads at its WireGuard port. `wireguard.py` simulates relays."""
+
+    def __init__(self, name: str, port: int, wireguard: WireGuard) -> None:
+        self._name = name
+        self._port = port
+        self._wireguard = wireguard
+        self._arrived = wireguard.arrived[name, port] = []
+
+    def received(self) -> Iterator[tuple[Endpoint, bytes]]:
+        arrived = self._arrived.copy()
+        self._arrived.clear()
+        return iter(arrived)
+
+    def send(self, payload: bytes, to: Endpoint) -> None:
+        if payload[:4] == INITIATION:
+            self._arrived += self._wireguard.answers(self._name, self._port, payload, to)
+        elif (found := self._wireguard.internet.send(self._name, self._port, to)) is not None:
+            host, port, source = found
+            self._wireguard.arrived.get((host, port), []).append((source, payload))
+
+    def close(self) -> None:
+        if self._wireguard.arrived.get((self._name, self._port)) is self._arrived:
+            del self._wireguard.arrived[self._name, self._port]
+
+
+class InternetUnderlay(LiteralUnderlay):
+    def __init__(self, site: Site, wireguard: WireGuard) -> None:
+        self._site = site
+        self._wireguard = wireguard
+        self._answers: list[tuple[Endpoint, bytes]] = []
+
+    def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
+        """The endpoints in the order of the resolver: first those on the host's own link, then those to which it has a
+        route."""
+        site = self._site
+        near = site.nat.inside if site.nat is not None else {}
+        known = [each for each in endpoints if each.host not in site.addresses]
+        return tuple(sorted(known, key=lambda each: (each.host not in near, site.address(each.host) is None)))
+
+    def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
+        return tuple(Endpoint(address, port) for address in self._site.addresses)
+
+    def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
+        """Only the pings that test a tunnel are sent. Paths are not measured, and no reply is reported."""
+        for device in self._wireguard.devices[self._site.name].values() if number == HOST_PING else ():
+            device.ping(to)
+
+    def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
+        for endpoint in endpoints:
+            self._answers += self._wireguard.answers(self._site.name, UDP_TEST_PORT, packet, endpoint)
+
+    def open_port(self, port: int) -> WireGuardPort:
+        return SimulatedPort(self._site.name, port, self._wireguard)
+
+    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
+        found, self._answers = self._answers, []
+        return found
+
+    def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
+        found, self._site.recent_addresses = frozenset(self._site.recent_addresses), set()
+        return found
