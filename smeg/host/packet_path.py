@@ -9,7 +9,7 @@
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
 | 6. filter | `_filter`: who may pass through this host. Then `rules_filter.py`: the rules of each mesh. | the same |
 | 7. translate | `_translate_sources` | the same |
-| 8. keep in | `_keep_in`: nothing bypasses the exit. | the same |
+| 8. keep in | `_keep_in`: nothing bypasses the exit. | the same, and `loops.py`: no tunnel runs through a mesh. |
 
 The functions in this file write the chains of the table `TABLE`. `layout.py` defines the sets that they name, such as
 `@near`. Four more things are on a host:
@@ -36,6 +36,7 @@ from smeg.host import dropped_packets, internet_silence
 from smeg.host.devices import may_lend_exit
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
+from smeg.host.loops import loop_chains
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, Chains, TableForBothFamilies, collapsed, only
 from smeg.host.ranges import translate_ranges
 from smeg.model.exits import ANY_DNS_SERVER, DNS_PORT, GOSSIP_DSCP
@@ -84,7 +85,7 @@ def packet_path(layout: Layout) -> str:
     table = TableForBothFamilies(layout.networks(), interfaces)
     steps = (
         _guard_addresses, _remember_requests, translate_ranges, _redirect_queries, _mark_arriving, _mark_own, _filter,
-        _translate_sources, _keep_in, _count,
+        _translate_sources, _keep_in, loop_chains, _count,
     )  # fmt: skip
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
         if name not in EXIT_CHAINS or 4 in layout.kept_in:
