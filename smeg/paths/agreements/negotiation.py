@@ -1,6 +1,7 @@
-"""The steps by which this node and one member agree on a UDP path: all states, and all transitions between them.
+"""The steps by which this node and one member agree on a path: all states, and all transitions between them.
 
-`direct_paths.py` and `detours.py` send the messages and keep the timers that cause these events.
+`direct_paths.py`, `detours.py` and `tcp_fallback.py` send the messages and keep the timers that cause these events.
+Each of the three begins at `DERIVED`, and `core.py` joins their states into one `Agreement` for each member.
 """
 
 from __future__ import annotations
@@ -15,10 +16,14 @@ class Event(Enum):
     ASKED_TO_DIAL = auto()
     ASKED_FOR_DIRECT = auto()
     ASKED_FOR_RELAY = auto()
+    ASKED_FOR_TCP = auto()
     ENDPOINTS_LEARNED = auto()
     """The other end has sent `DIAL`, or has agreed to this end's."""
     DIRECT_AGREED = auto()
     RELAY_AGREED = auto()
+    TCP_AGREED = auto()
+    TUNNEL_ANSWERED = auto()
+    TUNNEL_FELL_SILENT = auto()
     NO_ANSWER = auto()
     ENDED = auto()
 
@@ -37,6 +42,10 @@ class State(Enum):
     DETOUR = auto()
     RETURN_ASKED = auto()
     """The tunnel answers without the third peer again, and the other end has to agree to leave that peer."""
+    TCP_ASKED = auto()
+    TCP_SILENT = auto()
+    """This node sends by TCP, and waits for an answer on that path."""
+    TCP = auto()
 
     def after(self, event: Event) -> State:
         """An event without a transition changes nothing: messages may be repeated, late, or cross each other."""
@@ -46,6 +55,10 @@ class State(Enum):
     def agreed(self) -> Agreed:
         return _AGREED.get(self, Agreed.NOTHING)
 
+    @property
+    def sends_by_tcp(self) -> bool:
+        return self in (State.TCP_SILENT, State.TCP)
+
 
 _TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
     State.DERIVED: {
@@ -53,15 +66,20 @@ _TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
         Event.ENDPOINTS_LEARNED: State.PROBING,
         Event.ASKED_FOR_RELAY: State.RELAY_ASKED,
         Event.RELAY_AGREED: State.DETOUR,
+        Event.ASKED_FOR_TCP: State.TCP_ASKED,
     },
     State.DIAL_ASKED: {Event.ENDPOINTS_LEARNED: State.PROBING, Event.DIRECT_AGREED: State.DIRECT},
     State.PROBING: {Event.ASKED_FOR_DIRECT: State.SWITCH_ASKED, Event.DIRECT_AGREED: State.DIRECT},
     State.SWITCH_ASKED: {Event.DIRECT_AGREED: State.DIRECT},
-    State.DIRECT: {},
-    State.INHERITED: {Event.DIRECT_AGREED: State.DIRECT},
+    # An end that dials has lost the path, as after a boot. It needs answers to its probes again.
+    State.DIRECT: {Event.ENDPOINTS_LEARNED: State.PROBING},
+    State.INHERITED: {Event.DIRECT_AGREED: State.DIRECT, Event.ENDPOINTS_LEARNED: State.PROBING},
     State.RELAY_ASKED: {Event.RELAY_AGREED: State.DETOUR, Event.NO_ANSWER: State.DERIVED},
     State.DETOUR: {Event.ASKED_FOR_DIRECT: State.RETURN_ASKED},
     State.RETURN_ASKED: {Event.RELAY_AGREED: State.DETOUR, Event.NO_ANSWER: State.DETOUR},
+    State.TCP_ASKED: {Event.TCP_AGREED: State.TCP_SILENT, Event.NO_ANSWER: State.DERIVED},
+    State.TCP_SILENT: {Event.TUNNEL_ANSWERED: State.TCP, Event.NO_ANSWER: State.DERIVED},
+    State.TCP: {Event.TUNNEL_FELL_SILENT: State.TCP_SILENT},
 }
 _AGREED = {
     State.PROBING: Agreed.PROBING,

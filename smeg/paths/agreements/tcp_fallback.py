@@ -12,7 +12,10 @@ found for a long time, or only small packets get through to it.
 
 from __future__ import annotations
 
+from math import inf
 from random import Random
+
+from msgspec import Struct
 
 from smeg.core import Message
 from smeg.documents.certificates import Role
@@ -21,6 +24,7 @@ from smeg.gossip_versions import Since
 from smeg.model.path_state import NO_AGREEMENT, Agreement
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.member_backoffs import MemberBackoffs
+from smeg.paths.agreements.negotiation import Event, State
 from smeg.paths.agreements.path_messages import Kind, PathMessage
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -48,20 +52,40 @@ MAX_TCP_TUNNELS = 16
 """The most tunnels by TCP that one node begins."""
 
 
+class _Tunnel(Struct):
+    state: State
+    request_number: int
+    fails_at: float = inf
+    """When the tunnel is given up if it is still silent."""
+
+
 class TcpFallback:
     def __init__(self, context: PathContext, random: Random) -> None:
         self._context = context
         self._random = random
-        self._begun: dict[NodeKey, float | None] = {}
-        """The tunnels by TCP that this node began, and when each is given up. None while it answers."""
-        self._requests: dict[NodeKey, int] = {}
-        """The peers that were asked, and the number of the message to each."""
+        self._tunnels: dict[NodeKey, _Tunnel] = {}
+        """The tunnels by TCP that this node has asked for or begun."""
         self._small_packets_only: set[NodeKey] = set()
         """The members to which only small packets got through when their last tunnel by TCP began."""
         self._next_at = 0.0
         """No other peer is asked before this time."""
         self._delays: dict[NodeKey, float] = {}
         self._pauses = MemberBackoffs(PAUSE, LONGEST_PAUSE)
+
+    @property
+    def _begun(self) -> list[NodeKey]:
+        return [key for key, tunnel in self._tunnels.items() if tunnel.state.sends_by_tcp]
+
+    @property
+    def _asked(self) -> list[NodeKey]:
+        return [key for key, tunnel in self._tunnels.items() if tunnel.state is State.TCP_ASKED]
+
+    def _step(self, key: NodeKey, event: Event) -> None:
+        tunnel = self._tunnels.get(key)
+        if tunnel is not None:
+            tunnel.state = tunnel.state.after(event)
+            if tunnel.state is State.DERIVED:
+                del self._tunnels[key]
 
     def add_to(self, agreements: dict[NodeKey, Agreement]) -> None:
         for key in sorted({*self._begun, *(self._small_packets_only & self._context.tcp.served.keys())}):
@@ -72,17 +96,19 @@ class TcpFallback:
         """Give up tunnels that do not answer or are not needed any more, and ask for those that are needed."""
         context, now = self._context, schedule.now
         needed = self._needed()
-        for key, fails_at in list(self._begun.items()):
+        for key in self._begun:
+            tunnel = self._tunnels[key]
             if key not in needed or key in context.udp_restored:
-                del self._begun[key]
+                self._step(key, Event.ENDED)
             elif key not in context.silent:
-                self._begun[key] = None
+                self._step(key, Event.TUNNEL_ANSWERED)
                 self._pauses.succeeded(key)
-            elif fails_at is None:
-                self._begun[key] = now + HANDSHAKE_TIMEOUT
-                schedule.wake_at(self._begun[key])
-            elif schedule.is_due(fails_at):
-                del self._begun[key]
+            elif tunnel.state is State.TCP:
+                self._step(key, Event.TUNNEL_FELL_SILENT)
+                tunnel.fails_at = now + HANDSHAKE_TIMEOUT
+                schedule.wake_at(tunnel.fails_at)
+            elif schedule.is_due(tunnel.fails_at):
+                self._step(key, Event.NO_ANSWER)
                 self._pauses.failed(key, now)
         return self._ask(schedule)
 
@@ -93,9 +119,9 @@ class TcpFallback:
             if candidates:
                 schedule.wake_at(self._next_at)
             return []
-        for key in self._requests:
+        for key in self._asked:
+            self._step(key, Event.NO_ANSWER)
             self._pauses.failed(key, now)
-        self._requests.clear()
         due = [key for key in candidates if context.may_ask(key, schedule) and schedule.is_due(self._asks_at(key))]
         if not due:
             return []
@@ -108,17 +134,16 @@ class TcpFallback:
             context.new_message(Kind.TCP, key, b"" if key in context.silent or context.is_decrypted(key) else SMALL)
             for key in chosen
         ]
-        self._requests = {message.to: message.number for message in messages}
+        self._tunnels |= {each.to: _Tunnel(State.DERIVED.after(Event.ASKED_FOR_TCP), each.number) for each in messages}
         return [context.send(message.to, message) for message in messages]
 
     def handle_request(self, message: PathMessage, sender: NodeKey) -> list[Message]:
         """Another node asks for its packets to this one to go over TCP."""
         key = message.author
-        if sender != key or (key in self._requests and self._context.own < key):
+        if sender != key or (key in self._asked and self._context.own < key):
             # Both ends ask at once. The request of the lower key counts.
             return []
-        self._begun.pop(key, None)
-        self._requests.pop(key, None)
+        self._step(key, Event.ENDED)
         self._set_reason(key, message.body == SMALL)
         return [self._context.send(key, self._context.agreement(message))]
 
@@ -132,14 +157,14 @@ class TcpFallback:
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         """The first peer that agrees gets the tunnel. If this node is a client, each peer that agrees gets one."""
         key = message.author
-        if self._requests.get(key) != message.number or not self._udp_fails(key):
+        if key not in self._asked or self._tunnels[key].request_number != message.number or not self._udp_fails(key):
             return
-        self._begun[key] = now + HANDSHAKE_TIMEOUT
+        self._step(key, Event.TCP_AGREED)
+        self._tunnels[key].fails_at = now + HANDSHAKE_TIMEOUT
         self._set_reason(key, key not in self._context.silent)
-        if self._is_client():
-            del self._requests[key]
-        else:
-            self._requests.clear()
+        if not self._is_client():
+            for other in self._asked:
+                self._step(other, Event.ENDED)
             self._next_at = now + NEXT_TUNNEL_AFTER
 
     def _is_client(self) -> bool:
@@ -171,11 +196,12 @@ class TcpFallback:
         context = self._context
         if not context.silent and not context.small_packets_only:
             return []
+        begun = self._begun
         return [
             key
             for key in sorted(self._needed())
             if self._udp_fails(key)
-            and key not in self._begun
+            and key not in begun
             and key not in context.agreed
             and context.members[key].record.protocol >= Since.TCP
         ]
