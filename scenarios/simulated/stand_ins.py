@@ -204,6 +204,9 @@ class LiteralUnderlay:
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         pass
 
+    def may_be_overlay(self, endpoint: Endpoint, now: float) -> bool:
+        return False
+
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         return ()
 

@@ -5,7 +5,8 @@ relay has seen. First comes the one where WireGuard worked last, then one at a h
 direct path that both ends have agreed on, only the endpoints in the agreement count.
 
 A choice holds until the underlay may have changed: a host name was resolved, or half a minute has passed. Then the
-caller has to call `choose_again`. An endpoint inside the mesh itself is never chosen.
+caller has to call `choose_again`. An endpoint inside the mesh itself is never chosen, nor is an unpublished one behind
+an overlay in userspace, which may run over the mesh (`smeg/host/loops.py` stops overlays in the kernel).
 """
 
 from __future__ import annotations
@@ -47,6 +48,9 @@ class Resolver(Protocol):
 
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Nobody answers at these endpoints. Resolve their names again, because the addresses may have changed."""
+
+    def may_be_overlay(self, endpoint: Endpoint, now: float) -> bool:
+        """Whether the route to a literal address leaves by a mesh, or by a tun or tap that has no default route."""
 
 
 class _Choice(Struct, frozen=True):
@@ -208,12 +212,16 @@ class MemberEndpoints:
         return self._resolver.candidates(outside(member.record.wireguard, self._overlay), now)
 
     def all_resolved(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
-        return self._resolver.candidates(self._all(member, view), now)
+        return self._resolver.candidates(self._all(member, view, now), now)
 
-    def _all(self, member: Member, view: View) -> tuple[Endpoint, ...]:
+    def _all(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
         """All endpoints at which a member may be. Names are not resolved."""
-        usual = (*self._published_and_code(member), *view.state_of(member.key).agreement.endpoints)
-        return outside(view.dialled.get(member.key, usual), self._overlay)
+        learned = (at for at in view.state_of(member.key).agreement.endpoints if self.may_use(member, at, now))
+        published = () if member.key in view.dialled else self._published_and_code(member)
+        return outside((*published, *learned), self._overlay)
+
+    def may_use(self, member: Member, endpoint: Endpoint, now: float) -> bool:
+        return not self._resolver.may_be_overlay(endpoint, now) or endpoint in self.published(member, now)
 
     def with_keepalives(self, state: InterfaceState, view: View) -> InterfaceState:
         """The interface with a keepalive for the members that are reached at endpoints that they do not publish. There
@@ -243,7 +251,7 @@ class MemberEndpoints:
 
     def _try_next(self, member: Member, trial: Trial, view: View, now: float) -> bool:
         """Choose the next endpoint for a member without a relay. Returns False at the end of a round."""
-        endpoints = self._all(member, view)
+        endpoints = self._all(member, view, now)
         by_tcp = view.by_tcp.get(member.key)
         latest = self._of(member, view, now)
         self._moved.add(member.key)

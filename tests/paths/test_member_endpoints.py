@@ -42,6 +42,9 @@ class Underlay:
 
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None: ...
 
+    def may_be_overlay(self, endpoint: Endpoint, now: float) -> bool:
+        return False
+
 
 @cache
 def somebody() -> Member:

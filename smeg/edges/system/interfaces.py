@@ -134,9 +134,13 @@ def is_container_bridge(interface: str) -> bool:
     return (folder / "bridge").is_dir() and not any(_may_lead_outside(port.name) for port in _entries(folder / "brif"))
 
 
+def is_tun_or_tap(interface: str) -> bool:
+    return (_NET / interface / "tun_flags").exists()
+
+
 def is_tunnel(interface: str) -> bool:
     folder = _NET / interface
-    return (folder / "tun_flags").exists() or (
+    return is_tun_or_tap(interface) or (
         read_kernel_file(folder / "type") in _TUNNELS and not (folder / "device").exists()
     )
 

@@ -24,6 +24,7 @@ from smeg.edges.system.interfaces import (
     ipv4_addresses,
     ipv6_addresses,
     is_internal,
+    is_tun_or_tap,
 )
 from smeg.edges.system.route_lookup import Way, way_to
 from smeg.edges.system.sockets import family_of, underlay_socket
@@ -206,6 +207,22 @@ def leads_into_mesh(host: str) -> bool:
     """Whether packets to a literal address would go through a mesh, even WireGuard's own packets."""
     source = source_address(Endpoint(host, _ANY_PORT))
     return any(each.in_mesh and each.address == source for each in ipv6_addresses())
+
+
+def may_be_overlay(host: str) -> bool:
+    """Whether WireGuard's packets to an address leave by a mesh, or by a tun or tap that has no default route. The
+    program behind such an interface may send them through a mesh. False for a name, and true if the kernel cannot be
+    asked."""
+    try:
+        way = way_to(ip_address(host), DIRECT_MARK)
+        if way is None or way.in_mesh or not is_tun_or_tap(way.interface):
+            return way is not None and way.in_mesh
+        defaults = (way_to(ip_address(outside), DIRECT_MARK) for outside in _OUTSIDE.values())
+        return all(default is None or default.interface != way.interface for default in defaults)
+    except ValueError:
+        return False
+    except OSError:
+        return True
 
 
 def _internet_source(family: socket.AddressFamily) -> IPv4Address | IPv6Address | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from ipaddress import IPv6Address
 
 from smeg.documents.endpoints import Endpoint
@@ -9,6 +10,7 @@ from smeg.edges.system.pings import Pings
 from smeg.edges.system.resolver import Resolver
 from smeg.edges.system.traffic_sample import TrafficSample
 from smeg.edges.system.udp_probes import UdpProbes
+from smeg.edges.system.underlay import may_be_overlay
 from smeg.edges.wireguard.port import WireGuardPort
 
 
@@ -20,6 +22,9 @@ class Underlay(Resolver):
         self._traffic: TrafficSample | None = None
         self._pings: Pings | None = None
         self._udp_probes = UdpProbes()
+
+    def may_be_overlay(self, endpoint: Endpoint, now: float) -> bool:
+        return _may_be_overlay(endpoint.host, int(now))
 
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         if self._traffic is None:
@@ -52,3 +57,9 @@ class Underlay(Resolver):
 
     def open_port(self, port: int) -> WireGuardPort:
         return WireGuardPort(port)
+
+
+@lru_cache(maxsize=1024)
+def _may_be_overlay(host: str, second: int) -> bool:
+    """Each route is looked up once a second."""
+    return may_be_overlay(host)
