@@ -9,8 +9,8 @@ from smeg import __version__
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
 from smeg.answers.problems import cut_off
+from smeg.answers.silences import best_diagnosed, with_finding
 from smeg.answers.wording import first_few, with_and
-from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.membership.name_conflicts import name_keepers
@@ -67,8 +67,7 @@ def unreached_members(view: MeshView, node: NodeKey, now: float) -> list[Problem
         return []
     alive = "they are alive" if len(unreached) > 1 else "it is alive"
     message = f"packets do not reach {_names(view, unreached)} in {view.name}, although {alive}"
-    first = min(map(view.display_name, unreached))
-    return [NOT_REACHED.problem(message, name=first)]
+    return [with_finding(NOT_REACHED, message, view, best_diagnosed(view, unreached))]
 
 
 def _rules_on_trial(view: MeshView) -> list[Problem]:
@@ -218,18 +217,12 @@ def _udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:
         message = f"only small UDP packets get through between this host and {small}; TCP is used, which is slower"
         found.append(SMALL_PACKETS.problem(message))
     if blocked := [key for key in reasons if reasons[key] is Reason.NO_ANSWER_BY_UDP]:
-        name, key = min((view.display_name(key), key) for key in blocked)
-        message = (
-            f"UDP packets got no answer between this host and {_names(view, blocked)}; TCP is used, which is slower"
-        )
-        # The side that began to use TCP could not reach the other side's port.
-        endpoints = view.table[key].record.wireguard if view.path_states[key].own_tcp else ()
-        port = (
-            f"{endpoints[0].port} of {name}"
-            if endpoints
-            else f"{view.listen_port or DEFAULT_WIREGUARD_PORT} of this host"
-        )
-        found.append(UDP_BLOCKED.problem(message, port=port))
+        names = _names(view, blocked)
+        message = f"TCP is used, which is slower, because UDP packets got no answer between this host and {names}"
+        if begun := [key for key in blocked if view.path_states[key].own_tcp]:
+            found.append(with_finding(UDP_BLOCKED, message, view, best_diagnosed(view, begun)))
+        else:
+            found.append(UDP_BLOCKED.problem(message, "served", name=min(map(view.display_name, blocked))))
     return found
 
 

@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_history import Path
+from smeg.answers.silences import finding
 from smeg.commands.members import Condition, PathFields, PathKind
 from smeg.commands.routes import AttemptRow
-from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -77,16 +77,16 @@ class PathReport:
             case Reason.MEMBER_IS_CLIENT:
                 return f"it is a client{self._failed_attempt(member)}"
             case Reason.NO_DIRECT_ANSWER:
-                return "WireGuard gets no direct answer from it"
+                return f"WireGuard gets no direct answer from it{finding(view, member)}"
             case Reason.UDP_TOO_NARROW:
                 return "only small packets get through by UDP"
             case Reason.NO_ANSWER_BY_UDP:
-                return "no packet gets through by UDP"
+                return f"UDP packets got no answer{finding(view, member)}"
             case Reason.NEXT_HOP_SILENT:
                 return self._why_silent(next_hop)
             case Reason.SILENT_THROUGH_RELAY:
                 name, relay = view.display_name(member), view.display_name(next_hop)
-                return f"WireGuard gets no answer from {name} through its relay {relay}"
+                return f"WireGuard gets no answer from {name} through its relay {relay}{finding(view, member)}"
             case Reason.DEAD:
                 return pruned_reason(view, member)
             case Reason.NO_RELAY:
@@ -156,7 +156,7 @@ class PathReport:
         return handshake.endpoint if handshake is not None and handshake.age is not None else None
 
     def _why_silent(self, key: NodeKey) -> str:
-        """Why a tunnel does not answer. A firewall is blamed only if both daemons have had time for a handshake."""
+        """Why a tunnel does not answer."""
         view, name = self._view, self._view.display_name(key)
         state = view.state_of(key)
         if state == "daemon-down":
@@ -216,7 +216,7 @@ def _silence_reason(view: MeshView, key: NodeKey) -> str:
     if gossip_failed_too(view, key):
         question = "does a firewall separate the two hosts?"
         return f"neither WireGuard nor gossip got an answer from {name}, but it is alive: {question}"
-    return f"gossip reaches {name}, but WireGuard gets no answer: is its UDP port {wireguard_port(view, key)} open?"
+    return f"WireGuard gets no answer from {name}{finding(view, key)}"
 
 
 def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:
@@ -229,9 +229,3 @@ def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:
 
 def no_relay_reason(view: MeshView) -> str:
     return f"this node is a client, and no peer of {view.name} answers that could relay"
-
-
-def wireguard_port(view: MeshView, key: NodeKey) -> int:
-    """The UDP port at which WireGuard tries to reach a member."""
-    endpoints = view.silent_tunnels[key].tried or view.table[key].record.wireguard
-    return endpoints[0].port if endpoints else DEFAULT_WIREGUARD_PORT

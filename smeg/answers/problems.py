@@ -10,7 +10,8 @@ from collections.abc import Collection, Sequence
 
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
-from smeg.answers.path_reports import PathReport, gossip_failed_too, wireguard_port
+from smeg.answers.path_reports import PathReport, gossip_failed_too
+from smeg.answers.silences import best_diagnosed, with_finding
 from smeg.answers.wording import first_few
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
@@ -87,8 +88,8 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     if all(gossip_failed_too(view, key) for key in peers):
         message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s"
         return [UNREACHABLE.problem(message, "no_gossip")]
-    message = f"gossip reaches {names}, but WireGuard has had no answer for {seconds:.0f} s"
-    return [UNREACHABLE.problem(message, name=view.display_name(first), port=wireguard_port(view, first))]
+    message = f"WireGuard has had no answer from {names} for {seconds:.0f} s"
+    return [with_finding(UNREACHABLE, message, view, best_diagnosed(view, peers))]
 
 
 def cut_off(view: MeshView, own: NodeKey) -> list[Problem]:

@@ -16,13 +16,11 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.model.interface import PeerStats, WgPeer, has_session
+from smeg.model.interface import PeerStats, has_session
 from smeg.model.members import Members
-from smeg.model.path_state import LOCALHOST
 from smeg.model.slack import Slack
 from smeg.model.tracked_map import changed_keys
 from smeg.paths.evidence.trials import EndpointTrials
-from smeg.paths.view import View
 from smeg.schedule import Schedule
 
 BATCH = 32
@@ -157,45 +155,3 @@ def unknown_to_relays(
         if used != endpoint_of(relay) and (former is None or used == endpoint_of(former)):
             unknown.append(members[key].certified.wireguard)
     return unknown
-
-
-def answered_through_relay(
-    view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
-) -> dict[bytes, Endpoint]:
-    """The direct tunnels of a client in which WireGuard answers through a relay, each with the right endpoint.
-
-    WireGuard answers to where the last packet came from. If the other end did not know the direct tunnel yet, that
-    packet came through a relay. `relayed`: the members that are meant to be reached through a relay."""
-    members = view.members
-    if members.rings.is_peer(view.own):
-        return {}
-    relayed_keys = {members[key].certified.wireguard for key in relayed if key in members}
-    roamed = {}
-    for key, tunnel in stats.items():
-        used, peer = tunnel.endpoint, planned.get(key)
-        if peer and peer.keepalive and key not in relayed_keys and used and peer.endpoint and used != peer.endpoint:
-            roamed[key] = used, peer.endpoint
-    if not roamed:
-        return {}
-    owners = {at: member.certified.wireguard for member in members.table.values() for at in member.direct_endpoints}
-    return {key: right for key, (used, right) in roamed.items() if used in owners and owners[used] != key}
-
-
-def left_on_tcp(
-    members: Members, relayed: Mapping[NodeKey, NodeKey], ports: Mapping[NodeKey, int], stats: Mapping[bytes, PeerStats]
-) -> dict[bytes, Endpoint]:
-    """The relayed tunnels that still use TCP although their relay has returned to UDP, each with the relay's endpoint.
-
-    WireGuard has learned the local port from the relay's packets, so no plan changes it. While such a tunnel is idle,
-    nothing else repairs it, and the packets that this node relays to the member are lost. `ports`: the local
-    port of each member that has one."""
-    stale = {}
-    for key, relay in relayed.items():
-        tunnel = stats.get(members[key].certified.wireguard)
-        if tunnel is None or tunnel.endpoint is None or tunnel.endpoint.host != LOCALHOST:
-            continue
-        belongs_to_another = tunnel.endpoint.port in ports.values() and tunnel.endpoint.port != ports.get(relay)
-        to_relay = stats.get(members[relay].certified.wireguard)
-        if not belongs_to_another and to_relay and to_relay.endpoint and to_relay.endpoint.host != LOCALHOST:
-            stale[members[key].certified.wireguard] = to_relay.endpoint
-    return stale

@@ -128,6 +128,7 @@ class InterfacePlanner:
         self.view = after
         self.endpoints.keep_dialled(after.dialled)
         self.is_outdated |= (before.silent_peers, before.by_tcp) != (after.silent_peers, after.by_tcp)
+        self.is_outdated |= before.roamed_relays != after.roamed_relays
 
     def drop_expired(self) -> None:
         """Remove the tunnels of static clients and of former keys that have expired."""
@@ -206,6 +207,11 @@ class InterfacePlanner:
         """The WireGuard key of each of these nodes that is a member."""
         table = self.view.members.table
         return {key: table[key].certified.wireguard for key in members if key in table}
+
+    def may_use(self, wireguard: bytes, endpoint: Endpoint, now: float) -> bool:
+        """Whether the tunnel with this key may have that endpoint."""
+        member = self.view.members.with_wireguard(wireguard)
+        return member is not None and self.endpoints.may_use(member, endpoint, now)
 
     @property
     def relayed(self) -> Mapping[NodeKey, NodeKey]:

@@ -6,8 +6,9 @@ actor. So a node learns early that it needs a direct path to a member, and few p
 1. sends the probes that seek direct paths (`smeg/paths/evidence/path_probes.py`);
 2. restarts tunnels that do not answer, each at its next endpoint (`smeg/paths/evidence/trials.py`);
 3. tests whether UDP works at all, and whether it works again with members that are reached by TCP
-   (`smeg/paths/evidence/udp_tests.py`);
-4. reports the silent tunnels (`TunnelsSeen`) and the used ones (`TunnelsUsed`) to `smeg/paths`, which agrees on other
+   (`udp_tester.py`);
+4. finds out why tunnels are silent (`diagnoser.py`);
+5. reports the silent tunnels (`TunnelsSeen`) and the used ones (`TunnelsUsed`) to `smeg/paths`, which agrees on other
    paths (`reports.py`).
 """
 
@@ -21,27 +22,28 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.interface.descriptors import Descriptors
 from smeg.interface.device_tunnels import DeviceTunnels
+from smeg.interface.diagnoser import Diagnoser
+from smeg.interface.drift import drawn_from_tcp, drawn_to_relay, to_draw_back
 from smeg.interface.handshakes import (
     HIGHER_KEY_WAIT,
     WAIT_AFTER_START,
     HandshakeStarter,
-    answered_through_relay,
-    left_on_tcp,
 )
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.meter import PathMeter
 from smeg.interface.reports import TunnelReports
+from smeg.interface.udp_tester import UdpTester
 from smeg.interface.underlay import Underlay
 from smeg.model.interface import PeerStats, has_session
-from smeg.model.path_state import LOCALHOST
 from smeg.model.slack import Slack
 from smeg.paths.evidence.path_probes import PathProbes
 from smeg.paths.evidence.traffic import members_at, next_hops_to
-from smeg.paths.evidence.trials import AFTER_RETURN, WAKE_DELAY, EndpointTrials
+from smeg.paths.evidence.trials import AFTER_RETURN, WAKE_DELAY, EndpointTrials, Trial
 from smeg.paths.evidence.udp_tests import UdpTests
 from smeg.paths.relays import Relays
 from smeg.relaying.shared_port import SharedPort
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 FAST_POLL = 0.4
@@ -50,6 +52,8 @@ STANDBY_POLL_SECONDS = 2.0
 """Between two polls while a device may switch to this node, if its handshake cannot wake the actor."""
 IDLE_FACTOR = 3
 """Polls are rarer by this factor while no packet passes."""
+MAX_DRAWN = 32
+"""The most members whose probes are answered only because their packets come through a relay."""
 
 
 class TunnelMonitor:
@@ -76,9 +80,13 @@ class TunnelMonitor:
         self._slack = Slack[bytes]()
         self._trials = EndpointTrials(interface.public_key, self._slack)
         self._udp = UdpTests(interface.private_key, entropy, wall, self._slack)
-        self._probes = PathProbes(interface.private_key, entropy)
+        self._probes = PathProbes(interface.private_key, entropy, lambda key, at: planner.may_use(key, at, clock()))
         self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.read_stats, clock)
         self.handshakes = HandshakeStarter(interface, planner, self._trials, self._slack)
+        self._udp_tester = UdpTester(self._udp, interface, planner, underlay, self.port, self._trials)
+        self._diagnoser = Diagnoser(
+            interface, planner, self.port, self._udp_tester, self._trials, self._slack, entropy, wall
+        )
         self._meter = PathMeter(interface, planner, underlay)
         self._devices = DeviceTunnels(self._mesh, interface, wall)
         self._watch = descriptors.part()
@@ -94,6 +102,7 @@ class TunnelMonitor:
         """The peers that are reached through a third one by agreement."""
         self._dialled: set[NodeKey] = set()
         """The members with which a direct path was being tried or used at the last change of paths."""
+        self._drawn_to_relay: list[bytes] = []
         self._down: frozenset[NodeKey] = frozenset()
         self._returning_until = 0.0
         """Until when a handshake is expected from a silent member whose daemon is back."""
@@ -134,6 +143,12 @@ class TunnelMonitor:
                 self.port.end_sessions(*self._planner.wireguard_keys((message.one, message.other)).values())
             case m.HostProbeNeeded():
                 self._meter.ping_host(message.member, now)
+            case m.TestStepReceived():
+                self._diagnoser.receive(message)
+                self._poll_by(now + WAKE_DELAY)
+            case m.TunnelDoubted():
+                self._meter.ping_host(message.member, now)
+                self.poll_soon(now)
             case m.StaticClientsServed():
                 self._devices.set_served(message)
                 self._poll_fast_while_connecting(now)
@@ -202,14 +217,8 @@ class TunnelMonitor:
         endpoints = {key: at for key in keys if key in planned and (at := planned[key].endpoint) is not None}
         if endpoints:
             self._udp.handshake_started(now)
-            self._trials.begin(endpoints, now, unreachable=self._in_missing_family(endpoints))
-
-    def _in_missing_family(self, endpoints: Mapping[bytes, Endpoint]) -> list[bytes]:
-        """The peers whose endpoints have an address family in which this host has no address."""
-        families = {_is_ipv6(own) for own in self._own_endpoints()}
-        if not families:
-            return []
-        return [key for key, at in endpoints.items() if not _is_by_tcp(at) and _is_ipv6(at) not in families]
+            missing = self._udp_tester.in_missing_family(endpoints.values())
+            self._trials.begin(endpoints, now, unreachable=[key for key, at in endpoints.items() if at in missing])
 
     def _own_endpoints(self) -> tuple[Endpoint, ...]:
         return self._underlay.own_endpoints(self._planner.view.listen_port)
@@ -245,7 +254,8 @@ class TunnelMonitor:
         out: list[Message] = []
         if self._poll_at is not None:
             # These parts can act only on fresh counters of WireGuard, so each of their timeouts causes a poll.
-            poll_at = min(self._poll_at, self._trials.next_poll(), self._udp.next_poll(), self._probes.next_poll())
+            parts = self._trials, self._udp, self._probes, self._diagnoser.asking
+            poll_at = min(self._poll_at, *(part.next_poll() for part in parts))
             if schedule.is_due(max(poll_at, self._unreadable_until)):
                 out = self._poll(schedule.now)
         return out + self._meter.act(schedule)
@@ -262,29 +272,53 @@ class TunnelMonitor:
             self.port.send(packet, endpoint)
         addresses = self._underlay.recent_addresses(interface.name)
         active = members_at(addresses, view)
-        self._meter.used(active | next_hops_to(addresses, view), now)
+        in_use = active | next_hops_to(addresses, view)
+        self._meter.used(in_use, now)
         answered = self._trials.update(stats, now, planner.tunnels_to(active), interface.take_keepalive_counts())
         if answered and self._trials.pending:
             # A relay passes on nothing before its own tunnel works.
             self._trials.hurry(planner.relayed_by(answered), now)
+        answering = self._udp.answering_by_udp
         self._read_udp_answers(stats, now)
-        self.handshakes.restart(self._endpoints.try_next(self._trials.due(now), planner.relayed, view, now))
-        for key, packet in self._udp.due(view, self._trials.silent.keys(), stats, now).items():
-            self._send_udp_test(key, packet, now)
-        interface.send_keepalives(self._udp.follow_ups(view, interface.planned, stats, now))
-        interface.send_keepalives(answered_through_relay(view, planner.relayed, stats, interface.planned))
-        interface.send_keepalives(left_on_tcp(view.members, planner.relayed, planner.tcp.all(), stats))
+        self._try_again(self._trials.due(now), now)
+        self._udp_tester.send_due(stats, now)
+        for key in self._udp.answering_by_udp - answering:
+            self._diagnoser.asking.begin_again(key)
+            self._update_probes(now)
+        self._correct_drift(stats, now)
         devices = self._devices.update(stats, now)
         self._poll_fast_while_connecting(now)
         if active:
             self._wake_on_traffic(None)
         elif not self._trials.is_busy:
             self._wake_on_traffic(self._underlay.traffic_descriptor())
-        proven = self._use_answered_probes()
-        seen = self._reports.tunnels(stats, proven, self._udp_restored, self._udp.udp_blocked, now)
-        out = [m.PeerStatsRead(self._mesh, stats), *seen, *devices, *self._reports.traffic(active)]
+        seen = self._reports.tunnels(stats, interface.planned, self._use_answered_probes(), now)
+        test_steps = self._diagnoser.poll(stats, seen, in_use, now)
+        diagnoses = self._diagnoser.asking.diagnoses
+        seen = replace(seen, udp_restored=self._udp_restored, udp_blocked=self._udp.udp_blocked, diagnoses=diagnoses)
+        out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(seen), *test_steps, *devices]
+        out += self._reports.traffic(active)
         worked = self._endpoints.newly_worked(answered, stats, view, now)
         return [*out, m.EndpointsWorked(self._mesh, worked)] if worked else out
+
+    def _try_again(self, trials: Mapping[bytes, Trial], now: float) -> None:
+        """Restart these tunnels. If a tunnel through a relay keeps failing, the cause may be the idle tunnel with the
+        relay. A ping tells the relay where this node's packets come from, and without a reply that tunnel is
+        suspected."""
+        planner = self._planner
+        self.handshakes.restart(self._endpoints.try_next(trials, planner.relayed, planner.view, now))
+        failing = (planner.view.members.with_wireguard(key) for key, trial in trials.items() if trial.retries > 1)
+        for relay in sorted({planner.relayed[each.key] for each in failing if each and each.key in planner.relayed}):
+            self._meter.ping_host(relay, now)
+
+    def _correct_drift(self, stats: Mapping[bytes, PeerStats], now: float) -> None:
+        interface, view = self._interface, self._planner.view
+        drawn = drawn_to_relay(view, self._planner.relayed_keys(), stats)
+        interface.send_keepalives(to_draw_back(drawn, interface.planned) if view.is_client else {})
+        interface.send_keepalives(drawn_from_tcp(view, stats))
+        if drawn[:MAX_DRAWN] != self._drawn_to_relay:
+            self._drawn_to_relay = drawn[:MAX_DRAWN]
+            self._update_probes(now)
 
     # Probes for direct paths.
 
@@ -296,10 +330,9 @@ class TunnelMonitor:
     def _update_probes(self, now: float) -> None:
         """Probe the members to which a direct path is sought, and those by TCP that answer by UDP again."""
         planner = self._planner
-        # A member that has chosen TCP probes this node itself. It only needs answers, and so no endpoints here.
-        targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(
-            planner.wireguard_keys(planner.tcp.served).values(), ()
-        )
+        # A member that has chosen TCP or a relay by itself probes this node. It needs only answers, so no endpoints.
+        only_answered = (*planner.wireguard_keys(planner.tcp.served).values(), *self._drawn_to_relay)
+        targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(only_answered, ())
         for key, wireguard in planner.wireguard_keys(self._seeking_direct_path() | self._udp.answering_by_udp).items():
             targets[wireguard] = self._endpoints.all_resolved(planner.view.members[key], planner.view, now)
         self._probes.set_members(targets, now)
@@ -315,46 +348,12 @@ class TunnelMonitor:
 
     # Tests of UDP.
 
-    def _send_udp_test(self, key: NodeKey, packet: bytes, now: float) -> None:
-        """The member takes the source of this packet for this node's endpoint. If that is another port than
-        WireGuard's, a relay drops this node's packets for a moment. But from WireGuard's port, it would move a tunnel
-        from TCP to UDP too early."""
-        endpoints = self._endpoints.published(self._planner.view.members[key], now)
-        if key in self._planner.view.by_tcp or not self.port.is_usable:
-            self._underlay.send_from_other_port(packet, endpoints)
-        else:
-            for endpoint in endpoints:
-                self.port.send(packet, endpoint)
-
     def _read_udp_answers(self, stats: Mapping[bytes, PeerStats], now: float) -> None:
-        """Find out which members answer by UDP."""
-        was_blocked = self._udp.udp_blocked
-        ages = [each.age for each in stats.values() if each.age is not None and not _is_by_tcp(each.endpoint)]
-        if ages:
-            self._udp.handshake_completed(now - min(ages))
-        for endpoint, packet in (*self._underlay.other_port_answers(), *self.port.take_answers()):
-            key = self._udp.receive(packet, now)
-            member = self._planner.view.members.get(key) if key is not None else None
-            if member is None:
-                continue
-            self._endpoints.answers_at(member, endpoint)
-            if key in self._planner.view.by_tcp:
-                self._update_probes(now)
-            else:
-                self._trials.answers_at(member.certified.wireguard, endpoint, now)
-        self._udp.update(now)
-        if self._udp.udp_blocked:
-            if not was_blocked and self._planner.is_client():
-                self._suspect_relays(now)
-            self._trials.mark_all_silent()
+        answers = self._udp_tester.take_answers()
+        for _, packet in answers:
+            self._diagnoser.asking.receive_packet(packet)
+        self._udp_tester.evaluate(stats, answers, now)
         self._update_udp_restored(now)
-
-    def _suspect_relays(self, now: float) -> None:
-        """UDP is blocked. The tunnels with this client's relays are idle, so nothing else shows that they are broken,
-        too. Direct paths may still work, as those to neighbours do when the router is offline."""
-        kept_open = {key for key, peer in self._interface.planned.items() if peer.keepalive}
-        direct = self._planner.wireguard_keys(self._planner.view.dialled).values()
-        self._trials.suspect(sorted(kept_open.difference(direct)), now)
 
     def _update_udp_restored(self, now: float) -> None:
         restored = self._planner.wireguard_keys(self._udp.answering_by_udp - self._udp_restored)
@@ -365,11 +364,3 @@ class TunnelMonitor:
         if restored:
             self._udp_restored |= restored.keys()
             self._trials.hurry(self._trials.pending, now)
-
-
-def _is_by_tcp(endpoint: Endpoint | None) -> bool:
-    return endpoint is not None and endpoint.host == LOCALHOST
-
-
-def _is_ipv6(endpoint: Endpoint) -> bool:
-    return ":" in endpoint.host

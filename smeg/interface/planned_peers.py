@@ -97,6 +97,7 @@ class PlannedPeers:
             changed_keys(last.detours, view.detours),
             changed_keys(last.dialled, view.dialled),
             changed_keys(last.by_tcp, view.by_tcp),
+            changed_keys(last.roamed_relays, view.roamed_relays),
         )
         changed.update([key for key, hop in view.detours.items() if hop in changed])
         peers = [key for key in changed if view.members.rings.is_peer(key) or last.members.rings.is_peer(key)]

@@ -9,8 +9,9 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
+from smeg.interface.drift import roamed_relays
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.model.interface import PeerStats
+from smeg.model.interface import PeerStats, WgPeer
 from smeg.model.path_state import LOCALHOST
 from smeg.paths.evidence.trials import EndpointTrials
 from smeg.replacing import replace
@@ -38,12 +39,11 @@ class TunnelReports:
     def tunnels(
         self,
         stats: Mapping[bytes, PeerStats],
+        planned: Mapping[bytes, WgPeer],
         proven: AbstractSet[NodeKey],
-        udp_restored: frozenset[NodeKey],
-        udp_blocked: bool,
         now: float,
-    ) -> list[Message]:
-        """`proven`: the members that have answered a probe for a direct path. See `TunnelsSeen` for the others."""
+    ) -> m.TunnelsSeen:
+        """What the counters and the trials show. `proven`: the members that have answered a probe for a direct path."""
         planner, view, last = self._planner, self._planner.view, self.seen
         silent = self._endpoints.silences(self._trials.silent, planner.relayed, view)
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
@@ -57,14 +57,17 @@ class TunnelReports:
                 silent[key] = last.silent.get(key) or m.Silence(now, ())
         without_relay = planner.wireguard_keys(view.dialled.keys() - planner.relayed.keys())
         with_handshake = {key for key, wg in without_relay.items() if wg in stats and stats[wg].age is not None}
-        report = replace(
+        return replace(
             last,
             silent=silent,
             direct_works=frozenset(with_handshake | (proven & view.dialled.keys())),
-            udp_restored=udp_restored,
-            udp_blocked=udp_blocked,
             silent_through_relay=self._silent_through_relay(),
+            roamed_relays=roamed_relays(view, set(planner.relayed.values()), stats, planned),
         )
+
+    def publish(self, report: m.TunnelsSeen) -> list[Message]:
+        """The report, if it differs enough from the last one."""
+        last, silent = self.seen, report.silent
         if replace(report, silent=last.silent) == last and not _differ(silent, last.silent):
             return []
         self.seen = replace(report, own_endpoints=self._own_endpoints() if silent else ())

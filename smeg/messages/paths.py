@@ -10,7 +10,7 @@ from msgspec import Struct, field
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.model.interface import Quality
-from smeg.model.path_state import Agreement, PathState
+from smeg.model.path_state import Agreement, Diagnosis, PathState
 from smeg.model.path_state import Silence as Silence
 
 
@@ -30,6 +30,9 @@ class TunnelsSeen(Struct, frozen=True):
     """Whether no member answers over UDP. Then a tunnel that seems to work is only idle."""
     silent_through_relay: frozenset[NodeKey] = frozenset()
     """Members behind relays with which several handshakes in a row have failed."""
+    roamed_relays: Mapping[NodeKey, Endpoint] = field(default_factory=dict)
+    """Relays whose own tunnels are at these endpoints instead of the planned ones."""
+    diagnoses: Mapping[NodeKey, Diagnosis] = field(default_factory=dict)
 
 
 class TunnelsUsed(Struct, frozen=True):
@@ -161,6 +164,29 @@ class PresharedApplied(Struct, frozen=True):
     wanted: int
     """The version of the `PresharedWanted` that was applied; 0 if the interface still has the keys of an earlier
     daemon."""
+
+
+class SendTestStep(Struct, frozen=True):
+    """A message for a member about a test of its tunnel (`smeg/paths/diagnosis/steps.py`)."""
+
+    mesh: str
+    member: NodeKey
+    body: bytes
+
+
+class TestStepReceived(Struct, frozen=True):
+    """Such a message from a member, whose signature is checked."""
+
+    mesh: str
+    member: NodeKey
+    body: bytes
+
+
+class TunnelDoubted(Struct, frozen=True):
+    """Packets that this node relays to a neighbour may be lost. So the tunnel with that neighbour has to be tested."""
+
+    mesh: str
+    member: NodeKey
 
 
 class RestartTunnel(Struct, frozen=True):

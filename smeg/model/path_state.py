@@ -16,6 +16,10 @@ LOCALHOST = "127.0.0.1"
 """The address at which this host's WireGuard finds members whose packets go over TCP."""
 
 
+def is_by_tcp(endpoint: Endpoint | None) -> bool:
+    return endpoint is not None and endpoint.host == LOCALHOST
+
+
 class Agreed(Enum):
     """The UDP path on which the two ends have agreed. `smeg/paths/agreements/negotiation.py` has the steps between
     these."""
@@ -57,6 +61,32 @@ class Silence(Struct, frozen=True):
     """Endpoints to which handshakes were sent since then, the latest last."""
 
 
+class Cause(Enum):
+    """What a test handshake has shown about a silent tunnel (`smeg/paths/diagnosis`). The most telling come first."""
+
+    PORT_CLOSED = auto()
+    """This node's packets do not arrive at a peer, although they reach another member."""
+    NOT_ARRIVING = auto()
+    """They do not arrive, and the obstacle may be at either end."""
+    NO_ENDPOINT = auto()
+    """No endpoint is known in an address family of this host."""
+    LOST_NEAR_RELAY = auto()
+    ANSWERS_LOST = auto()
+    UNKNOWN_KEY = auto()
+    CLOCK_BEHIND = auto()
+    REFUSED = auto()
+    """WireGuard does not accept the handshake, although the clocks agree."""
+    ANSWERED = auto()
+    UNWATCHED = auto()
+    """One end lacks the capability NET_RAW."""
+    NO_REPORT = auto()
+
+
+class Diagnosis(Struct, frozen=True):
+    cause: Cause
+    seconds_behind: int = 0
+
+
 NO_AGREEMENT = Agreement()
 
 
@@ -69,6 +99,9 @@ class PathState(Struct, frozen=True):
     silence: Silence | None = None
     """Set while the member does not answer without a relay."""
     is_silent_through_relay: bool = False
+    roamed_to: Endpoint | None = None
+    """For a relay: the endpoint of its own tunnel, if WireGuard has followed the relay away from the planned one."""
+    diagnosis: Diagnosis | None = None
 
     @property
     def chosen_tcp(self) -> Endpoint | None:

@@ -7,5 +7,6 @@ A user copies a file to a member behind NAT:
 3. A probe is answered (`evidence/path_probes.py`). `member_endpoints.py` notes where, and both ends agree to move.
 4. `states.py` puts that agreement into the member's state, and `choice.py` now takes the direct path.
 
-`agreements/` runs in the Paths actor, and the rest in the WireGuard device actor.
+If a tunnel falls silent, `diagnosis/` finds out why. `agreements/` runs in the Paths actor, and the rest in the
+WireGuard device actor.
 """

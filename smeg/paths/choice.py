@@ -4,8 +4,8 @@
 | If | The way is | WireGuard is given |
 |---|---|---|
 | the member is dead, or a client has no living relay | `NONE` | |
-| two peers have agreed on a detour | `THIRD_PEER` | the endpoint of that peer |
-| one end is a client, and the two have no direct tunnel (`derived_paths.py`) | `RELAY` | the endpoint of the relay |
+| two peers have agreed on a detour | `THIRD_PEER` | the endpoint of the tunnel with that peer |
+| one end is a client, and the two have no direct tunnel (`derived_paths.py`) | `RELAY` | the same for the relay |
 | this node has begun a tunnel by TCP | `TCP` | a local port |
 | both ends have agreed on a direct path | `THROUGH_NAT` | an endpoint from the agreement |
 | otherwise | `PUBLISHED` | an endpoint from the member's record |
@@ -26,7 +26,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.path_state import Agreed
+from smeg.model.path_state import Agreed, Cause, Diagnosis
 from smeg.paths.hops import Hops
 from smeg.paths.view import View
 
@@ -78,7 +78,7 @@ def choose_path(
 ) -> ChosenPath:
     """`in_turn` is the UDP endpoint to try for the member, or for its relay if it has one."""
     first = view.state_of(hops.relayed.get(member, member))
-    endpoint = first.chosen_tcp or in_turn
+    endpoint = first.chosen_tcp or (first.roamed_to if member in hops.relayed else None) or in_turn
     next_hop, used = _next_hop(member, view, hops, observed), observed(member)
     if next_hop is None or member in view.pruned:
         return ChosenPath(Way.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY, None, endpoint, used)
@@ -107,7 +107,8 @@ def _next_hop(member: NodeKey, view: View, hops: Hops, observed: Observed) -> No
 def _own_way(member: NodeKey, view: View, used: Endpoint | None) -> tuple[Way, Reason | None]:
     state = view.state_of(member)
     if state.tcp is not None and (used or state.chosen_tcp) == state.tcp:
-        return Way.TCP, Reason.UDP_TOO_NARROW if state.agreement.is_udp_too_narrow else Reason.NO_ANSWER_BY_UDP
+        answers_small_packets = state.agreement.is_udp_too_narrow or state.diagnosis == Diagnosis(Cause.ANSWERED)
+        return Way.TCP, Reason.UDP_TOO_NARROW if answers_small_packets else Reason.NO_ANSWER_BY_UDP
     return Way.THROUGH_NAT if state.agreement.udp is Agreed.DIRECT else Way.PUBLISHED, None
 
 

@@ -10,6 +10,7 @@ from smeg.model.path_state import LOCALHOST, NO_AGREEMENT, PathState
 
 def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, seen: m.TunnelsSeen) -> dict[NodeKey, PathState]:
     """Members at rest are left out."""
+    not_at_rest = {*paths.agreements, *tcp.all(), *seen.silent, *seen.silent_through_relay, *seen.roamed_relays}
     return {
         key: PathState(
             paths.agreements.get(key, NO_AGREEMENT),
@@ -17,8 +18,10 @@ def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, seen: m.TunnelsSeen) -
             _local(tcp.served.get(key)),
             seen.silent.get(key),
             key in seen.silent_through_relay,
+            seen.roamed_relays.get(key),
+            seen.diagnoses.get(key),
         )
-        for key in sorted({*paths.agreements, *tcp.all(), *seen.silent, *seen.silent_through_relay})
+        for key in sorted(not_at_rest)
     }
 
 

@@ -73,6 +73,10 @@ class View(Struct, frozen=True, dict=True):
         return {key: state.chosen_tcp for key, state in self.states.items() if state.chosen_tcp is not None}
 
     @cached_property
+    def roamed_relays(self) -> Mapping[NodeKey, Endpoint]:
+        return {key: state.roamed_to for key, state in self.states.items() if state.roamed_to is not None}
+
+    @cached_property
     def silent_peers(self) -> frozenset[NodeKey]:
         """The peers that a client reaches through its relay, because their tunnels are silent and do not take TCP."""
         silent = (key for key, state in self.states.items() if state.silence and not state.agreement.begins_tcp)

@@ -4,6 +4,15 @@ from __future__ import annotations
 
 from smeg.problems.kind import Gravity, ProblemKind
 
+_FOR_SILENT_TUNNELS = {
+    "usual": "run `smeg-cli doctor` here and on {name}",
+    "port": "open UDP port {port} in the firewall of {name}, and in any firewall or router in front of that host",
+    "outbound": "look for a firewall that drops UDP from this host to {name}; `smeg-cli doctor` there tests that side",
+    "inbound": "look for a firewall that drops UDP from {name} to this host",
+    "clock": "set the clock of this host",
+}
+"""`smeg/answers/silences.py` chooses among these remedies."""
+
 NO_PEER = ProblemKind(
     "no-peer",
     Gravity.PROBLEM,
@@ -27,7 +36,8 @@ UNREACHABLE = ProblemKind(
     "unreachable",
     Gravity.PROBLEM,
     "A living peer has not answered in its tunnel for 10 s.",
-    "run `smeg-cli doctor` on {name} to check whether its UDP port {port} is open",
+    explains=(),
+    **_FOR_SILENT_TUNNELS,
     no_gossip="look for a firewall or missing route between the two hosts; or add a peer that reaches both: it will "
     "relay",
 )
@@ -48,8 +58,9 @@ UDP_BLOCKED = ProblemKind(
     "udp-blocked",
     Gravity.NOTE,
     "UDP packets got no answer, so a tunnel uses TCP.",
-    "look at `smeg-cli status` on both hosts, and open UDP port {port} if a firewall closes it; smeg-node then uses "
-    "UDP automatically",
+    explains=(),
+    **_FOR_SILENT_TUNNELS,
+    served="run `smeg-cli status` on {name}, which has chosen TCP and looks for the cause",
 )
 ALONE = ProblemKind(
     "alone",
@@ -70,7 +81,8 @@ NOT_REACHED = ProblemKind(
     "not-reached",
     Gravity.NOTE,
     "Packets do not reach a living client, or a peer behind a relay.",
-    "run `smeg-cli why {name}` here, and `smeg-cli doctor` there",
+    explains=(),
+    **_FOR_SILENT_TUNNELS,
 )
 NO_ML_KEM = ProblemKind(
     "no-ml-kem",

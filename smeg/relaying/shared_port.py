@@ -64,6 +64,9 @@ class SharedPort:
         self._offload_at = inf
         self._paused_until = -inf
         self._answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=MAX_ANSWERS)
+        self._awaited_initiations: frozenset[bytes] = frozenset()
+        self.arrived_initiations: set[bytes] = set()
+        """The awaited sender indexes with which a handshake has arrived."""
         self.problems: tuple[Problem, ...] = ()
         """Why the kernel does not pass on the packets that this host relays."""
 
@@ -89,6 +92,11 @@ class SharedPort:
         self._relayed = frozenset(relayed)
         self._refreshed_at = -inf
 
+    def await_initiations(self, indexes: frozenset[bytes]) -> None:
+        """Watch for the handshakes with these sender indexes, and for no others."""
+        self._awaited_initiations = indexes
+        self.arrived_initiations &= indexes
+
     def receive(self, now: float) -> bool:
         """Handle the packets that have arrived. Returns whether a direct path was found."""
         port = self._port
@@ -106,6 +114,8 @@ class SharedPort:
 
     def _relay(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> None:
         kind = packet[:4]
+        if kind == INITIATION and packet[4:8] in self._awaited_initiations:
+            self.arrived_initiations.add(packet[4:8])
         if not self._table.knows(source):
             self._refresh_endpoints(port, REFRESH_FOR_STRANGER, now)
         elif kind != DATA:

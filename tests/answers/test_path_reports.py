@@ -19,7 +19,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.interface.desired_state import desired_state
 from smeg.model.interface import PeerStats, Quality
-from smeg.model.path_state import PathState
+from smeg.model.path_state import Cause, Diagnosis, PathState
 from smeg.model.route_policy import RoutePolicy
 from smeg.paths.states import path_states
 from smeg.paths.view import View
@@ -153,11 +153,22 @@ def test_why_lists_the_endpoints_that_were_tried_with_their_results() -> None:
 def test_a_member_that_neither_wireguard_nor_gossip_reaches_is_a_problem() -> None:
     fed, other = FedDashboard(), OTHERS[0]
     fed.change(silent={other.key: m.Silence(NOW - 20, (ENDPOINT,))})
-    assert "is its UDP port 51820 open?" in fed.why(other.label)["reason"]
+    assert fed.why(other.label)["reason"] == "WireGuard gets no answer from a"
     fed.feed(m.LinkFailed(HOME.id, fed.members[other.key].certified.curve, GOSSIP, "unreachable"))
     assert "does a firewall separate the two hosts?" in fed.why(other.label)["reason"]
     (problem,) = fed.dashboard.status(None, NOW)["problems"]
     assert problem["message"] == "neither WireGuard nor gossip has reached a for 20 s"
+
+
+@pytest.mark.parametrize("cause", Cause)
+def test_status_and_why_give_the_same_cause_and_only_a_closed_port_is_named(cause: Cause) -> None:
+    fed, other = FedDashboard(), OTHERS[0]
+    state = PathState(silence=m.Silence(NOW - 20, (ENDPOINT,)), diagnosis=Diagnosis(cause, 3600))
+    fed.feed(m.PathStates(HOME.id, {other.key: state}))
+    (problem,) = fed.dashboard.status(None, NOW)["problems"]
+    finding = fed.why(other.label)["reason"].removeprefix("WireGuard gets no answer from a: ")
+    assert problem["message"] == f"WireGuard has had no answer from a for 20 s: {finding}"
+    assert ("51820" in finding, "51820" in problem["hint"]) == (cause is Cause.PORT_CLOSED,) * 2
 
 
 def test_each_change_of_a_path_is_logged_once() -> None:
@@ -168,7 +179,7 @@ def test_each_change_of_a_path_is_logged_once() -> None:
     fed.change(hops={one.key: other.key})
     fed.change()
     assert fed.logged() == [
-        (one.label, f"none: gossip reaches {one.label}, but WireGuard gets no answer: is its UDP port 51820 open?"),
+        (one.label, f"none: WireGuard gets no answer from {one.label}"),
         (one.label, f"relay {other.label}: WireGuard gets no direct answer from it"),
         (one.label, "direct"),
     ]
@@ -180,7 +191,7 @@ def test_tcp_is_logged_once_packets_take_it() -> None:
     assert fed.logged() == []
     fed.change(tcp={one.key: LOCAL.port})
     fed.change()
-    assert fed.logged() == [(one.label, "tcp: no packet gets through by UDP"), (one.label, "direct")]
+    assert fed.logged() == [(one.label, "tcp: UDP packets got no answer"), (one.label, "direct")]
 
 
 def test_a_death_or_a_return_is_not_logged_as_a_change_of_path() -> None:
@@ -271,7 +282,7 @@ def test_a_node_that_has_just_started_blames_no_firewall_for_a_missing_handshake
     assert reason(60) == f"{one.label} has not answered since this node started, nor has any other member"
     fed.feed(m.FirstContact(HOME.id))
     assert reason(9) == f"this node has just started, and waits for the first handshake with {one.label}"
-    assert reason(10).endswith("WireGuard gets no answer: is its UDP port 51820 open?")
+    assert reason(10) == f"WireGuard gets no answer from {one.label}"
 
 
 @pytest.mark.parametrize("is_relayed", [False, True])

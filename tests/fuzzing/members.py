@@ -15,6 +15,7 @@ from smeg.liveness.beat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.messages import Channel
 from smeg.paths.agreements import path_messages
+from smeg.paths.diagnosis import steps
 from smeg.wire import PayloadKind, pack, unpack
 from tests.fuzzing.target import Target, choose, choosing
 from tests.odd_annexes import MeshWithLiar
@@ -60,12 +61,23 @@ class Gossip(_FromMember):
         return channel is not None
 
 
+_TEST_STEPS = [
+    steps.pack(step)
+    for step in (
+        steps.Announcement(b"abcd", bytes(32)),
+        steps.Watching(b"abcd", bytes(16)),
+        steps.Question(b"abcd", bytes(16), True),
+        steps.Report(b"abcd", None, True, False, False, 1),
+    )
+]
+
+
 class PathMessages(_FromMember):
     """An input has the kind, the number, the endpoints and the body of a message."""
 
     def examples(self):
         for number, kind in enumerate(path_messages.Kind):
-            for body in (b"", bytes(range(32))):
+            for body in (b"", bytes(range(32)), *(_TEST_STEPS if kind is path_messages.Kind.TEST else ())):
                 items = kind.value, (2**60 + number).to_bytes(8), b"192.0.2.9:51820 [2001:db8::9]:1", body
                 yield pack(PayloadKind.PATH_MESSAGE, items)
 

@@ -35,6 +35,7 @@ PARTS = (
     Part("tests/daemons/test_spare_peers.py", smoke=True),
     # Path MTU, relays and TCP.
     Part("tests/daemons/test_bad_links.py"),
+    Part("tests/daemons/test_silent_tunnels.py"),
     Part("tests/daemons/test_move_to_direct_path.py"),
     Part("tests/daemons/test_clients.py", real_clock=True),
     Part("tests/edges/test_relay_of_joined_packets.py"),

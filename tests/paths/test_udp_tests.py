@@ -50,7 +50,10 @@ class Node:
 
     def poll(self, silent: Iterable[bytes], now: float) -> dict[NodeKey, bytes]:
         used = {everybody()[key].certified.wireguard: PeerStats(None, 200.0, 0, 0) for key in OTHERS}
-        return self.udp.due(self.view, {*silent}, used, now)
+        packets = self.udp.due(self.view, {*silent}, used, now)
+        for key in packets:
+            self.udp.sent_to(key, now)
+        return packets
 
     def is_blocked(self, now: float) -> bool:
         self.udp.update(now)

@@ -14,6 +14,7 @@ from smeg.model.interface import PeerStats
 from smeg.model.members import Members
 from smeg.model.path_state import LOCALHOST
 from smeg.model.slack import Slack
+from smeg.paths.agreements.numbers import RequestNumbers
 from smeg.paths.agreements.path_messages import NOT_ABOUT_PATHS, Kind, PathMessage, nearby, write
 from smeg.paths.evidence.path_size import MIN_MTU
 from smeg.paths.evidence.trials import AFTER_RETURN
@@ -26,8 +27,7 @@ class PathContext:
         self.mesh = mesh
         self.own = own
         self._identity = identity
-        self._wall = wall
-        self._number = 0
+        self.numbers = RequestNumbers(wall)
         self.members = Members()
         self.slack = Slack[NodeKey]()
         """How much longer than on a fast link the answers of members take."""
@@ -194,9 +194,8 @@ class PathContext:
         return self.endpoint_of(author.key) is None
 
     def new_message(self, kind: Kind, to: NodeKey, body: bytes = b"") -> PathMessage:
-        """A new message with the next number. Numbers follow the clock, so that they keep growing after a restart."""
-        self._number = max(self._number + 1, self._wall() * 1000)
-        return PathMessage(kind, self.own, to, self._number, () if body else self.own_endpoints, body=body)
+        """A new message with the next number."""
+        return PathMessage(kind, self.own, to, self.numbers.next_for(to), () if body else self.own_endpoints, body=body)
 
     def agreement(self, message: PathMessage) -> PathMessage:
         """The message that agrees to what another member has asked for."""

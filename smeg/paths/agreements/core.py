@@ -5,6 +5,7 @@
 - If UDP does not get through, a tunnel goes over TCP (`tcp_fallback.py`).
 - A client that does not answer is asked to test the tunnel with its relay (`silent_clients.py`).
 - The two ends of a tunnel in use agree on a preshared key for it (`preshared_keys.py`).
+- The messages with which two WireGuard device actors test their tunnel pass through here (`smeg/paths/diagnosis`).
 
 The WireGuard device actor reports the state of the tunnels, and applies the result, `PathsChanged`. All other paths are
 derived by every node from the list of members. A peer also passes on the messages between other members, if it could
@@ -21,13 +22,14 @@ from smeg.allowance import TokenBuckets
 from smeg.core import Message
 from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.errors import LocalError, RemoteError
+from smeg.gossip_versions import Since
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.detours import Detours
 from smeg.paths.agreements.direct_paths import DirectPaths
 from smeg.paths.agreements.evictions import EvictionChecks
 from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
 from smeg.paths.agreements.older.unfit_relays import UnfitRelays
-from smeg.paths.agreements.path_messages import Kind, PathMessage, forward, read
+from smeg.paths.agreements.path_messages import WITHOUT_OWN_NUMBER, Kind, PathMessage, forward, read
 from smeg.paths.agreements.preshared_keys import KeyNegotiator
 from smeg.paths.agreements.silent_clients import SilentClients
 from smeg.paths.agreements.tcp_fallback import TcpFallback
@@ -66,8 +68,6 @@ class Paths(Scheduled):
         self._evictions = EvictionChecks(self._context)
         self._tcp = TcpFallback(self._context, random)
         self._preshared = KeyNegotiator(self._context, entropy, preshared, ml_kem)
-        self._last_numbers: dict[NodeKey, int] = {}
-        """The highest number of a message in which each member asked for something."""
         self._allowances = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
         self._waiting: list[tuple[PathMessage, bytes]] = []
         """Messages that wait until it is known where their authors' packets come from."""
@@ -89,9 +89,7 @@ class Paths(Scheduled):
             case m.MembersChanged():
                 self._direct.end_rekeyed(message.members)
                 self._context.update(message)
-                self._last_numbers = {
-                    key: number for key, number in self._last_numbers.items() if key in message.members
-                }
+                self._context.numbers.keep_only(message.members)
                 self._move_requests = {
                     pair: number for pair, number in self._move_requests.items() if pair[0] in message.members
                 }
@@ -111,6 +109,8 @@ class Paths(Scheduled):
             case m.TunnelsUsed():
                 self._context.own_endpoints = message.own_endpoints
                 return [out for key in sorted(message.members) for out in self._used(key, now)]
+            case m.SendTestStep():
+                return self._send_by_all_ways(self._context.new_message(Kind.TEST, message.member, message.body))
             case m.InterfaceApplied():
                 self._evictions.peers = message.plan.peers
             case m.Request():
@@ -151,7 +151,7 @@ class Paths(Scheduled):
         self._context.agreed = {key for key, each in agreements.items() if each.hop_to(key)}
         out += self._tcp.act(schedule)
         self._tcp.add_to(agreements)
-        out += self._silent_clients.notify()
+        out += self._silent_clients.notify(schedule)
         if schedule.is_due(self._relays_until):
             self._relays_until = None
         report = m.PathsChanged(self._mesh, agreements, self._relays_until is not None, self._unfit.avoided(schedule))
@@ -175,13 +175,28 @@ class Paths(Scheduled):
             if message.author not in context.members or message.author == context.own:
                 return []
             if message.to == context.own:
-                return self._deliver(message, sender, now)
+                return [*self._correct_number(message, now), *self._deliver(message, sender, now)]
         except RemoteError:
             return []
         if context.awaits_endpoint(message) and len(self._waiting) < MAX_WAITING:
             self._waiting.append((message, payload))
             return [m.PeerStatsNeeded(self._mesh)]
         return self._pass_on(message, payload, now)
+
+    def _correct_number(self, message: PathMessage, now: float) -> list[Message]:
+        context, author = self._context, message.author
+        if message.kind in WITHOUT_OWN_NUMBER:
+            return []
+        highest = context.numbers.correction(author, message.number, now)
+        if highest is None or context.members[author].record.protocol < Since.TUNNEL_TESTS:
+            return []
+        return self._send_by_all_ways(PathMessage(Kind.RENUMBER, context.own, author, highest))
+
+    def _send_by_all_ways(self, message: PathMessage) -> list[Message]:
+        """Two peers with a detour may or may not have a connection for gossip."""
+        context = self._context
+        direct = [message.to] if context.is_live_peer(message.to) and message.to in context.detours else []
+        return [context.send(hop, message) for hop in (*context.next_hops(message), *direct)]
 
     def _deliver(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Hand a message for this node to the part that it concerns. Raises `RemoteError`."""
@@ -197,8 +212,11 @@ class Paths(Scheduled):
                 self._detours.handle_agreement(message, now)
                 self._direct.handle_agreement(message, now)
                 self._tcp.handle_agreement(message, now)
-            case _ if message.number > self._last_numbers.get(author, 0) and author not in self._context.pruned:
-                self._last_numbers[author] = message.number
+            case Kind.TEST:
+                return [m.TestStepReceived(self._mesh, author, message.body)]
+            case Kind.RENUMBER:
+                self._context.numbers.go_on_from(author, message.number)
+            case _ if author not in self._context.pruned and self._context.numbers.take_if_new(author, message.number):
                 return self._handle_path_request(message, sender, now)
         return []
 
@@ -235,7 +253,8 @@ class Paths(Scheduled):
         # The relay between two peers can reach both, whatever path packets take.
         hops = [message.to] if between_peers else context.next_hops(message)
         sent = [m.SendMember(self._mesh, m.Channel.PATHS, hop, forwarded) for hop in hops]
-        return [*sent, *self._stop_relaying(message)]
+        doubted = [m.TunnelDoubted(self._mesh, hop) for hop in hops if message.kind is Kind.SILENT]
+        return [*sent, *doubted, *self._stop_relaying(message)]
 
     def _stop_relaying(self, message: PathMessage) -> list[Message]:
         """Stop relaying the packets of two members that have agreed on a direct path."""

@@ -42,8 +42,8 @@ class Kind(bytes, Enum):
     """Asks the addressee to take the author's packets from the gossip connection, and to answer over it, because UDP
     does not get through."""
     SILENT = b"s"
-    """Asks a client to test the tunnel with its relay, because the author's packets get no answer. Nothing is sent
-    back."""
+    """Asks the relays, and a client as addressee, to test their tunnels, because the author's packets get no answer.
+    Nothing is sent back."""
     EVICTED = b"e"
     """Asks for an answer once the addressee has no tunnel to an evicted node any more. The number of the message is the
     first 8 bytes of that node's WireGuard key."""
@@ -53,10 +53,16 @@ class Kind(bytes, Enum):
     """The answer to one of the messages about paths: what it asked for is done."""
     KEY = b"k"
     """About the preshared key of the tunnel between the two (see `key_messages.py`)."""
+    TEST = b"h"
+    """About a test handshake between the two (see `smeg/paths/diagnosis/steps.py`)."""
+    RENUMBER = b"n"
+    """Tells the addressee that its numbers are too low. The number of this message is the highest that was seen."""
 
 
-NOT_ABOUT_PATHS = frozenset({Kind.EVICTED, Kind.GONE, Kind.KEY})
+NOT_ABOUT_PATHS = frozenset({Kind.EVICTED, Kind.GONE, Kind.KEY, Kind.TEST, Kind.RENUMBER})
 """Messages that can be passed on without knowing where their author's packets come from."""
+WITHOUT_OWN_NUMBER = frozenset({Kind.EVICTED, Kind.GONE, Kind.AGREED, Kind.RENUMBER})
+"""Messages whose number is not the author's next one."""
 
 
 class PathMessage(Struct, frozen=True):

@@ -1,8 +1,9 @@
-"""Makes a client test the tunnel with its relay when another member's packets do not reach it.
+"""Has the tunnels tested that carry the packets to a silent member behind a relay.
 
-A client that sends nothing through that tunnel cannot notice that it is broken, because keepalives get no answer. So a
-member that gets no answer from the client sends it `SILENT` by gossip, and the client restarts the tunnel. If that
-fails, the tunnel counts as silent there, too, and the client takes another relay or TCP.
+A node that sends nothing through a tunnel cannot notice that it is broken, because keepalives get no answer. So a
+member that gets no answer sends `SILENT` by gossip, along the way of its packets. Each relay that passes the message on
+tests its tunnel to the next hop, and a client restarts the tunnel with its relay. A tunnel that fails counts as silent
+there, too, and its ends look for another path. The message is repeated for as long as the silence lasts.
 """
 
 from __future__ import annotations
@@ -10,42 +11,57 @@ from __future__ import annotations
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
+from smeg.gossip_versions import Since
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.member_backoffs import MemberBackoffs
 from smeg.paths.agreements.path_messages import Kind, PathMessage
+from smeg.schedule import Schedule
 
 RESTART_INTERVAL = 10.0
 """The shortest time in seconds between two restarts of a tunnel, however many members ask."""
+FIRST_PAUSE = 15.0
+"""Seconds before the message is repeated. This time doubles."""
+LONGEST_PAUSE = 60.0
+AGAIN = b"again"
+"""The body of a repeated message. It causes only a ping, because each restart loses the packets of other members."""
 
 
 class SilentClients:
     def __init__(self, context: PathContext) -> None:
         self._context = context
         self._notified: set[NodeKey] = set()
+        self._repeats = MemberBackoffs(FIRST_PAUSE, LONGEST_PAUSE)
         self._pauses = MemberBackoffs(RESTART_INTERVAL, RESTART_INTERVAL)
 
-    def notify(self) -> list[Message]:
-        """Send one message to each living client that has stopped answering."""
-        context = self._context
-        clients = set()
-        for key in {*context.silent, *context.silent_through_relay} - context.pruned:
-            relays = context.client_relays(key)
-            # A direct path that fails says nothing about the client's relays.
-            if relays is not None and (key in context.silent_through_relay or context.own in relays.all()):
-                clients.add(key)
-        new = sorted(clients - self._notified)
-        self._notified = clients
-        return [out for key in new for out in context.send_via_relays(context.new_message(Kind.SILENT, key))]
+    def notify(self, schedule: Schedule) -> list[Message]:
+        """Send a message to each living client, and each member behind a relay, that does not answer."""
+        context, before = self._context, self._notified
+        # A direct path that fails says nothing about the client's relays.
+        served = {key for key in context.silent if (its := context.client_relays(key)) and context.own in its.all()}
+        silent = (served | context.silent_through_relay) - context.pruned
+        self._notified = {key for key in silent if key in context.members}
+        for key in before - self._notified:
+            self._repeats.succeeded(key)
+        out: list[Message] = []
+        for key in sorted(self._notified):
+            may_repeat = context.members[key].record.protocol >= Since.TUNNEL_TESTS
+            if key not in before or (may_repeat and schedule.is_due(self._repeats.until(key))):
+                self._repeats.failed(key, schedule.now)
+                schedule.wake_at(self._repeats.until(key))
+                out += context.send_via_relays(context.new_message(Kind.SILENT, key, AGAIN if key in before else b""))
+        return out
 
     def handle_request(self, message: PathMessage, now: float) -> list[Message]:
-        """Restart the tunnel with this client's relay. If the author is another of its relays, restart that one too."""
+        """Test the tunnel with this client's relay. If the author is another of its relays, test that tunnel, too."""
         context = self._context
         relays = context.client_relays(context.own)
         if relays is None:
             return []
         out: list[Message] = []
-        for peer in sorted({relays.relay, message.author} & relays.all()):
-            if peer not in context.silent and now >= self._pauses.until(peer):
+        for peer in sorted({relays.relay, message.author} & relays.all() - context.silent.keys()):
+            if message.body == AGAIN:
+                out.append(m.TunnelDoubted(context.mesh, peer))
+            elif now >= self._pauses.until(peer):
                 self._pauses.failed(peer, now)
                 out.append(m.RestartTunnel(context.mesh, context.members[peer].certified.wireguard))
         return out

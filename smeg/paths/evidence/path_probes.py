@@ -11,7 +11,7 @@ So a path on which only small packets arrive is not used.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from hashlib import blake2s
 from math import inf
@@ -48,6 +48,7 @@ class _ProbedMember(Struct):
     receive_key: bytes
     since: float
     next_at: float
+    sent_at: float = -inf
     observed: tuple[Endpoint, ...] = ()
     """Endpoints from which the member's own probes came. Some NATs use another port for each destination."""
     nonces: tuple[bytes, ...] = ()
@@ -57,7 +58,11 @@ class _ProbedMember(Struct):
 class PathProbes:
     """The probes of one interface. Members are named by their WireGuard keys. Times are monotonic seconds."""
 
-    def __init__(self, own: Secret, entropy: Entropy) -> None:
+    def __init__(
+        self, own: Secret, entropy: Entropy, may_use: Callable[[bytes, Endpoint], bool] = lambda member, source: True
+    ) -> None:
+        """Packets from an endpoint that a member's tunnel may not use are ignored."""
+        self._may_use = may_use
         self._own = own
         self._public = x25519_public(own)
         self._entropy = entropy
@@ -86,6 +91,7 @@ class PathProbes:
             if member in self.answered or now < target.next_at:
                 continue
             target.next_at = now + min(max(FIRST_INTERVAL, (now - target.since) * INTERVAL_SHARE), LONGEST_INTERVAL)
+            target.sent_at = now
             target.nonces = (*target.nonces, self._entropy(_NONCE_BYTES))[-MAX_NONCES:]
             packet = self._sign(_ASK + target.nonces[-1] + _PADDING, target.send_key)
             probes += [(packet, endpoint) for endpoint in dict.fromkeys((*target.endpoints, *target.observed))]
@@ -95,12 +101,13 @@ class PathProbes:
         """Handle a packet. Returns the answer to it, if it needs one."""
         content = packet[len(MAGIC) : -_SIGNATURE_BYTES]
         for member, target in self._members.items():
-            if packet == self._sign(content, target.receive_key):
+            if packet == self._sign(content, target.receive_key) and self._may_use(member, source):
                 if content[:1] == _ASK:
                     if source not in target.observed:
                         target.observed = (*target.observed, source)[-MAX_OBSERVED:]
-                        # Probe the new endpoint at once.
                         target.next_at = target.since
+                    # The member may have begun to probe long after this node, whose probes are rare by now.
+                    target.next_at = min(target.next_at, target.sent_at + FIRST_INTERVAL)
                     return self._sign(_ANSWER + content[1:], target.send_key)
                 if content[1 : 1 + _NONCE_BYTES] in target.nonces:
                     self.answered.setdefault(member, source)

@@ -69,6 +69,8 @@ class UdpTests:
         self._slack = slack
         self.udp_blocked = False
         """Whether no member answers by UDP."""
+        self.last_answer_at = -inf
+        """When a member has last answered a handshake or a test packet by UDP."""
         self._new_until = -inf
         """`-inf` once any member has answered."""
         self._awaited_since = inf
@@ -100,6 +102,7 @@ class UdpTests:
 
     def handshake_completed(self, at: float) -> None:
         """The latest handshake by UDP was at this time."""
+        self.last_answer_at = max(self.last_answer_at, at)
         if self._new_until > -inf or at > self._awaited_since:
             self._udp_works()
 
@@ -144,7 +147,11 @@ class UdpTests:
         for key, retry in self._retries.items():
             if retry.answered_at is None and now >= retry.next_at:
                 retry.next_at = now + retry.interval
-                tested.append(key)
+                if view.state_of(key).agreement.is_udp_too_narrow:
+                    # Small packets are known to pass, and a test packet would draw the other end from TCP for a moment.
+                    retry.answered_at = now
+                else:
+                    tested.append(key)
         if now >= self._test_all_endpoints_at:
             # A member may be silent only because the first of its endpoints is dead.
             self._test_all_endpoints_at = inf
@@ -157,13 +164,16 @@ class UdpTests:
         members = {key: view.members[key].certified.wireguard for key in tested if key in view.members}
         self._nonces = {key: nonce for key, nonce in self._nonces.items() if key in view.members}
         self._nonces |= {key: self._entropy(ENTROPY) for key in members}
-        self._follow_ups |= {key: [now + delay for delay in FOLLOW_UPS] for key in members}
         packets = {}
         for key, wireguard in members.items():
             # A member with a key of small order gets no packet, and so does not answer.
             with suppress(RemoteError):
                 packets[key] = initiation(self._own, wireguard, self._wall(), self._nonces[key])
         return packets
+
+    def sent_to(self, member: NodeKey, now: float) -> None:
+        """A test packet was sent, so keepalives have to follow."""
+        self._follow_ups[member] = [now + delay for delay in FOLLOW_UPS]
 
     def _update_silent(self, silent: AbstractSet[bytes]) -> bool:
         """Returns whether another tunnel has fallen silent, and no test is under way."""
@@ -192,6 +202,7 @@ class UdpTests:
         member = next((key for key, nonce in self._nonces.items() if answered(packet, nonce)), None)
         if member is not None:
             self._udp_works()
+            self.last_answer_at = now
             del self._nonces[member]
             if member in self._by_tcp:
                 self._retries[member].answered_at = now

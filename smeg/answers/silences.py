@@ -1,0 +1,68 @@
+"""Says why a tunnel is silent, and what to do about it. A cause is named only if a test handshake has shown it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from smeg.answers.mesh_view import MeshView
+from smeg.config.keys import DEFAULT_WIREGUARD_PORT
+from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.gossip_versions import Since
+from smeg.model.path_state import AT_REST, Cause, Diagnosis
+from smeg.problems.kind import USUAL, ProblemKind
+
+_FINDINGS: Mapping[Cause, tuple[str, str]] = {
+    Cause.PORT_CLOSED: (
+        "this host's packets do not arrive at UDP port {port} of {name}, although they reach another member",
+        "port",
+    ),
+    Cause.NOT_ARRIVING: ("UDP packets from this host do not arrive at {name}", "outbound"),
+    Cause.NO_ENDPOINT: ("no endpoint of {name} is known that this host can reach with its IP versions", USUAL),
+    Cause.LOST_NEAR_RELAY: (
+        "this host's packets do not arrive at {name}, and it is not known on which side of the relay they are lost",
+        USUAL,
+    ),
+    Cause.ANSWERS_LOST: ("{name} receives this host's packets, but its answers do not arrive here", "inbound"),
+    Cause.UNKNOWN_KEY: ("{name} has no tunnel for the WireGuard key of this node", USUAL),
+    Cause.CLOCK_BEHIND: ("{name} refuses the handshake, and this host's clock is {seconds} s behind its own", "clock"),
+    Cause.REFUSED: ("the handshake arrives at {name}, but its WireGuard does not accept the handshake", USUAL),
+    Cause.ANSWERED: ("{name} has answered a test handshake, so small packets get through in both directions", USUAL),
+    Cause.UNWATCHED: ("without the capability NET_RAW on both hosts it is not known where packets are lost", USUAL),
+    Cause.NO_REPORT: ("{name} has not answered by gossip either, so the cause is not known", USUAL),
+}
+"""The words for each cause, and the name of its remedy."""
+
+
+def finding(view: MeshView, member: NodeKey) -> str:
+    """What is known about the cause, as a clause to append. Empty until the tunnel has been tested."""
+    name, diagnosis = view.display_name(member), _diagnosis(view, member)
+    if diagnosis is not None:
+        words, _ = _FINDINGS[diagnosis.cause]
+        return ": " + words.format(name=name, port=_port(view, member), seconds=diagnosis.seconds_behind)
+    if view.table[member].record.protocol < Since.TUNNEL_TESTS:
+        return f": {name} runs an older release, which cannot tell whether packets arrive there"
+    return ""
+
+
+def with_finding(kind: ProblemKind, message: str, view: MeshView, member: NodeKey) -> Problem:
+    """A problem or a note about a member's tunnel, with the cause and the remedy for that cause."""
+    diagnosis = _diagnosis(view, member)
+    remedy = USUAL if diagnosis is None else _FINDINGS[diagnosis.cause][1]
+    facts = {"name": view.display_name(member), "port": _port(view, member)}
+    return kind.problem(message + finding(view, member), remedy, **facts)
+
+
+def best_diagnosed(view: MeshView, members: list[NodeKey]) -> NodeKey:
+    """The member about whose tunnel most is known."""
+    ranks = {key: found.cause.value for key in members if (found := _diagnosis(view, key)) is not None}
+    return min(members, key=lambda key: (key not in ranks, ranks.get(key), view.display_name(key)))
+
+
+def _diagnosis(view: MeshView, member: NodeKey) -> Diagnosis | None:
+    return view.path_states.get(member, AT_REST).diagnosis
+
+
+def _port(view: MeshView, member: NodeKey) -> int:
+    endpoints = view.table[member].record.wireguard
+    return endpoints[0].port if endpoints else DEFAULT_WIREGUARD_PORT

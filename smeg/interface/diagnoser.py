@@ -1,0 +1,133 @@
+"""Connects both ends of the tests in `smeg/paths/diagnosis` to one interface. All steps are taken during polls, because
+they need fresh counters of WireGuard. The Paths actor carries the messages."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Container, Iterator, Mapping
+from contextlib import suppress
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.keys import Entropy, NodeKey
+from smeg.errors import RemoteError
+from smeg.gossip_versions import Since
+from smeg.interface.interface import Interface
+from smeg.interface.interface_planner import InterfacePlanner
+from smeg.interface.udp_tester import UdpTester
+from smeg.model.interface import PeerStats
+from smeg.model.slack import Slack
+from smeg.paths.diagnosis import steps
+from smeg.paths.diagnosis.answering import Answering
+from smeg.paths.diagnosis.asking import Asking, HandshakeTest
+from smeg.paths.diagnosis.causes import Observation, diagnose
+from smeg.paths.evidence.initiation import initiation
+from smeg.paths.evidence.trials import EndpointTrials
+from smeg.relaying.shared_port import SharedPort
+
+MAX_WAITING = 256
+"""The most messages that wait for the next poll."""
+RETRY_AFTER_TEST = 0.7
+"""Seconds from a test that has ended well until the next real handshake. The other end may start one first."""
+
+
+class Diagnoser:
+    """`wall` gives seconds since 1970."""
+
+    def __init__(
+        self,
+        interface: Interface,
+        planner: InterfacePlanner,
+        port: SharedPort,
+        udp: UdpTester,
+        trials: EndpointTrials,
+        slack: Slack[bytes],
+        entropy: Entropy,
+        wall: Callable[[], int],
+    ) -> None:
+        self._interface = interface
+        self._planner = planner
+        self._port = port
+        self._udp = udp
+        self._trials = trials
+        self._wall = wall
+        self.asking = Asking(interface.public_key, entropy, lambda key: slack.of(self._wireguard(key)))
+        self._answering = Answering(entropy, wall)
+        self._waiting: deque[tuple[NodeKey, steps.Step]] = deque(maxlen=MAX_WAITING)
+
+    def receive(self, message: m.TestStepReceived) -> None:
+        with suppress(RemoteError):
+            self._waiting.append((message.member, steps.read(message.body)))
+
+    def poll(
+        self, stats: Mapping[bytes, PeerStats], seen: m.TunnelsSeen, in_use: Container[NodeKey], now: float
+    ) -> list[Message]:
+        self.asking.set_troubled(self._troubled(seen), now)
+        outgoing = list(self._handle_waiting(stats, now))
+        self._port.await_initiations(self._answering.awaited_indexes(now))
+        due = self.asking.due(in_use, now)
+        for test in due.handshakes:
+            self._send_handshake(test, stats, now)
+        for test in due.ended:
+            self._conclude(test, now)
+        mesh = self._planner.view.mesh
+        return [m.SendTestStep(mesh, member, steps.pack(step)) for member, step in (*outgoing, *due.steps)]
+
+    def _wireguard(self, member: NodeKey) -> bytes:
+        return self._planner.view.members[member].certified.wireguard
+
+    def _troubled(self, seen: m.TunnelsSeen) -> dict[NodeKey, bool]:
+        """The members that can take part in a test of their troubled tunnels, each with whether the tunnel is stuck."""
+        view, relayed = self._planner.view, self._planner.relayed
+        by_tcp = (key for key in view.by_tcp if not view.state_of(key).agreement.is_udp_too_narrow)
+        # A direct path through NAT is given up when it falls silent, and a silent relay is tested itself.
+        direct = (key for key in seen.silent if key not in view.dialled)
+        behind_relays = [key for key in sorted(seen.silent_through_relay) if relayed.get(key) not in seen.silent]
+        return {
+            key: key in seen.silent_through_relay or (key in seen.silent and key not in relayed)
+            for key in (*by_tcp, *direct, *behind_relays)
+            if key in view.members and key not in view.pruned and key not in view.down
+            if view.members[key].record.protocol >= Since.TUNNEL_TESTS
+        }
+
+    def _handle_waiting(self, stats: Mapping[bytes, PeerStats], now: float) -> Iterator[tuple[NodeKey, steps.Step]]:
+        while self._waiting:
+            key, step = self._waiting.popleft()
+            member = self._planner.view.members.get(key)
+            if member is None:
+                continue
+            if isinstance(step, steps.Announcement):
+                if (watching := self._answering.watch(member, step, stats, now)) is not None:
+                    yield key, watching
+            elif isinstance(step, steps.Question):
+                arrived = self._port.arrived_initiations if self._port.is_usable else None
+                if (report := self._answering.report(member, step, stats, arrived, now)) is not None:
+                    self._interface.reset_peers([member.certified.wireguard] if report.has_forgotten else [])
+                    yield key, report
+            else:
+                self.asking.receive_step(key, step, now)
+
+    def _send_handshake(self, test: HandshakeTest, stats: Mapping[bytes, PeerStats], now: float) -> None:
+        planner, wireguard = self._planner, self._wireguard(test.member)
+        try:
+            # The clock gives whole seconds, and WireGuard's own handshake may have had a later time within this second.
+            packet = initiation(self._interface.private_key, wireguard, self._wall() + 1, test.entropy)
+        except RemoteError:
+            return
+        used = stats[wireguard].endpoint if wireguard in stats else None
+        test.is_relayed = test.member in planner.relayed and self.asking.is_stuck(test.member)
+        if not test.is_relayed:
+            own_endpoint = None if test.member in planner.relayed else used
+            test.was_sent = self._udp.send_test(test.member, packet, own_endpoint, now)
+        elif used is not None and self._port.is_usable:
+            self._port.send(packet, used)
+            test.was_sent = True
+
+    def _conclude(self, test: HandshakeTest, now: float) -> None:
+        key = test.member
+        blames_port = self._planner.view.members.rings.is_peer(key) and self._udp.has_worked_since(test.troubled_since)
+        is_stuck = self.asking.is_stuck(key)
+        own = Observation(test.was_sent, test.was_answered, test.is_relayed, is_stuck, blames_port, self._wall())
+        self.asking.conclude(key, diagnose(own, test.report))
+        if test.was_answered or (test.report is not None and test.report.has_forgotten):
+            self._trials.hurry([self._wireguard(key)], now + RETRY_AFTER_TEST)

@@ -1,0 +1,103 @@
+"""Connects `smeg/paths/evidence/udp_tests.py` to one interface: sends the test packets, and draws the conclusions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.interface.interface import Interface
+from smeg.interface.interface_planner import InterfacePlanner
+from smeg.interface.underlay import Underlay
+from smeg.model.interface import PeerStats
+from smeg.model.path_state import is_by_tcp
+from smeg.paths.evidence.trials import EndpointTrials
+from smeg.paths.evidence.udp_tests import UdpTests
+from smeg.relaying.shared_port import SharedPort
+
+
+class UdpTester:
+    def __init__(
+        self,
+        tests: UdpTests,
+        interface: Interface,
+        planner: InterfacePlanner,
+        underlay: Underlay,
+        port: SharedPort,
+        trials: EndpointTrials,
+    ) -> None:
+        self._tests = tests
+        self._interface = interface
+        self._planner = planner
+        self._underlay = underlay
+        self._port = port
+        self._trials = trials
+
+    def send_due(self, stats: Mapping[bytes, PeerStats], now: float) -> None:
+        """Send the test packets that are due, and the keepalives that follow them."""
+        view = self._planner.view
+        for key, packet in self._tests.due(view, self._trials.silent.keys(), stats, now).items():
+            self.send_test(key, packet, None, now)
+        self._interface.send_keepalives(self._tests.follow_ups(view, self._interface.planned, stats, now))
+
+    def send_test(self, key: NodeKey, packet: bytes, used: Endpoint | None, now: float) -> bool:
+        """Send a test packet to the endpoints in a member's record, and to the one that its tunnel has `used`. Returns
+        whether this host has an address of the same family as any of them.
+
+        The member takes the source of this packet for this node's endpoint. If that is another port than WireGuard's, a
+        relay drops this node's packets for a moment. But from WireGuard's port, it would move a tunnel from TCP to UDP
+        too early."""
+        endpoints = self._planner.endpoints.published(self._planner.view.members[key], now)
+        if used is not None and used not in endpoints and not is_by_tcp(used):
+            endpoints = (*endpoints, used)
+        if key in self._planner.view.by_tcp or not self._port.is_usable:
+            self._underlay.send_from_other_port(packet, endpoints)
+        else:
+            for endpoint in endpoints:
+                self._port.send(packet, endpoint)
+        self._tests.sent_to(key, now)
+        return not self.in_missing_family(endpoints).issuperset(endpoints)
+
+    def in_missing_family(self, endpoints: Iterable[Endpoint]) -> set[Endpoint]:
+        """The endpoints among these in whose address family this host has no address."""
+        families = {_is_ipv6(own) for own in self._underlay.own_endpoints(self._planner.view.listen_port)}
+        return {at for at in endpoints if families and not is_by_tcp(at) and _is_ipv6(at) not in families}
+
+    def take_answers(self) -> list[tuple[Endpoint, bytes]]:
+        """The answers to any test packets since the last call, with their sources."""
+        return [*self._underlay.other_port_answers(), *self._port.take_answers()]
+
+    def evaluate(self, stats: Mapping[bytes, PeerStats], answers: list[tuple[Endpoint, bytes]], now: float) -> None:
+        """Find out which members answer by UDP."""
+        view, was_blocked = self._planner.view, self._tests.udp_blocked
+        ages = [each.age for each in stats.values() if each.age is not None and not is_by_tcp(each.endpoint)]
+        if ages:
+            self._tests.handshake_completed(now - min(ages))
+        for endpoint, packet in answers:
+            key = self._tests.receive(packet, now)
+            member = view.members.get(key) if key is not None else None
+            if member is None:
+                continue
+            self._planner.endpoints.answers_at(member, endpoint)
+            if member.key not in view.by_tcp:
+                self._trials.answers_at(member.certified.wireguard, endpoint, now)
+        self._tests.update(now)
+        if self._tests.udp_blocked:
+            if not was_blocked and view.is_client:
+                self._suspect_relays(now)
+            self._trials.mark_all_silent()
+
+    def _suspect_relays(self, now: float) -> None:
+        """UDP is blocked. The tunnels with this client's relays are idle, so nothing else shows that they are broken,
+        too. Direct paths may still work, as those to neighbours do when the router is offline."""
+        kept_open = {key for key, peer in self._interface.planned.items() if peer.keepalive}
+        direct = self._planner.wireguard_keys(self._planner.view.dialled).values()
+        self._trials.suspect(sorted(kept_open.difference(direct)), now)
+
+    def has_worked_since(self, time: float) -> bool:
+        """Whether a member has answered by UDP since then, and nothing contradicts that."""
+        return self._tests.last_answer_at >= time and not self._tests.udp_blocked
+
+
+def _is_ipv6(endpoint: Endpoint) -> bool:
+    return ":" in endpoint.host

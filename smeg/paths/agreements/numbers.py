@@ -1,0 +1,62 @@
+"""Numbers the requests between members, so that a repeated or recorded request is not obeyed again.
+
+Numbers follow the author's clock, and so keep growing after a restart. If the clock has gone back, the addressee drops
+the author's requests. It then tells the author the highest number that it has seen, and the author goes on from there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container
+
+from smeg.allowance import TokenBuckets
+from smeg.documents.keys import NodeKey
+
+PER_SECOND = 1000
+OVERTAKEN_BY = 2 * PER_SECOND
+"""By so much a number may be lower than the highest one, because a later message has overtaken it."""
+MAX_NUMBER = 2**63
+MAX_CORRECTED = 1024
+"""The most members whose corrections are limited to one a second."""
+
+
+class RequestNumbers:
+    """`wall` gives seconds since 1970."""
+
+    def __init__(self, wall: Callable[[], int]) -> None:
+        self._wall = wall
+        self._last = 0
+        self._last_to: dict[NodeKey, int] = {}
+        """The last number for each member that has corrected this node. No member can change the numbers for others."""
+        self._highest: dict[NodeKey, int] = {}
+        """The highest number in any message of each member."""
+        self._obeyed: dict[NodeKey, int] = {}
+        """The same for its requests about paths."""
+        self._corrections = TokenBuckets(1.0, 1, None, MAX_CORRECTED)
+
+    def keep_only(self, members: Container[NodeKey]) -> None:
+        for numbers in (self._last_to, self._highest, self._obeyed):
+            for key in [key for key in numbers if key not in members]:
+                del numbers[key]
+
+    def next_for(self, addressee: NodeKey) -> int:
+        self._last = max(self._last + 1, self._wall() * PER_SECOND)
+        if addressee not in self._last_to:
+            return self._last
+        self._last_to[addressee] = max(self._last_to[addressee] + 1, self._last)
+        return self._last_to[addressee]
+
+    def go_on_from(self, addressee: NodeKey, number: int) -> None:
+        """This member has seen that number from this node."""
+        self._last_to[addressee] = max(self._last_to.get(addressee, 0), min(number, MAX_NUMBER))
+
+    def correction(self, author: NodeKey, number: int, now: float) -> int | None:
+        """Note the number of a message. Returns the number from which its author has to go on, if it is behind."""
+        highest = self._highest[author] = max(self._highest.get(author, 0), number)
+        return highest if number < highest - OVERTAKEN_BY and self._corrections.take(author, now) else None
+
+    def take_if_new(self, author: NodeKey, number: int) -> bool:
+        """Whether a request about a path is later than all that this node has obeyed."""
+        if number <= self._obeyed.get(author, 0):
+            return False
+        self._obeyed[author] = number
+        return True

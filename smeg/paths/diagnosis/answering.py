@@ -1,0 +1,81 @@
+"""The other end of a test: watches for the announced handshake, and reports what has become of it.
+
+WireGuard refuses a handshake whose time is before that of the peer's last handshake, until it forgets the peer. So this
+end has the asker's peer removed and added again, if the asker wants that and WireGuard has accepted nothing from it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Mapping
+
+from msgspec import Struct
+
+from smeg.allowance import TokenBucket, TokenBuckets
+from smeg.documents.keys import Entropy
+from smeg.documents.records import Member
+from smeg.model.interface import PeerStats
+from smeg.paths.diagnosis.steps import CHALLENGE_BYTES, Announcement, Question, Report, Watching
+
+WATCH_FOR = 30.0
+"""Seconds from an announcement until its question has to be there."""
+FORGET_INTERVAL = 10.0
+"""The shortest time in seconds between two removals of one peer."""
+MEMBER_RATE, MEMBER_BURST = 0.5, 3
+"""The tests that one member may announce per second, and at once."""
+TOTAL_RATE, TOTAL_BURST = 4.0, 32
+"""The same for all members together."""
+MAX_ASKERS = 1024
+
+
+class _Watch(Struct, frozen=True):
+    announcement: Announcement
+    challenge: bytes
+    received: int
+    """WireGuard's counter for the asker at the time of the announcement."""
+    until: float
+
+
+class Answering:
+    """Askers are named by their certified WireGuard keys. `wall` gives seconds since 1970."""
+
+    def __init__(self, entropy: Entropy, wall: Callable[[], int]) -> None:
+        self._entropy = entropy
+        self._wall = wall
+        self._watches: dict[bytes, _Watch] = {}
+        self._tests = TokenBuckets(MEMBER_RATE, MEMBER_BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_ASKERS)
+        self._removals = TokenBuckets(1 / FORGET_INTERVAL, 1, None, MAX_ASKERS)
+
+    def awaited_indexes(self, now: float) -> frozenset[bytes]:
+        self._watches = {key: watch for key, watch in self._watches.items() if now < watch.until}
+        return frozenset(watch.announcement.index for watch in self._watches.values())
+
+    def watch(self, asker: Member, step: Announcement, stats: Mapping[bytes, PeerStats], now: float) -> Watching | None:
+        """None for a repeated announcement, and if there are too many."""
+        key = asker.certified.wireguard
+        if (key in self._watches and self._watches[key].announcement == step) or not self._tests.take(key, now):
+            return None
+        challenge = self._entropy(CHALLENGE_BYTES)
+        self._watches[key] = _Watch(step, challenge, stats[key].received if key in stats else 0, now + WATCH_FOR)
+        return Watching(step.index, challenge)
+
+    def report(
+        self,
+        asker: Member,
+        step: Question,
+        stats: Mapping[bytes, PeerStats],
+        arrived: Container[bytes] | None,
+        now: float,
+    ) -> Report | None:
+        """None if the question belongs to no running test. `arrived`: the indexes of the handshakes that have reached
+        WireGuard's port, if they can be seen. The caller removes the peer if the report says so."""
+        key = asker.certified.wireguard
+        watch = self._watches.get(key)
+        if watch is None or (watch.announcement.index, watch.challenge) != (step.index, step.challenge):
+            return None
+        del self._watches[key]
+        knows_key = watch.announcement.wireguard == key and key in stats
+        # The counter starts at 0 again when a tunnel is restarted.
+        has_counted = knows_key and stats[key].received not in (0, watch.received)
+        forgets = step.asks_to_forget and knows_key and not has_counted and self._removals.take(key, now)
+        has_arrived = None if arrived is None else step.index in arrived
+        return Report(step.index, has_arrived, knows_key, has_counted, forgets, max(0, self._wall()))

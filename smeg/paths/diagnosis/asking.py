@@ -1,0 +1,163 @@
+"""The asker's end of a test: decides which troubled tunnel is tested when, and takes each test through its steps.
+
+A tunnel is *troubled* if it is silent, or if it takes a detour or TCP because its direct path is. It is *stuck* if no
+path works. A diagnosis lasts until the next test, or until the trouble ends.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterator, Mapping
+from math import inf
+
+from msgspec import Struct
+
+from smeg.allowance import TokenBucket
+from smeg.documents.keys import Entropy, NodeKey
+from smeg.model.path_state import Diagnosis
+from smeg.paths.diagnosis.steps import INDEX_BYTES, Announcement, Question, Report, Step, Watching
+from smeg.paths.evidence.initiation import ENTROPY, answered
+
+FIRST_TEST_AFTER = 3.0
+"""Seconds of trouble before the first test. By then a dead member is known to be dead, and a detour is agreed on."""
+FIRST_PAUSE = 10.0
+"""Seconds from one test of a tunnel to the next. This time doubles."""
+LONGEST_PAUSE = 600.0
+LONGEST_PAUSE_WHILE_STUCK = 40.0
+STEP_TIMEOUT = 5.0
+"""Seconds that the other end has for each answer, on a fast link."""
+COPIES = 3
+"""How often the handshake is sent, so that one lost packet is not taken for a firewall. WireGuard accepts one copy."""
+COPY_INTERVAL = 0.3
+ANSWER_TIMEOUT = 0.5
+"""Seconds from the last copy until the question, on a fast link."""
+TEST_RATE, TEST_BURST = 2.0, 16
+"""The tests that begin per second, and at once."""
+MAX_WITH_OTHER_PATH = 8
+"""The most tunnels that are tested although another path works for them."""
+
+
+class _Trouble(Struct):
+    since: float
+    is_stuck: bool
+    tested_at: float
+    pause: float = FIRST_TEST_AFTER
+
+    @property
+    def test_at(self) -> float:
+        return self.tested_at + min(self.pause, LONGEST_PAUSE_WHILE_STUCK if self.is_stuck else LONGEST_PAUSE)
+
+
+class HandshakeTest(Struct):
+    member: NodeKey
+    entropy: bytes
+    """The random bytes from which `initiation` makes the handshake."""
+    troubled_since: float
+    next_at: float
+    challenge: bytes | None = None
+    copies_left: int = COPIES
+    has_asked: bool = False
+    was_sent: bool = False
+    was_answered: bool = False
+    is_relayed: bool = False
+    report: Report | None = None
+
+    @property
+    def index(self) -> bytes:
+        return self.entropy[-INDEX_BYTES:]
+
+
+class Due(Struct):
+    """What the caller has to do now."""
+
+    steps: list[tuple[NodeKey, Step]]
+    handshakes: list[HandshakeTest]
+    """The tests whose handshakes are to be sent."""
+    ended: list[HandshakeTest]
+
+
+class Asking:
+    """`own`: the public key of the interface. `slack` gives the additional seconds for a member on a slow link."""
+
+    def __init__(self, own: bytes, entropy: Entropy, slack: Callable[[NodeKey], float]) -> None:
+        self._own = own
+        self._entropy = entropy
+        self._slack = slack
+        self._troubles: dict[NodeKey, _Trouble] = {}
+        self._tests: dict[NodeKey, HandshakeTest] = {}
+        self._allowance = TokenBucket(TEST_RATE, TEST_BURST)
+        self._paused_until = -inf
+        self.diagnoses: Mapping[NodeKey, Diagnosis] = {}
+
+    def set_troubled(self, troubled: Mapping[NodeKey, bool], now: float) -> None:
+        """These tunnels are troubled, each with whether it is stuck. The first ones are the most important."""
+        with_other_path = [key for key, is_stuck in troubled.items() if not is_stuck]
+        left_out = set(with_other_path[MAX_WITH_OTHER_PATH:])
+        before, self._troubles = self._troubles, {}
+        for key, is_stuck in troubled.items():
+            if key not in left_out:
+                self._troubles[key] = before.get(key) or _Trouble(now, is_stuck, now)
+                self._troubles[key].is_stuck = is_stuck
+        self._tests = {key: test for key, test in self._tests.items() if key in self._troubles}
+        self.diagnoses = {key: each for key, each in self.diagnoses.items() if key in self._troubles}
+
+    def begin_again(self, member: NodeKey) -> None:
+        """Other evidence contradicts the diagnosis of this tunnel."""
+        self._troubles.pop(member, None)
+        self._tests.pop(member, None)
+        self.diagnoses = {key: each for key, each in self.diagnoses.items() if key != member}
+
+    def is_stuck(self, member: NodeKey) -> bool:
+        return self._troubles[member].is_stuck
+
+    def receive_step(self, member: NodeKey, step: Watching | Report, now: float) -> None:
+        test = self._tests.get(member)
+        if test is None or test.index != step.index:
+            return
+        if isinstance(step, Watching) and test.challenge is None:
+            test.challenge, test.next_at = step.challenge, now
+        elif isinstance(step, Report) and test.has_asked:
+            test.report, test.next_at = step, now
+
+    def receive_packet(self, packet: bytes) -> None:
+        for test in self._tests.values():
+            test.was_answered |= answered(packet, test.entropy)
+
+    def due(self, in_use: Container[NodeKey], now: float) -> Due:
+        """Tunnels `in_use` are tested first."""
+        due = Due([], [], [])
+        for key, test in list(self._tests.items()):
+            if now < test.next_at:
+                continue
+            if test.challenge is None or test.has_asked:
+                due.ended.append(self._tests.pop(key))
+            elif test.copies_left:
+                test.copies_left -= 1
+                test.next_at = now + (COPY_INTERVAL if test.copies_left else ANSWER_TIMEOUT + 2 * self._slack(key))
+                due.handshakes.append(test)
+            else:
+                test.has_asked, test.next_at = True, self._timeout(key, now)
+                due.steps.append((key, Question(test.index, test.challenge, self.is_stuck(key))))
+        due.steps += self._begin_tests(in_use, now)
+        return due
+
+    def _begin_tests(self, in_use: Container[NodeKey], now: float) -> Iterator[tuple[NodeKey, Step]]:
+        waiting = [key for key, trouble in self._troubles.items() if key not in self._tests and now >= trouble.test_at]
+        for key in sorted(waiting, key=lambda key: (key not in in_use, self._troubles[key].tested_at)):
+            if not self._allowance.take(now):
+                self._paused_until = now + TEST_BURST / TEST_RATE / 4
+                return
+            trouble = self._troubles[key]
+            trouble.tested_at, trouble.pause = now, min(max(FIRST_PAUSE, 2 * trouble.pause), LONGEST_PAUSE)
+            test = self._tests[key] = HandshakeTest(key, self._entropy(ENTROPY), trouble.since, self._timeout(key, now))
+            yield key, Announcement(test.index, self._own)
+
+    def _timeout(self, member: NodeKey, now: float) -> float:
+        return now + STEP_TIMEOUT + 4 * self._slack(member)
+
+    def conclude(self, member: NodeKey, diagnosis: Diagnosis) -> None:
+        self.diagnoses = {**self.diagnoses, member: diagnosis}
+
+    def next_poll(self) -> float:
+        """When these tests need the next poll of WireGuard. `inf` if they need none."""
+        begins = min((each.test_at for key, each in self._troubles.items() if key not in self._tests), default=inf)
+        return min((max(begins, self._paused_until), *(test.next_at for test in self._tests.values())))

@@ -1,0 +1,47 @@
+"""Concludes from one test handshake why a tunnel is silent. The first cause that the evidence supports counts."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from smeg.model.path_state import Cause, Diagnosis
+from smeg.paths.diagnosis.steps import Report
+
+CLOCK_TOLERANCE = 5
+"""Seconds by which two clocks may seem to differ because the report took time."""
+
+
+class Observation(Struct, frozen=True):
+    """What the asker knows by itself."""
+
+    was_sent: bool
+    """False without a usable endpoint, and through a relay without the capability NET_RAW."""
+    was_answered: bool
+    is_relayed: bool
+    is_stuck: bool
+    """Whether no other path works. Otherwise WireGuard also counts the packets on that path."""
+    blames_port: bool
+    """Whether the other end is a peer, and another member has answered by UDP since the tunnel fell silent."""
+    wall: int
+
+
+def diagnose(own: Observation, report: Report | None) -> Diagnosis:
+    if own.was_answered:
+        return Diagnosis(Cause.ANSWERED)
+    if report is None:
+        return Diagnosis(Cause.NO_REPORT)
+    if not own.was_sent and not own.is_relayed:
+        return Diagnosis(Cause.NO_ENDPOINT)
+    if not report.knows_key:
+        return Diagnosis(Cause.UNKNOWN_KEY)
+    has_arrived = report.has_arrived if own.was_sent else None
+    if report.has_counted and (has_arrived or own.is_stuck):
+        return Diagnosis(Cause.ANSWERS_LOST)
+    if has_arrived is None:
+        return Diagnosis(Cause.UNWATCHED)
+    if has_arrived:
+        behind = report.wall - own.wall
+        return Diagnosis(Cause.CLOCK_BEHIND, behind) if behind > CLOCK_TOLERANCE else Diagnosis(Cause.REFUSED)
+    if own.is_relayed:
+        return Diagnosis(Cause.LOST_NEAR_RELAY)
+    return Diagnosis(Cause.PORT_CLOSED if own.blames_port else Cause.NOT_ARRIVING)

@@ -1,0 +1,69 @@
+"""The four messages of a test, as the body of a signed message about the path (`agreements/path_messages.py`).
+
+They depend on no clock. The asker draws the index, and the other end draws the challenge. So a recorded message fits no
+later test.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import DecodeError, Meta, Struct, msgpack
+
+from smeg.documents.certificates import MAX_TIME
+from smeg.documents.keys import KEY_BYTES
+from smeg.errors import RemoteError
+
+INDEX_BYTES = 4
+CHALLENGE_BYTES = 16
+Challenge = Annotated[bytes, Meta(min_length=CHALLENGE_BYTES, max_length=CHALLENGE_BYTES)]
+
+
+class _Step(Struct, frozen=True, array_like=True):
+    index: Annotated[bytes, Meta(min_length=INDEX_BYTES, max_length=INDEX_BYTES)]
+    """The sender index in the test handshake."""
+
+
+class Announcement(_Step, frozen=True, tag=1):
+    wireguard: Annotated[bytes, Meta(min_length=KEY_BYTES, max_length=KEY_BYTES)]
+    """The key with which the asker will make the handshake."""
+
+
+class Watching(_Step, frozen=True, tag=2):
+    challenge: Challenge
+
+
+class Question(_Step, frozen=True, tag=3):
+    challenge: Challenge
+    asks_to_forget: bool
+    """Whether WireGuard should forget the asker if it has counted nothing."""
+
+
+class Report(_Step, frozen=True, tag=4):
+    has_arrived: bool | None
+    """None if the daemon cannot see the packets at WireGuard's port."""
+    knows_key: bool
+    has_counted: bool
+    """Whether WireGuard has accepted any packet of the asker since the announcement."""
+    has_forgotten: bool
+    wall: Annotated[int, Meta(ge=0, le=MAX_TIME)]
+    """Seconds since 1970."""
+
+
+Step = Announcement | Watching | Question | Report
+_DECODER: msgpack.Decoder[Step] = msgpack.Decoder(Step)
+MAX_BYTES = 256
+
+
+def pack(step: Step) -> bytes:
+    return msgpack.encode(step)
+
+
+def read(body: bytes) -> Step:
+    """The inverse of `pack`. Further fields at the end are ignored. Raises `RemoteError`."""
+    if len(body) > MAX_BYTES:
+        raise RemoteError("malformed", "this message about a test handshake is too large")
+    try:
+        return _DECODER.decode(body)
+    except (DecodeError, UnicodeDecodeError):
+        raise RemoteError("malformed", "this message about a test handshake cannot be read") from None

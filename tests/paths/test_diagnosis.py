@@ -1,0 +1,148 @@
+"""The two ends of a silent tunnel watch a test handshake, and name only what it has shown."""
+
+from random import Random
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from smeg.errors import RemoteError
+from smeg.gossip_versions import Since
+from smeg.model.interface import PeerStats
+from smeg.model.path_state import Cause
+from smeg.model.record_settings import MeshSettings
+from smeg.paths.agreements.numbers import RequestNumbers
+from smeg.paths.diagnosis import steps
+from smeg.paths.diagnosis.answering import FORGET_INTERVAL, Answering
+from smeg.paths.diagnosis.causes import CLOCK_TOLERANCE, Observation, diagnose
+from smeg.replacing import replace
+from tests.builders import QUICK, WALL
+from tests.paths.random_networks import started_stage
+from tests.paths.test_relays import everybody, peers
+from tests.paths.test_simulated_paths import talk
+
+ASKER, OTHER = (everybody()[key] for key in peers()[:2])
+KEY, INDEX = ASKER.certified.wireguard, b"idx1"
+FLAG, TIME = st.booleans(), st.integers(WALL - 20, WALL + 20)
+
+
+@QUICK
+@given(
+    st.builds(Observation, FLAG, FLAG, FLAG, FLAG, FLAG, TIME),
+    st.none() | st.builds(steps.Report, st.just(INDEX), st.none() | FLAG, FLAG, FLAG, FLAG, TIME),
+)
+def test_a_cause_is_named_only_with_its_evidence(own, report):
+    cause = diagnose(own, report).cause
+    assert (cause is Cause.ANSWERED) == own.was_answered
+    if cause in (Cause.PORT_CLOSED, Cause.NOT_ARRIVING):
+        assert (own.was_sent, own.is_relayed, report.has_arrived) == (True, False, False)
+        assert (cause is Cause.PORT_CLOSED) == own.blames_port
+    if cause in (Cause.CLOCK_BEHIND, Cause.REFUSED):
+        assert (report.has_arrived, report.knows_key, report.has_counted) == (True, True, False)
+        assert (cause is Cause.CLOCK_BEHIND) == (report.wall - own.wall > CLOCK_TOLERANCE)
+    if cause is Cause.ANSWERS_LOST:
+        assert report.has_counted
+    if cause is Cause.UNKNOWN_KEY:
+        assert not report.knows_key
+
+
+@QUICK
+@given(st.binary(max_size=300) | st.binary(max_size=40).map(lambda rest: b"\x97\x04\xc4\x04idx1" + rest))
+def test_any_body_is_read_or_refused(body):
+    try:
+        step = steps.read(body)
+    except RemoteError:
+        return
+    assert steps.read(steps.pack(step)) == step
+
+
+class OtherEnd:
+    def __init__(self):
+        self.answering = Answering(Random(1).randbytes, lambda: WALL)
+
+    def question(self, now, asker=ASKER, index=INDEX):
+        watching = self.answering.watch(asker, steps.Announcement(index, KEY), self._stats(100), now)
+        return steps.Question(index, watching.challenge, asks_to_forget=True)
+
+    def report(self, question, now, received=100, asker=ASKER):
+        return self.answering.report(asker, question, self._stats(received), {INDEX}, now)
+
+    def _stats(self, received):
+        return {member.certified.wireguard: PeerStats(None, None, received, 0) for member in (ASKER, OTHER)}
+
+
+def test_a_peer_is_forgotten_only_for_a_fresh_challenge():
+    end = OtherEnd()
+    recorded = end.question(0.0)
+    assert end.report(replace(recorded, challenge=bytes(16)), 1.0) is None
+    assert end.report(recorded, 1.0).has_forgotten
+    end.question(60.0)
+    assert end.report(recorded, 61.0) is None
+
+
+def test_a_peer_is_forgotten_at_most_once_in_ten_seconds():
+    end = OtherEnd()
+    times = 0.0, FORGET_INTERVAL - 1, FORGET_INTERVAL + 0.1
+    assert [end.report(end.question(now), now).has_forgotten for now in times] == [True, False, True]
+
+
+def test_a_peer_stays_if_wireguard_accepts_its_packets_or_another_member_asks():
+    end = OtherEnd()
+    assert not end.report(end.question(0.0), 1.0, received=248).has_forgotten
+    assert not end.report(end.question(2.0, OTHER), 3.0, asker=OTHER).has_forgotten
+
+
+def test_a_correction_changes_only_the_numbers_for_the_member_that_sent_it():
+    numbers = RequestNumbers(lambda: WALL)
+    numbers.go_on_from(OTHER.key, 2**64 - 1)
+    assert 2**63 < numbers.next_for(OTHER.key) < numbers.next_for(OTHER.key) < 2**64
+    assert numbers.next_for(ASKER.key) < 1000 * (WALL + 1)
+
+
+# Whole daemons in the simulator.
+
+
+def said(stage, host, about):
+    """The reason in `members`, and the hints of `status`."""
+    dashboard = stage.hosts[host].dashboard
+    status = dashboard.status(None, stage.world.runtime.time)
+    row = next(row for row in dashboard.members("demo")["members"] if row["name"] == about)
+    return row.get("reason", ""), " ".join(each["hint"] for each in (*status["problems"], *status.get("notes", ())))
+
+
+def block(stage, one, other, seconds=20.0):
+    stage.internet.blocked.add(frozenset((one, other)))
+    assert talk(stage, [(one, other)], seconds) == []
+
+
+def test_a_port_is_named_while_packets_do_not_arrive_there_but_reach_another_member():
+    stage = started_stage({"open": 3}, seed=0)
+    block(stage, "open-1", "open-2")
+    assert "do not arrive at UDP port 51820 of open-2" in said(stage, "open-1", "open-2")[0]
+    stage.internet.blocked.clear()
+    talk(stage, [("open-1", "open-2")], 20.0)
+    assert said(stage, "open-1", "open-2")[0] == ""
+
+
+def test_a_host_that_reaches_nobody_by_udp_names_the_direction_and_no_port():
+    stage = started_stage({"open": 2, "hotel": 1}, seed=0)
+    talk(stage, [("hotel-1", "open-1")], 10.0)
+    reason, hints = said(stage, "hotel-1", "open-1")
+    assert reason.endswith("UDP packets from this host do not arrive at open-1")
+    assert "drops UDP from this host" in hints
+    assert "port" not in hints + said(stage, "open-1", "hotel-1")[1]
+
+
+def test_no_port_is_named_for_a_peer_in_another_address_family():
+    stage = started_stage({"open": 1, "old": 1, "new": 1}, seed=0)
+    assert talk(stage, [("new-1", "old-1")], 20.0) == []
+    assert "no endpoint of old-1 is known that this host can reach" in said(stage, "new-1", "old-1")[0]
+
+
+def test_nothing_is_claimed_about_an_older_member(monkeypatch: pytest.MonkeyPatch):
+    made = MeshSettings.own_record
+    older = Since.TUNNEL_TESTS - 1
+    monkeypatch.setattr(MeshSettings, "own_record", lambda *given: replace(made(*given), protocol=older))
+    stage = started_stage({"open": 3}, seed=0)
+    block(stage, "open-1", "open-2")
+    assert "open-2 runs an older release, which cannot tell" in said(stage, "open-1", "open-2")[0]

@@ -1,0 +1,46 @@
+"""A late packet draws a simulated tunnel away from its plan, and the daemons mend that."""
+
+import pytest
+
+from actors.address import ActorKind
+from smeg import messages as m
+from smeg.documents.endpoints import Endpoint
+from smeg.model.path_state import is_by_tcp
+from tests.paths.random_networks import started_stage
+from tests.paths.test_simulated_paths import talk
+
+
+def tunnel(stage, host, to):
+    (here,), (there,) = (stage.tunnels.devices[each].values() for each in (host, to))
+    return here.tunnels[there.key]
+
+
+def other_family(stage, host, endpoint):
+    return next(Endpoint(at, endpoint.port) for at in stage.internet.sites[host].addresses if at != endpoint.host)
+
+
+@pytest.mark.parametrize("is_crossed", [False, True], ids=["both ends have roamed", "the ends have crossed"])
+def test_a_relayed_tunnel_follows_the_tunnel_with_its_relay_to_the_other_address_family(is_crossed):
+    stage = started_stage({"open": 4, "hotel": 1}, seed=1)
+    relay = stage.relay("hotel-1")
+    sender = next(host for host in stage.hosts if "open" in host and stage.path(host, "hotel-1") == "relay")
+    there, back = tunnel(stage, sender, relay), tunnel(stage, relay, sender)
+    back.endpoint = other_family(stage, sender, back.endpoint)
+    if not is_crossed:
+        there.endpoint = other_family(stage, relay, there.endpoint)
+    pairs = [(sender, "hotel-1")]
+    assert talk(stage, pairs, 0.0) == pairs
+    assert talk(stage, pairs, 5.0) == []
+
+
+def test_a_tunnel_that_has_chosen_tcp_returns_there_after_a_late_packet_by_udp():
+    stage = started_stage({"open": 1, "hotel": 1}, seed=0)
+    pairs = [("hotel-1", "open-1")]
+    assert talk(stage, pairs, 10.0) == []
+    drawn = tunnel(stage, "hotel-1", "open-1")
+    drawn.endpoint = Endpoint(stage.internet.sites["open-1"].addresses[0], 51820)
+    # Without traffic nothing would suspect the tunnel, as nothing does where small packets pass.
+    (actor,) = stage.hosts["hotel-1"].actors(ActorKind.WIREGUARD_DEVICE)
+    actor.address.tell(m.PeerStatsNeeded(actor.mesh))
+    stage.run(0.3)
+    assert is_by_tcp(drawn.endpoint)
