@@ -39,7 +39,10 @@ class TcpLines:
         self._next = count(FIRST_PORT)
 
     def listen(self, host: str, changed: Callable[[str], None]) -> None:
-        """`changed` is called with the mesh when another host has begun or ended a line with this host."""
+        """`changed` is called with the mesh when another host has begun or ended a line with this host. The ports of
+        the host's earlier daemon are gone."""
+        for line in [line for line in self._ports if line.host == host]:
+            del self._lines[host, self._ports.pop(line)]
         self._changed[host] = changed
 
     def listens(self, mesh: str, host: str, port: int) -> None:

@@ -69,7 +69,7 @@ class RandomNetwork:
         """Pairs of hosts between which all UDP packets are lost."""
         self.old: frozenset[str] = frozenset()
         """Hosts that run an older version."""
-        while not self._has_relays():
+        while not self.has_relays():
             self.cut = {pair for pair in pairs if random.random() < 0.15}
 
     def play(self) -> list[str]:
@@ -83,7 +83,7 @@ class RandomNetwork:
         end, right_since = self.stage.now + TIMEOUT, self.stage.now
         while True:
             self.stage.run(1.0)
-            mistakes = self._mistakes()
+            mistakes = self.mistakes(list(permutations(self.hosts, 2)))
             right_since = self.stage.now if mistakes else right_since
             if self.stage.now >= (end if mistakes else right_since + STABLE_FOR):
                 return mistakes
@@ -104,7 +104,7 @@ class RandomNetwork:
         draws = "phone" in kinds
         return not draws or bool(kinds & PEERS.keys())
 
-    def _has_relays(self) -> bool:
+    def has_relays(self) -> bool:
         """Whether every two hosts without a common address family have a third peer that reaches both. They have no
         other path."""
         sides = [[host for host in self.hosts if self.kind(host) == kind] for kind in ("old", "new")]
@@ -122,10 +122,9 @@ class RandomNetwork:
         peers = [host for host in self.hosts if self.kind(host) in PEERS and host != one]
         return not all(self.is_direct(one, peer) for peer in peers)
 
-    def _mistakes(self) -> list[str]:
+    def mistakes(self, pairs: list[tuple[str, str]]) -> list[str]:
         """The paths that differ from what the oracle says."""
         found = []
-        pairs = list(permutations(self.hosts, 2))
         for (one, other), path in zip(pairs, self.stage.ping_pairs(pairs), strict=True):
             if self._may_fail(one, other) or self._may_fail(other, one):
                 continue

@@ -1,0 +1,117 @@
+"""A random network in which one mishap follows another, while some pairs of hosts exchange packets."""
+
+from __future__ import annotations
+
+from itertools import combinations
+from random import Random
+
+from scenarios.playing.stage import PlannedAct
+from scenarios.script import actions as a
+from scenarios.script.selectors import Everyone
+from tests.paths.random_networks import CLIENTS, Nobody, RandomNetwork
+
+WORKS_WITHIN = 90.0
+"""Seconds after the last mishap. Silent tunnels are tried at least once a minute."""
+BEST_WITHIN = 700.0
+"""The same for the best kind of path. The pauses between attempts double with each failure."""
+STABLE_FOR = 5.0
+MISHAPS = 5
+
+
+class TroubledNetwork(RandomNetwork):
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self._random = Random(f"mishaps {seed}")
+        self.story: list[str] = []
+        everybody = list(combinations(self.hosts, 2))
+        # Some tunnels stay idle, because only packets show a tunnel's fault.
+        talking = self._random.sample(everybody, min(len(everybody), self._random.randint(1, 3)))
+        self.pairs = [pair if self._random.random() < 0.5 else pair[::-1] for pair in talking]
+
+    def play(self) -> list[str]:
+        """Returns what is wrong after the time limits."""
+        self.stage.set_up(Nobody())
+        self.stage.internet.blocked |= self.cut
+        mishaps = (self._boot, self._restart, self._rebind, self._cut, self._mend, self._set_clock_back, self._leave)
+        for mishap in self._random.choices(mishaps, [4, 2, 3, 3, 2, 1, 1], k=MISHAPS):
+            self._talk(self._random.choice((0, 1, 3, 10, 30)))
+            mishap()
+        return self._remaining(self._lost, WORKS_WITHIN) or self._remaining(self.mistakes, BEST_WITHIN)
+
+    def _remaining(self, mistakes, seconds: float) -> list[str]:
+        end, right_since = self.stage.now + seconds, self.stage.now
+        while True:
+            self.stage.run(1.0)
+            found = mistakes(self.pairs)
+            right_since = self.stage.now if found else right_since
+            if self.stage.now >= (end if found else right_since + STABLE_FOR):
+                return found
+
+    def _lost(self, pairs) -> list[str]:
+        paths = zip(pairs, self.stage.ping_pairs(pairs), strict=True)
+        return [f"{one} does not reach {other}: {path.end}" for (one, other), path in paths if not path.arrived]
+
+    def _talk(self, seconds: int) -> None:
+        for _ in range(seconds):
+            self.stage.ping_pairs(self.pairs)
+            self.stage.run(1.0)
+
+    def _do(self, action: a.Action, *hosts: str) -> None:
+        self.story.append(f"{self.stage.now:.0f} s: {type(action).__name__} {' '.join(hosts)}")
+        self.stage.do(PlannedAct(action, hosts))
+
+    def _some_hosts(self) -> list[str]:
+        return self._random.sample(self.hosts, self._random.choice((1, 1, 2, len(self.hosts))))
+
+    def _boot(self) -> None:
+        hosts = self._some_hosts()
+        self._do(a.PowerOff(Everyone()), *hosts)
+        self._talk(self._random.choice((0, 2, 20)))
+        for host in hosts:
+            self._do(a.Start(Everyone()), host)
+            self.stage.run(self._random.choice((0.0, 0.1, 1.0)))
+
+    def _restart(self) -> None:
+        host = self._random.choice(self.hosts)
+        self._do(self._random.choice((a.Kill, a.Stop))(Everyone()), host)
+        self._talk(self._random.choice((1, 5)))
+        self._do(a.Start(Everyone()), host)
+
+    def _rebind(self) -> None:
+        if natted := [host for host in self.hosts if CLIENTS.get(self.kind(host), {}).get("nat")]:
+            # The hosts of an office share their NAT.
+            host = self._random.choice(natted)
+            office = [each for each in natted if self.kind(each) == "office"]
+            self._do(a.NatRebind(Everyone()), *(office if host in office else [host]))
+
+    def _cut(self) -> None:
+        self._set_cut(self.cut | {frozenset(self._random.sample(self.hosts, 2))})
+
+    def _mend(self) -> None:
+        self._set_cut(set())
+
+    def _set_cut(self, cut: set[frozenset[str]]) -> None:
+        before, self.cut = self.cut, cut
+        if not self.has_relays():
+            self.cut = before
+        self.story.append(f"{self.stage.now:.0f} s: no UDP between {sorted(map(sorted, self.cut))}")
+        self.stage.internet.blocked = set(self.cut)
+
+    def _set_clock_back(self) -> None:
+        host = self._random.choice(self.hosts)
+        self._do(a.PowerOff(Everyone()), host)
+        self._do(a.Clock(Everyone(), -3600.0), host)
+        self._do(a.Start(Everyone()), host)
+
+    def _leave(self) -> None:
+        """A member that is in no pair leaves. One peer with both address families stays."""
+        idle = set(self.hosts) - {host for pair in self.pairs for host in pair} - {"open-1"}
+        host = self._random.choice(sorted(idle)) if idle else None
+        if host is None:
+            return
+        self.hosts.remove(host)
+        if self.has_relays():
+            self._talk(3)
+            self._do(a.Leave(Everyone(), "demo"), host)
+        else:
+            self.hosts.append(host)
