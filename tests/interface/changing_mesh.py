@@ -58,6 +58,9 @@ class Names:
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         pass
 
+    def may_be_overlay(self, endpoint: Endpoint, now: float) -> bool:
+        return False
+
 
 class ChangingMesh:
     """`has_oddities`: whether members may run older versions, fail to relay, or claim the keys of others."""
@@ -212,7 +215,9 @@ class ChangingMesh:
 
     def _fall_silent(self) -> None:
         keys = [self._other(), *self.members.rings.favourites(self.own)]
-        self.planner.handle(m.TunnelsSeen(MESH, dict.fromkeys(self.random.sample(keys, 1), m.Silence(0.0, ()))))
+        silent = dict.fromkeys(self.random.sample(keys, 1), m.Silence(0.0, ()))
+        roamed = dict.fromkeys(self.random.sample(keys, 1), Endpoint("198.51.100.9", self.random.randint(1, 2)))
+        self.planner.handle(m.TunnelsSeen(MESH, silent, roamed_relays=roamed))
 
     def _use_tcp(self) -> None:
         ports = {self._other(): self.random.randrange(40000, 40003) for _ in range(self.random.randrange(3))}
