@@ -278,6 +278,8 @@ class TunnelMonitor:
         if answered and self._trials.pending:
             # A relay passes on nothing before its own tunnel works.
             self._trials.hurry(planner.relayed_by(answered), now)
+        for member in filter(None, map(view.members.with_wireguard, self._trials.to_ping)):
+            self._meter.ping_host(member.key, now)
         answering = self._udp.answering_by_udp
         self._read_udp_answers(stats, now)
         self._try_again(self._trials.due(now), now)

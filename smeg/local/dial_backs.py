@@ -12,7 +12,9 @@ packets to a stranger.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection
+from enum import Enum
 from ipaddress import ip_address
 
 from smeg import messages as m
@@ -21,6 +23,7 @@ from smeg.commands.meshes import PortTest, PortTests
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret, x25519_public
+from smeg.documents.records import Record
 from smeg.gossip_versions import Since
 from smeg.local.discovery import seen_address
 from smeg.model.members import Members
@@ -48,6 +51,41 @@ TOTAL_RATE = 5.0
 TOTAL_BURST = 20.0
 MAX_ASKERS = 256
 """Members whose rates are remembered."""
+
+
+class Outcome(Enum):
+    """Whether this node can be dialled. The value is the reason that its record gives for being a client."""
+
+    DIALLABLE = ""
+    NO_TCP = "tcp"
+    NO_UDP = "udp"
+    NEITHER = "tcp+udp"
+
+    @staticmethod
+    def of_result(result: m.DialBackResult) -> Outcome:
+        if result.tcp:
+            return Outcome.DIALLABLE if result.udp else Outcome.NO_UDP
+        return Outcome.NO_TCP if result.udp else Outcome.NEITHER
+
+    @staticmethod
+    def in_record(record: Record) -> Outcome:
+        return next((outcome for outcome in Outcome if outcome.value == record.client), Outcome.DIALLABLE)
+
+
+def majority_outcome(results: Collection[m.DialBackResult]) -> Outcome | None:
+    """None if there is no majority.
+
+    A tester on the same network can reach this node where nobody else can. So its result counts only if there are no
+    others.
+    """
+    counted = [result for result in results if result.outside] or results
+    failures = [outcome for outcome in map(Outcome.of_result, counted) if outcome is not Outcome.DIALLABLE]
+    if 2 * len(failures) == len(counted):
+        return None
+    if 2 * len(failures) < len(counted):
+        return Outcome.DIALLABLE
+    ((commonest, _),) = Counter(failures).most_common(1)
+    return commonest
 
 
 class Round:

@@ -23,8 +23,8 @@ from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_private
 from smeg.documents.records import OwnRecord, Record
 from smeg.errors import RemoteError
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.dial_backs import DialBacks
-from smeg.local.reachability import Outcome, Reachability
+from smeg.local.dial_backs import DialBacks, Outcome
+from smeg.local.reachability import Reachability
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.replacing import replace
 from smeg.schedule import Schedule

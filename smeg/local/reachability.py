@@ -3,27 +3,25 @@
 In each round, up to three peers are asked to dial back: each tester connects to the gossip port, and tries a handshake
 with the WireGuard interface. `dial_backs` has the messages. The majority of the answers is the `Outcome` of the round.
 
-One round proves little, because a tester may have trouble of its own. And each change of a role moves tunnels. So two
-rounds have to agree before the accepted outcome changes, and each further change has to wait longer, up to an hour
-(`Hysteresis`).
+Each change of a role moves tunnels, so several rounds have to agree before the accepted outcome changes
+(`hysteresis`). An answer is a proof, but a timeout is not. So a node that was dialled at its present endpoints counts as
+diallable for as long as any tester outside its network gets through.
 """
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
-from enum import Enum
 from math import inf
 from random import Random
 
 from smeg import messages as m
-from smeg.backoff import Backoff
 from smeg.core import Message
 from smeg.documents.endpoints import is_private
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.documents.records import Record
 from smeg.gossip_versions import Since
-from smeg.local.dial_backs import Round
+from smeg.local.dial_backs import Outcome, Round, majority_outcome
+from smeg.local.hysteresis import Hysteresis
 from smeg.model.members import Members
 from smeg.model.round_trip import UNKNOWN
 from smeg.public_addresses import is_public
@@ -38,98 +36,6 @@ STAND_IN_AFTER = 60.0
 """Seconds without a living peer after which a client acts as a peer, because somebody has to let others in."""
 ASKERS_PER_NEW_PEER = 8
 """How many nodes ask a new peer immediately, on average, if they have not had a tester outside their network yet."""
-
-ROUNDS_TO_CHANGE = 2
-CONFIRM_AFTER = 1.0
-"""Seconds from a round that contradicts the accepted outcome to the next round."""
-RETRIES = 4
-"""How often an inconclusive round is repeated while a change is likely."""
-RETRY_AFTER = 5.0
-FIRST_INTERVAL = 30.0
-"""Seconds between two rounds after a start, or after the endpoints have changed."""
-INTERVAL_GROWTH = 4
-"""The factor by which the interval grows after each round that changes nothing."""
-LONGEST_INTERVAL = 900.0
-FIRST_HOLD = 30.0
-"""Seconds from one change until the next is allowed. The time doubles with each change."""
-LONGEST_HOLD = 3600.0
-HOLD_RESET_AFTER = 4 * LONGEST_HOLD
-"""Seconds without a change after which the next change counts as the first."""
-
-
-class Outcome(Enum):
-    """Whether this node can be dialled. The value is the reason that its record gives for being a client."""
-
-    DIALLABLE = ""
-    NO_TCP = "tcp"
-    NO_UDP = "udp"
-    NEITHER = "tcp+udp"
-
-    @staticmethod
-    def of_result(result: m.DialBackResult) -> Outcome:
-        if result.tcp:
-            return Outcome.DIALLABLE if result.udp else Outcome.NO_UDP
-        return Outcome.NO_TCP if result.udp else Outcome.NEITHER
-
-    @staticmethod
-    def in_record(record: Record) -> Outcome:
-        return next((outcome for outcome in Outcome if outcome.value == record.client), Outcome.DIALLABLE)
-
-
-def majority_outcome(results: Collection[m.DialBackResult]) -> Outcome | None:
-    """None if there is no majority.
-
-    A tester on the same network can reach this node where nobody else can. So its result counts only if there are no
-    others.
-    """
-    counted = [result for result in results if result.outside] or results
-    failures = [outcome for outcome in map(Outcome.of_result, counted) if outcome is not Outcome.DIALLABLE]
-    if 2 * len(failures) == len(counted):
-        return None
-    if 2 * len(failures) < len(counted):
-        return Outcome.DIALLABLE
-    ((commonest, _),) = Counter(failures).most_common(1)
-    return commonest
-
-
-class Hysteresis:
-    """Decides when the rounds change the `accepted` outcome, and when the next round begins."""
-
-    def __init__(self) -> None:
-        self.accepted = Outcome.DIALLABLE
-        self._contradictions = 0
-        """Consecutive rounds that would change the role."""
-        self._retries_left = 0
-        self._held_until = -inf
-        self._hold_backoff = Backoff(None, FIRST_HOLD, LONGEST_HOLD, HOLD_RESET_AFTER)
-        self._interval = FIRST_INTERVAL
-
-    def endpoints_changed(self) -> None:
-        """The accepted outcome may be outdated, so the next change does not have to wait."""
-        self._held_until = -inf
-        self._interval = FIRST_INTERVAL
-        self._contradictions = 0
-        self._retries_left = RETRIES
-
-    def count_round(self, outcome: Outcome | None, now: float) -> float:
-        """`outcome` is None if the round was inconclusive. Returns the seconds until the next round."""
-        if outcome is None and self._retries_left:
-            self._retries_left -= 1
-            return RETRY_AFTER
-        if outcome is None or (outcome is Outcome.DIALLABLE) == (self.accepted is Outcome.DIALLABLE):
-            self._contradictions = self._retries_left = 0
-            interval = self._interval
-            self._interval = min(INTERVAL_GROWTH * interval, LONGEST_INTERVAL)
-            return interval
-        self._contradictions += 1
-        self._retries_left = RETRIES
-        if self._contradictions < ROUNDS_TO_CHANGE or now < self._held_until:
-            return max(CONFIRM_AFTER, self._held_until - now)
-        self.accepted = outcome
-        self._contradictions = self._retries_left = 0
-        self._interval = self._hold_backoff.failed(now)
-        self._held_until = now + self._interval
-        return self._interval
 
 
 class Testers:
@@ -343,6 +249,8 @@ class Reachability:
         outside = self._testers.outside = [key for key, result in ended.results.items() if result.outside]
         # Testers on the same network cannot contradict an earlier tester from outside.
         outcome = majority_outcome(ended.results.values()) if outside or not self._had_outside_tester else None
+        if self._hysteresis.is_proven and Outcome.DIALLABLE in (Outcome.of_result(ended.results[k]) for k in outside):
+            outcome = Outcome.DIALLABLE
         if outside:
             self._had_outside_tester = True
         if outcome is not None:
@@ -350,14 +258,21 @@ class Reachability:
         if outside and outcome not in (None, Outcome.DIALLABLE):
             # A peer outside this network is alive, so this node can be a client again.
             self._stand_in.end()
-        self._update_nat_address(ended, outcome)
         if self.enabled:
-            self._next_round_at = now + self._hysteresis.count_round(outcome, now) * self._random.uniform(1.0, 1.1)
+            wait = self._hysteresis.count_round(outcome, now, from_outside=bool(outside))
+            self._next_round_at = now + wait * self._random.uniform(1.0, 1.1)
+        self._update_nat_address(ended, outcome, now)
 
-    def _update_nat_address(self, ended: Round, outcome: Outcome | None) -> None:
+    def _update_nat_address(self, ended: Round, outcome: Outcome | None, now: float) -> None:
+        """The address is dropped once it is accepted that this node cannot be dialled. It is also dropped if all testers
+        answer that they cannot tell, because this node's connections come from another address."""
         addresses = sorted(result.unpublished for result in ended.results.values() if result.unpublished)
         if addresses:
             # A public address is preferred, because only the router's neighbours can reach a private one.
             self.nat_address = max(addresses, key=lambda address: (is_public(address), addresses.count(address)))
-        elif outcome is not Outcome.DIALLABLE and not ended.unanswered:
-            self.nat_address = None
+        elif self.nat_address is not None and outcome is not Outcome.DIALLABLE:
+            has_moved = not ended.results and not ended.unanswered
+            if has_moved or self._hysteresis.accepted is not Outcome.DIALLABLE:
+                self.nat_address = None
+            if has_moved:
+                self.endpoints_changed(now)

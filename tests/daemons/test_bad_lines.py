@@ -133,9 +133,8 @@ def mesh(world: World) -> Mesh:
     return Mesh(world)
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="a daemon takes a few lost packets for a path that has failed")
 def test_on_no_line_a_member_is_called_dead_or_a_path_keeps_changing(mesh: Mesh) -> None:
-    """Chance decides whether one use of a line shows the fault, so the lossy line is used several times. It comes
+    """Chance decides whether one use of a line shows a fault, so the lossy line is used several times. It comes
     first, because a slow line makes the daemons more patient."""
     for line, turn in (*(("lossy", turn) for turn in range(LOSSY_TURNS)), *((line, 0) for line in LINES)):
         events = Counter((host, event["kind"], event["name"]) for host, event in mesh.use(line, turn).events)

@@ -14,17 +14,9 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
-from smeg.local.dial_backs import BURST, DialBacks
-from smeg.local.reachability import (
-    LONGEST_HOLD,
-    LONGEST_INTERVAL,
-    RETRIES,
-    STAND_IN_AFTER,
-    Hysteresis,
-    Outcome,
-    Reachability,
-    majority_outcome,
-)
+from smeg.local.dial_backs import BURST, DialBacks, Outcome, majority_outcome
+from smeg.local.hysteresis import LONGEST_HOLD, LONGEST_INTERVAL, RETRIES, Hysteresis
+from smeg.local.reachability import STAND_IN_AFTER, Reachability
 from smeg.model.members import Members
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule, act_until_settled
@@ -280,7 +272,7 @@ def test_a_tester_that_gave_up_before_a_slow_handshake_could_end_does_not_count(
     asker.update(m.LinesMeasured(MESH.id, {}, {}, slow), 0.0)
     asker.update(members(*NODES), 0.0)
     now = 0.0
-    for _ in range(8):
+    for _ in range(16):
         asked, at = act_until_settled(asker.act, now)
         assert at is not None
         for message in asked:

@@ -5,8 +5,11 @@ back. A handshake ends it. Until then the tunnel is restarted with each of the m
 `smeg/paths/member_endpoints.py` supplies. After each round comes a longer pause, for as long as the member lives. A
 tunnel through a relay has only one endpoint, so its handshake is just repeated.
 
-Once the first attempt has failed, the tunnel counts as *silent*, and `smeg/paths` looks for another path. All timeouts
-here are for a fast link. On a slow link the slack is added (`smeg/model/slack.py`).
+Once the first attempt has failed, the tunnel counts as *silent*, and `smeg/paths` looks for another path. But a few
+lost packets must not move a tunnel. So while an answer is overdue, the other end is pinged through the tunnel, and any
+answer prevents the suspicion. Where pings prove little, several handshakes have to fail.
+
+All timeouts here are for a fast link. On a slow link the slack is added (`smeg/model/slack.py`).
 """
 
 from __future__ import annotations
@@ -45,6 +48,12 @@ TRUST_FOR = 120.0
 """Seconds after a wrong suspicion for which the longer timeout applies."""
 CONFIRM_TIMEOUT = 0.3
 """Seconds that a suspected tunnel has to complete a new handshake before it counts as silent."""
+CAUTIOUS_HANDSHAKES = 4
+"""Handshakes that have to fail for that if the tunnel had no session to carry pings, or if its link is slow."""
+PING_INTERVAL = 0.4
+"""Seconds between two polls while an answer is overdue."""
+PINGS_PER_POLL = 2
+"""So ten pings precede a suspicion. With 10 % loss each way, all of them are lost once in ten million times."""
 WAKE_DELAY = 0.2
 """Seconds from the first packet until WireGuard is polled."""
 BUSY_POLL = 1.5
@@ -74,7 +83,9 @@ class Trial(Struct):
     unconfirmed: bool = False
     """Whether the suspicion may be wrong. The next attempt will show it."""
     tested_at: float = inf
-    """When the first handshake after an unconfirmed suspicion was started."""
+    """When the last handshake was started that can refute an unconfirmed suspicion."""
+    spare_handshakes: int = 0
+    """How many handshakes may fail before that last handshake."""
     retries: int = 0
 
     def retry(self, now: float) -> None:
@@ -88,8 +99,12 @@ class Trial(Struct):
 
     def choose(self, candidates: Iterable[Endpoint], now: float) -> Endpoint | None:
         """The next endpoint to try. None at the end of a round."""
-        self._count_attempt(now)
         untried = next((endpoint for endpoint in candidates if endpoint not in self.tried), None)
+        if untried is not None and self.unconfirmed and self.spare_handshakes:
+            self.spare_handshakes -= 1
+            self.next_attempt_at = now + CONFIRM_TIMEOUT
+            return untried
+        self._count_attempt(now)
         if untried is None:
             self.is_silent = True
             self.tried.clear()
@@ -125,6 +140,8 @@ class EndpointTrials:
         self._trusted_until: dict[bytes, float] = {}
         self._busy_poll_at = inf
         """When to poll again because something was sent."""
+        self.to_ping: list[bytes] = []
+        """The peers that should get a ping through the tunnel after the last poll, once for each ping."""
 
     # Events that begin, hurry or end trials.
 
@@ -235,15 +252,21 @@ class EndpointTrials:
             self.pending[key] = Trial(now, retry_at, suspected_at=now, has_higher_key=self._own > key)
 
     def _suspect_unanswered(self, now: float) -> None:
+        self.to_ping = []
         for key, since in self._unanswered_since.items():
             if key in self.pending:
                 continue
             is_trusted = now < self._trusted_until.get(key, -inf)
             timeout = TRUSTED_TUNNEL_SUSPECTED_AFTER if is_trusted else TUNNEL_SUSPECTED_AFTER
             due = since + timeout + self._slack.of(key)
+            can_ping = has_session(self._stats.get(key))
             if now >= due:
-                higher = self._own > key
-                self.pending[key] = Trial(since, now, suspected_at=now, has_higher_key=higher, unconfirmed=True)
+                trial = Trial(since, now, suspected_at=now, has_higher_key=self._own > key, unconfirmed=True)
+                trial.spare_handshakes = CAUTIOUS_HANDSHAKES - 1 if self._slack.of(key) or not can_ping else 0
+                self.pending[key] = trial
+            elif can_ping and now < since + TUNNEL_SUSPECTED_AFTER:
+                self.to_ping += [key] * PINGS_PER_POLL
+                self._busy_poll_at = min(self._busy_poll_at, due, now + PING_INTERVAL)
             else:
                 self._busy_poll_at = min(self._busy_poll_at, due)
 
@@ -271,5 +294,5 @@ class EndpointTrials:
         return trial.next_attempt_at + self._slack.of(key) * (2 if trial.has_higher_key else 1)
 
     def _silent_at(self, key: bytes, trial: Trial) -> float:
-        """When a suspected tunnel counts as silent, because the first new handshake was not answered."""
+        """When a suspected tunnel counts as silent, because its new handshakes were not answered."""
         return trial.tested_at + CONFIRM_TIMEOUT + self._slack.of(key) if not trial.is_silent else inf
