@@ -165,9 +165,6 @@ class ActorFactory:
         # Either no other member has said where it sees this host, or the router may still open ports.
         provisional = (asks_peers and not self.seen) or config.port_mapping
         role = RoleSetting.METERED if config.metered else RoleSetting(config.role)
-        if role is RoleSetting.AUTO and config.routes.forwards_for_others:
-            # A client forwards nothing, but this node is configured to forward packets.
-            role = RoleSetting.PEER
         return MeshSettings(
             config.name,
             role,
@@ -177,6 +174,7 @@ class ActorFactory:
             here.alias,
             here.services,
             self.environment.protocol,
+            config.routes.forwards_for_others,
         )
 
 

@@ -73,7 +73,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.Watched: (ActorKind.GOSSIP,),
     m.LinkRefused: (ActorKind.HEARTBEAT,),
     m.LinkSilent: (ActorKind.HEARTBEAT,),
-    m.LinkRestored: (ActorKind.WIREGUARD_DEVICE,),
+    m.LinkRestored: (ActorKind.WIREGUARD_DEVICE, ActorKind.MESH),
     m.DigestChanged: (ActorKind.HEARTBEAT, ActorKind.CONTROL),
     m.RoleReason: (ActorKind.CONTROL,),
     m.RecordUpkeep: (ActorKind.MESH,),

@@ -108,3 +108,6 @@ class Since:
     """Older members are not asked why their tunnel is silent, and cannot be asked to forget a peer whose clock went
     back: `smeg/interface/diagnoser.py`. They are not told that their requests have old numbers, either:
     `smeg/paths/agreements/core.py`."""
+    UNDIALLABLE_PEERS: Final = 8
+    """Older peers do not mend their tunnels when they are asked to, so they count as diallable:
+    `smeg/documents/records.py`."""

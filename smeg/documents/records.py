@@ -26,7 +26,7 @@ from smeg.documents.presence_reports import DAY, presence_report_in
 from smeg.documents.profile import BLANK, NodeProfile, read_profile
 from smeg.documents.signing import Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import RemoteError
-from smeg.gossip_versions import MAX_VERSION, VERSION
+from smeg.gossip_versions import MAX_VERSION, VERSION, Since
 
 MAX_COUNTER = 2**53 - 1
 MAX_STEP = 2**32
@@ -92,6 +92,9 @@ class Record:
     """The uses of ephemeral invitations, packed: see `tallies.py`. Only a few peers have one."""
     version: str = ""
     """The version of smegmesh. Empty in records of releases 1 to 3: see `smeg/model/versions.py`."""
+    diallable: bool = True
+    """False if the node stays a peer although the others cannot dial it. It has no effect on the choice of relays,
+    because older releases ignore it and have to derive the same relays."""
 
     @property
     def mesh(self) -> str:
@@ -197,6 +200,16 @@ class Member(Struct, frozen=True):
         return self.certified.grant.ephemeral
 
     @property
+    def is_undiallable_peer(self) -> bool:
+        """Whether it is a peer that has to begin its tunnels itself, and keep them open, as a client does."""
+        return not self.record.diallable and self.role is Role.PEER
+
+    def waits_for(self, other: Member) -> bool:
+        """Whether both are peers, and only the other member can begin or mend their tunnel. A restart of the tunnel at
+        this end would only forget where the other member is."""
+        return other.is_undiallable_peer and self.role is Role.PEER and self.record.diallable
+
+    @property
     def direct_endpoints(self) -> tuple[Endpoint, ...]:
         """The endpoints of its WireGuard interface. Empty if the mesh treats it as a client, whatever its record
         names."""
@@ -233,6 +246,7 @@ class OwnRecord(Struct, frozen=True):
     ends: int = 0
     tally: bytes = b""
     version: str = __version__
+    diallable: bool = True
 
 
 def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed: Secret, node: NodeKey) -> Document:
@@ -257,6 +271,8 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
         fields["namesakes"] = [encode(key) for key in own.earlier_holders]
     if not own.relays:
         fields["relays"] = 0
+    if not own.diallable:
+        fields["diallable"] = 0
     fields.update(own.profile.fields())
     if own.ends:
         fields["ends"] = own.ends
@@ -278,6 +294,7 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
     if len(document.raw) > MAX_RECORD_BYTES:
         raise RemoteError("malformed", f"the record has {len(document.raw)} bytes, and the limit is {MAX_RECORD_BYTES}")
     fields = fields or document.fields()
+    protocol = fields.integer("protocol", 1, MAX_VERSION, default=1)
     return Record(
         document,
         node=fields.signer("node"),
@@ -291,7 +308,7 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         via=fields.node_keys("via", MAX_VIA),
         floor=fields.integer("floor", 0, MAX_COUNTER, default=0),
         profile=_profile(fields),
-        protocol=fields.integer("protocol", 1, MAX_VERSION, default=1),
+        protocol=protocol,
         client=fields.text("client", MAX_CLIENT_REASON, default=""),
         earlier_holders=fields.node_keys("namesakes", MAX_NAMESAKES),
         presence_report=presence_report_in(fields.unchecked("attendance")),
@@ -299,6 +316,7 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         ends=_end(fields.unchecked("ends")),
         tally=_tally(fields.unchecked("tally")),
         version=_version(fields.unchecked("version")),
+        diallable=protocol < Since.UNDIALLABLE_PEERS or fields.unchecked("diallable") != 0,
     )
 
 

@@ -59,8 +59,8 @@ def member_peers(
     """The peers for these neighbours. Each gets its IPv4 address, and what any of `prefixes` gives it."""
     table = view.members.table
     endpoints = choose([table[hops.relayed.get(member.key, member.key)] for member in neighbours])
-    # Only clients have to keep a NAT mapping open. The tunnel with the relay does it for all tunnels that it relays.
-    keepalive = view.keepalive if view.is_client else 0
+    # The tunnel with a relay keeps the NAT mapping open for all tunnels that it relays.
+    keepalive = view.keepalive if view.keeps_tunnels_open else 0
     peers = {}
     for member, in_turn in zip(neighbours, endpoints, strict=True):
         key, wireguard = member.key, member.certified.wireguard

@@ -113,11 +113,11 @@ class HandshakeStarter:
         restarts = _pop_due(self._restarts, schedule.now, BATCH - len(keepalives))
         if len(keepalives) + len(restarts) == BATCH:
             self._next_batch_at = schedule.now + BATCH_INTERVAL
-        is_client, can_dial = self._planner.is_client(), self._interface.can_dial
-        stats = self._interface.read_stats() if is_client or restarts else {}
+        may_have_moved, can_dial = self._planner.view.keeps_tunnels_open, self._interface.can_dial
+        stats = self._interface.read_stats() if may_have_moved or restarts else {}
         # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
         # wireguard-go would use an address that the host has lost for another 15 s.
-        current = {key: stats[key].endpoint if is_client and key in stats else None for key in keepalives}
+        current = {key: stats[key].endpoint if may_have_moved and key in stats else None for key in keepalives}
         failed = [key for key in restarts if can_dial(key) and key in stats and stats[key].age is None]
         self._interface.send_keepalives({key: at for key, at in current.items() if can_dial(key)})
         self._interface.send_keepalives({key: self._interface.planned[key].endpoint for key in failed}, restart=True)

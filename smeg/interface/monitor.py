@@ -132,8 +132,10 @@ class TunnelMonitor:
             case m.LinesMeasured():
                 self._slack.learn(message.tunnels, message.least)
             case m.RestartTunnel() if self._interface.can_dial(message.wireguard):
-                self.handshakes.restart([message.wireguard])
-            case m.LinkRestored() if self._planner.is_client():
+                view = self._planner.view
+                if not view.waits_for(view.members.with_wireguard(message.wireguard)):
+                    self.handshakes.restart([message.wireguard])
+            case m.LinkRestored() if self._planner.view.keeps_tunnels_open:
                 # A NAT that has lost one mapping has probably lost the others. Peers learn the new ones from a packet.
                 self.handshakes.send_keepalives(self._open_tunnels(), now)
                 # A host that was restarted has lost its session. An unanswered ping shows that.

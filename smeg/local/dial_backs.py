@@ -69,6 +69,9 @@ class Outcome(Enum):
 
     @staticmethod
     def in_record(record: Record) -> Outcome:
+        """The record of a peer does not say which protocol has failed."""
+        if not record.diallable:
+            return Outcome.NEITHER
         return next((outcome for outcome in Outcome if outcome.value == record.client), Outcome.DIALLABLE)
 
 

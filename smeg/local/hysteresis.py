@@ -4,7 +4,7 @@
 |---|---|
 | The node can be dialled after all. | two, a second apart |
 | Nobody has dialled the node at its present endpoints, and its WireGuard does not answer, as behind a NAT. | the same |
-| Testers outside have dialled the node there before, or only its gossip port fails. | four, over more than half a minute |
+| Testers outside have dialled the node there before, or only its gossip port fails. | four, over at least 35 s |
 
 On a bad line, rounds that are a second apart fail together, and one lost packet can make a TCP connection too late.
 Each further change has to wait longer, up to an hour.

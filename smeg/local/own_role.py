@@ -5,9 +5,9 @@ decides:
 |---|---|---|
 | the certificate allows only a client | client | no endpoints |
 | `role` is `client` or `metered` | client | no endpoints, and that reason |
-| `role` is `peer`, or the node has static clients | peer | its endpoints |
-| other members cannot dial it (`reachability`) | client | its endpoints, for later tests, and the failed protocols |
-| otherwise | peer | its endpoints |
+| `role` is `peer`, or other members can dial it (`reachability`) | peer | its endpoints |
+| it has duties: devices, or packets to forward | peer | its endpoints, and that it cannot be dialled |
+| otherwise | client | its endpoints, for later tests, and the failed protocols |
 
 `publishing` takes the new record to all members. They accept the role in it, with one exception
 (`smeg/model/members.py`): while the mesh has no other peer, or has a node of release 1, a client counts as a peer if
@@ -72,15 +72,18 @@ class OwnRole(Behaviour):
             case m.MembersChanged():
                 self._dial_backs.update(message)
                 self._reachability.update(message, now)
+            case m.LinkRestored():
+                self._reachability.link_restored(now)
             case m.LivenessChanged() | m.LinesMeasured():
                 self._reachability.update(message, now)
 
     # The decision.
 
-    def _follows_tests(self, allowed: Role) -> bool:
-        """Whether the role depends on the tests. Static clients can connect only to this node, so it stays a peer."""
-        has_static_clients = bool(self._context.saving.stored.statics or self._context.as_spare)
-        return allowed is Role.PEER and self._settings.role is RoleSetting.AUTO and not has_static_clients
+    def _duty(self) -> str:
+        """For `status`: why this node has to be a peer even if nobody can dial it. Empty if it does not have to."""
+        if self._context.saving.stored.statics or self._context.as_spare:
+            return "devices connect to it"
+        return "it forwards packets for others" if self._settings.forwards_for_others else ""
 
     def record_contents(self, allowed: Role) -> OwnRecord:
         """The name, role and endpoints for the record, if the certificate allows the role `allowed`."""
@@ -97,9 +100,10 @@ class OwnRole(Behaviour):
                 wireguard=tuple(dict.fromkeys((wireguard, *contents.wireguard)))[:MAX_ENDPOINTS],
             )
         outcome = self._reachability.outcome
-        if self._follows_tests(allowed) and outcome is not Outcome.DIALLABLE:
-            return replace(contents, client=outcome.value, keepalive=self._settings.keepalive)
-        return contents
+        if self._settings.role is RoleSetting.PEER or outcome is Outcome.DIALLABLE:
+            return contents
+        contents = replace(contents, keepalive=self._settings.keepalive)
+        return replace(contents, diallable=False) if self._duty() else replace(contents, client=outcome.value)
 
     def update_record(self) -> None:
         """Put the current name, role and endpoints into the next record."""
@@ -130,19 +134,28 @@ class OwnRole(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         # In a dry run there is no interface that could answer a test.
         can_be_tested = self._interface.backend != "dry-run"
-        self._reachability.enabled = can_be_tested and self._follows_tests(self._context.publishing.certified.role)
+        self._reachability.enabled = can_be_tested and self._needs_tests()
         out = self._reachability.act(schedule)
-        if can_be_tested and self._settings.role is RoleSetting.AUTO:
+        if self._reachability.enabled:
             self._nat_address = self._reachability.nat_address
         return [*out, m.RoleReason(self._context.mesh, self._why_peer())]
+
+    def _needs_tests(self) -> bool:
+        """A node with the role `peer` tests only the address of a NAT that it has learned with the role `auto`."""
+        role = self._settings.role
+        has_learned_address = role is RoleSetting.PEER and self._nat_address is not None
+        return self._context.publishing.certified.role is Role.PEER and (
+            role is RoleSetting.AUTO or has_learned_address
+        )
 
     def _why_peer(self) -> str:
         """For `status`: why a node with the role `auto` is a peer. In all other cases, its record has the reason."""
         if self._context.publishing.certified.role is Role.CLIENT or self._settings.role is not RoleSetting.AUTO:
             return ""
-        if self._context.saving.stored.statics or self._context.as_spare:
-            return "devices connect to it"
-        if self._reachability.outcome is not Outcome.DIALLABLE:
+        is_diallable = self._reachability.outcome is Outcome.DIALLABLE
+        if duty := self._duty():
+            return duty if is_diallable else f"{duty}, although other members cannot dial it"
+        if not is_diallable:
             return ""
         if self._reachability.last_outcome is Outcome.DIALLABLE:
             return "others can dial it"

@@ -4,8 +4,8 @@ In each round, up to three peers are asked to dial back: each tester connects to
 with the WireGuard interface. `dial_backs` has the messages. The majority of the answers is the `Outcome` of the round.
 
 Each change of a role moves tunnels, so several rounds have to agree before the accepted outcome changes
-(`hysteresis`). An answer is a proof, but a timeout is not. So a node that was dialled at its present endpoints counts as
-diallable for as long as any tester outside its network gets through.
+(`hysteresis`). An answer is a proof, but a timeout is not. So a node that was dialled at its present endpoints counts
+as diallable for as long as any tester outside its network gets through.
 """
 
 from __future__ import annotations
@@ -32,6 +32,8 @@ FIRST_ROUND_AFTER = 0.5
 """Seconds from the moment when there is a peer to ask until the first round."""
 NEW_ENDPOINTS_KNOWN_AFTER = 2.0
 """Seconds until the testers know this node's new endpoints."""
+LEAST_INTERVAL = 15.0
+"""Seconds from one round until a restored connection may cause the next."""
 STAND_IN_AFTER = 60.0
 """Seconds without a living peer after which a client acts as a peer, because somebody has to let others in."""
 ASKERS_PER_NEW_PEER = 8
@@ -155,7 +157,7 @@ class Reachability:
         self._round_number = 0
         self._next_round_at: float | None = None
         """None while there is no peer to ask."""
-        self._no_round_before = -inf
+        self._last_round_at = self._no_round_before = -inf
         self._round_trip = UNKNOWN
         self._had_outside_tester = False
         """Whether a tester outside this node's network has answered since the endpoints last changed."""
@@ -204,6 +206,12 @@ class Reachability:
             if not self._round.tickets:
                 self._round.ends_at = now
 
+    def link_restored(self, now: float) -> None:
+        """A connection was lost and made again. The reason may be that the NAT has another address."""
+        if self.nat_address is not None and self._next_round_at is not None:
+            soon = max(now + FIRST_ROUND_AFTER, self._last_round_at + LEAST_INTERVAL, self._no_round_before)
+            self._next_round_at = min(self._next_round_at, soon)
+
     def act(self, schedule: Schedule) -> list[Message]:
         if self._round is not None:
             return self._end_round(self._round, schedule.now) if schedule.is_due(self._round.ends_at) else []
@@ -237,6 +245,7 @@ class Reachability:
 
     def _new_round(self, testers: list[NodeKey], now: float) -> Round:
         self._round_number += 1
+        self._last_round_at = now
         return Round(self._mesh, self._round_number, testers, self._round_trip, now)
 
     def _end_round(self, ended: Round, now: float) -> list[Message]:
@@ -264,8 +273,8 @@ class Reachability:
         self._update_nat_address(ended, outcome, now)
 
     def _update_nat_address(self, ended: Round, outcome: Outcome | None, now: float) -> None:
-        """The address is dropped once it is accepted that this node cannot be dialled. It is also dropped if all testers
-        answer that they cannot tell, because this node's connections come from another address."""
+        """The address is dropped once it is accepted that this node cannot be dialled. It is also dropped if all
+        testers answer that they cannot tell, because this node's connections come from another address."""
         addresses = sorted(result.unpublished for result in ended.results.values() if result.unpublished)
         if addresses:
             # A public address is preferred, because only the router's neighbours can reach a private one.

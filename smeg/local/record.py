@@ -51,6 +51,7 @@ def contents_of(record: Record) -> OwnRecord:
         ends=record.ends,
         tally=record.tally,
         version=record.version,
+        diallable=record.diallable,
     )
 
 
@@ -187,6 +188,7 @@ class OwnRecordWriter:
             wireguard=contents.wireguard,
             keepalive=contents.keepalive,
             relays=contents.relays,
+            diallable=contents.diallable,
         )
         if self.role is not Role.CLIENT:
             self.set_via(())

@@ -39,7 +39,7 @@ class MeshSettings(Struct, frozen=True):
     gossip: tuple[Endpoint, ...]
     """The endpoints at which others dial this host: literal addresses or DNS names."""
     keepalive: int = 0
-    """In seconds; only clients use it."""
+    """In seconds; only nodes that cannot be dialled use it."""
     provisional: bool = False
     """Whether `gossip` is a guess. Then the endpoints in an earlier record take precedence."""
     alias: str = ""
@@ -47,6 +47,8 @@ class MeshSettings(Struct, frozen=True):
     services: tuple[Service, ...] = ()
     """Commands may add others."""
     protocol: int = VERSION
+    forwards_for_others: bool = False
+    """Whether the node is configured to forward packets. A client forwards nothing."""
 
     def own_record(self, allowed: Role, port: int) -> OwnRecord:
         """The record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard

@@ -44,6 +44,7 @@ class DerivedPaths:
         self._silent = silent
         self._dialled = {key for key in dialled if key in members}
         self._direct = {key for key, hop in agreed.items() if key == hop and key in members}
+        self._probed = self._dialled - self._direct
         self.relays = Relays(members, pruned, down)
         self.own_relays = self.relays.of(own) if own.role is Role.CLIENT else None
         """None on a peer, and while no peer is alive."""
@@ -93,7 +94,9 @@ class DerivedPaths:
             # A spare relay that reaches the client's relay only through others has lost UDP. So its tunnel with the
             # client takes the same path. The client does not notice that, because it sends nothing to a spare relay.
             has_lost_udp = relays.spare == own and relays.relay in self._detours
-            if own in relays.all() and not has_lost_udp:
+            # The client could not dial this node, and uses its relay until the two have found a direct path.
+            is_probing = self._own.is_undiallable_peer and own != relays.relay and client.key in self._probed
+            if own in relays.all() and not has_lost_udp and not is_probing:
                 # Even if the client is thought dead, because WireGuard learns its new address only from its packets.
                 served.add(client.key)
             elif self._gets_packets(client.key) and client.key not in self._direct:

@@ -251,7 +251,7 @@ class MemberEndpoints:
 
     def _try_next(self, member: Member, trial: Trial, view: View, now: float) -> bool:
         """Choose the next endpoint for a member without a relay. Returns False at the end of a round."""
-        endpoints = self._all(member, view, now)
+        endpoints = () if view.waits_for(member) else self._all(member, view, now)
         by_tcp = view.by_tcp.get(member.key)
         latest = self._of(member, view, now)
         self._moved.add(member.key)

@@ -11,7 +11,7 @@ from msgspec import Struct, field
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Route
+from smeg.documents.records import Member, Route
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.members import Members
 from smeg.model.path_state import AT_REST, PathState
@@ -56,6 +56,10 @@ class View(Struct, frozen=True, dict=True):
     def state_of(self, member: NodeKey) -> PathState:
         return self.states.get(member, AT_REST)
 
+    def waits_for(self, member: Member | None) -> bool:
+        """Whether only that member can mend its tunnel with this node."""
+        return member is not None and self.own in self.members and self.members[self.own].waits_for(member)
+
     @cached_property
     def detours(self) -> Mapping[NodeKey, NodeKey]:
         """Member → the neighbour that gets its packets by agreement. For a direct path that is the member itself."""
@@ -98,6 +102,11 @@ class View(Struct, frozen=True, dict=True):
     def hops(self) -> Hops:
         """How this node, which has to be a member, reaches all others."""
         return self.paths.hops()
+
+    @cached_property
+    def keeps_tunnels_open(self) -> bool:
+        """Whether the others cannot dial this node, and so depend on its packets to find it."""
+        return self.is_client or (self.own in self.members and self.members[self.own].is_undiallable_peer)
 
     @cached_property
     def is_client(self) -> bool:

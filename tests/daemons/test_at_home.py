@@ -116,7 +116,7 @@ def test_one_of_them_lets_a_phone_connect_to_it(home: Home) -> None:
     one = home.inner[0]
     one.cli_in_process("export", MESH, "--static", "phone")
     wait_for("it is a peer for that", lambda: home.roles(home.server)[1] == "peer", 30)
-    assert one.members(MESH)[one.name]["role_reason"] == "devices connect to it"
+    assert one.members(MESH)[one.name]["role_reason"] == "devices connect to it, although other members cannot dial it"
     wait_for("the others reach it", lambda: all(node.pings(one.address(MESH)) for node in home.inner[1:]), 60)
 
 

@@ -59,7 +59,17 @@ def test_the_role_of_a_node_that_cannot_be_dialled(
     node = Resumed(replace(AUTO, role=setting), OwnRecord("own", client="udp"), statics)
     contents = node.role.record_contents(allowed)
     assert (contents.client, bool(contents.gossip), bool(contents.wireguard)) == (reason, has_endpoints, has_endpoints)
-    assert contents.keepalive == (25 if reason or allowed is Role.CLIENT else 0)
+    assert contents.keepalive == (25 if reason or statics or allowed is Role.CLIENT else 0)
+    assert contents.diallable == (not statics)
+
+
+def test_a_node_that_forwards_packets_stays_a_peer_and_is_a_client_as_soon_as_it_stops() -> None:
+    node = Resumed(replace(AUTO, forwards_for_others=True), OwnRecord("own", (HERE,), diallable=False))
+    contents = node.next_record()
+    assert (contents.client, contents.diallable) == ("", False)
+    node.role.update(m.SelfConfigured(MESH.id, AUTO), 1.0)
+    contents = node.next_record()
+    assert (contents.client, contents.diallable) == ("tcp+udp", True)
 
 
 def test_earlier_endpoints_stay_until_the_router_has_answered() -> None:

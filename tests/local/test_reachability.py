@@ -245,6 +245,74 @@ def test_a_host_behind_a_nat_that_passes_its_ports_on_is_a_peer_and_publishes_th
     assert wire.asker.nat_address is None
 
 
+REACHED, TIMED_OUT = m.DialBackResult(True, True, True), m.DialBackResult(False, False, True)
+NAT_ADDRESS = "8.8.4.4"
+
+
+def dialled_once(result: m.DialBackResult = REACHED) -> Wire:
+    """The next round begins in about 30 s."""
+    wire = Wire(lambda _: result)
+    wire.know(members(*NODES[:4]))
+    wire.run(1)
+    return wire
+
+
+def outcomes(wire: Wire, seconds: int) -> set[tuple[Outcome, str | None]]:
+    """Each outcome and address of a NAT that the node has during this time."""
+    seen = set()
+    for _ in range(seconds):
+        wire.run(1)
+        seen.add((wire.asker.outcome, wire.asker.nat_address))
+    return seen
+
+
+@pytest.mark.parametrize("address", [None, NAT_ADDRESS])
+def test_half_a_minute_of_timeouts_takes_neither_the_role_nor_the_address_of_a_peer(address: str | None) -> None:
+    reached = m.DialBackResult(True, True, True, address or "")
+    wire = dialled_once(reached)
+    wire.dial = lambda _: TIMED_OUT if wire.now < 60 else reached
+    assert outcomes(wire, 300) == {(Outcome.DIALLABLE, address)}
+
+
+@pytest.mark.parametrize("address", [None, NAT_ADDRESS])
+def test_a_peer_whose_ports_are_closed_for_good_gives_up_its_role_and_its_address(address: str | None) -> None:
+    wire = dialled_once(m.DialBackResult(True, True, True, address or ""))
+    wire.dial = lambda _: TIMED_OUT
+    wire.run(75)
+    assert (wire.asker.outcome, wire.asker.nat_address) == (Outcome.NEITHER, None)
+
+
+def test_a_peer_stays_a_peer_while_one_tester_of_three_gets_through() -> None:
+    wire = dialled_once()
+    wire.dial = lambda _: TIMED_OUT if wire.dialled % 3 else REACHED
+    assert outcomes(wire, 3600) == {(Outcome.DIALLABLE, None)}
+
+
+def test_a_new_node_whose_connections_are_late_for_a_while_stays_a_peer() -> None:
+    wire = dialled_once(m.DialBackResult(False, True, True))
+    wire.dial = lambda _: m.DialBackResult(wire.now > 30, True, True)
+    assert outcomes(wire, 300) == {(Outcome.DIALLABLE, None)}
+
+
+def test_a_peer_that_moves_behind_a_nat_becomes_a_client_in_seconds() -> None:
+    wire = dialled_once()
+    wire.dial = lambda _: TIMED_OUT
+    wire.asker.endpoints_changed(wire.now)
+    wire.run(4)
+    assert wire.asker.outcome is Outcome.NEITHER
+
+
+@pytest.mark.parametrize("new_address", ["9.9.9.9", None])
+def test_the_address_of_a_nat_is_tested_when_a_lost_connection_is_back(new_address: str | None) -> None:
+    """Testers cannot tell anything if the node connects from another address, and does not answer there."""
+    wire = dialled_once(m.DialBackResult(True, True, True, NAT_ADDRESS))
+    wire.run(200)
+    wire.dial = lambda _: m.DialBackResult(True, True, True, new_address) if new_address else None
+    wire.asker.link_restored(wire.now)
+    wire.run(1)
+    assert wire.asker.nat_address == new_address
+
+
 def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() -> None:
     backs = DialBacks(MESH.id)
     backs.update(members(*NODES))

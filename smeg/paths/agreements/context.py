@@ -150,6 +150,11 @@ class PathContext:
         own = self.members.get(self.own)
         return own is not None and own.role is Role.CLIENT and self.client_relays(self.own) is None
 
+    def waits_for(self, key: NodeKey) -> bool:
+        """Whether a member is a live peer, and only that peer can mend its tunnel with this node."""
+        own = self.members.get(self.own)
+        return own is not None and self.is_live_peer(key) and own.waits_for(self.members[key])
+
     def is_on_same_lan(self, key: NodeKey) -> bool:
         """Whether a member seems to be in a network of this node, and accepts connections there."""
         member = self.members.get(key)
@@ -174,6 +179,9 @@ class PathContext:
         if their_relays is None:
             return [self.detours.get(key, key)]
         near = {their_relays.relay, *self.members.rings.upstream(key, self.pruned)}
+        if message.author == self.own and self.members[self.own].is_undiallable_peer:
+            # Only another peer can tell the client where this node's packets come from.
+            near = near - {self.own} or near
         is_first_peer = message.author == self.own or (
             message.hops == 0 and not self.members.rings.is_peer(message.author)
         )

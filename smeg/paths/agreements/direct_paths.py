@@ -6,6 +6,8 @@
 3. When a probe is answered, the end with the lower key sends `DIRECT`. Both ends switch, and the relay stops.
 4. When the path falls silent or is idle, `DERIVED` takes both ends back to the relay.
 
+The other member may also be a peer that cannot be dialled, even if the client's record names that peer.
+
 If relays decrypt the packets of the two, their tunnel does not use a relay. Then its handshake replaces the probes.
 """
 
@@ -25,6 +27,7 @@ from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.member_backoffs import MemberBackoffs
 from smeg.paths.agreements.negotiation import Event, State
 from smeg.paths.agreements.path_messages import Kind, PathMessage, candidate_endpoints
+from smeg.paths.relays import ClientRelays
 from smeg.schedule import Schedule
 
 KEEP_WHILE_PRUNED = 10.0
@@ -104,10 +107,9 @@ class DirectPaths:
             return []
         if own_relays is None and not context.has_no_relay:
             return []
-        has_tunnel = own_relays is not None and (
-            own_relays.carries_packets_of(key) if context.is_decrypted(key) else key in own_relays.all()
-        )
-        if has_tunnel or key in context.pruned or len(self._paths) >= MAX_DIRECT_PATHS or now < self._pauses.until(key):
+        if own_relays is not None and self._has_tunnel(key, own_relays):
+            return []
+        if key in context.pruned or len(self._paths) >= MAX_DIRECT_PATHS or now < self._pauses.until(key):
             return []
         if context.members[key].role is Role.CLIENT and key < context.own and not context.is_on_same_lan(key):
             # Of two clients, only the one with the lower key asks. In the same network both ask: while no relay
@@ -118,6 +120,15 @@ class DirectPaths:
             State.DERIVED.after(Event.ASKED_TO_DIAL), message.number, fails_at=now + AGREEMENT_TIMEOUT
         )
         return context.send_via_relays(message)
+
+    def _has_tunnel(self, key: NodeKey, own_relays: ClientRelays) -> bool:
+        """Whether this client has a direct tunnel with a peer without any agreement. If that peer cannot be dialled and
+        does not answer, the two have to open their NATs as two clients do."""
+        context = self._context
+        if context.is_decrypted(key):
+            return own_relays.carries_packets_of(key)
+        is_behind_nat = key in context.silent and context.members[key].is_undiallable_peer
+        return key == own_relays.relay or (key in own_relays.all() and not is_behind_nat)
 
     def end_rekeyed(self, members: Members) -> None:
         """End the paths to members that have a new WireGuard key. They have started again without any paths.

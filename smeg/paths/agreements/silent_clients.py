@@ -4,6 +4,8 @@ A node that sends nothing through a tunnel cannot notice that it is broken, beca
 member that gets no answer sends `SILENT` by gossip, along the way of its packets. Each relay that passes the message on
 tests its tunnel to the next hop, and a client restarts the tunnel with its relay. A tunnel that fails counts as silent
 there, too, and its ends look for another path. The message is repeated for as long as the silence lasts.
+
+A peer that cannot be dialled gets the message from other peers, too, and restarts its tunnel with the author.
 """
 
 from __future__ import annotations
@@ -38,6 +40,7 @@ class SilentClients:
         context, before = self._context, self._notified
         # A direct path that fails says nothing about the client's relays.
         served = {key for key in context.silent if (its := context.client_relays(key)) and context.own in its.all()}
+        served.update(filter(context.waits_for, context.silent.keys() - context.down))
         silent = (served | context.silent_through_relay) - context.pruned
         self._notified = {key for key in silent if key in context.members}
         for key in before - self._notified:
@@ -55,10 +58,13 @@ class SilentClients:
         """Test the tunnel with this client's relay. If the author is another of its relays, test that tunnel, too."""
         context = self._context
         relays = context.client_relays(context.own)
-        if relays is None:
-            return []
+        if relays is not None:
+            peers = {relays.relay, message.author} & relays.all()
+        else:
+            author, own = context.members[message.author], context.members.get(context.own)
+            peers = {author.key} if own is not None and author.waits_for(own) else set()
         out: list[Message] = []
-        for peer in sorted({relays.relay, message.author} & relays.all() - context.silent.keys()):
+        for peer in sorted(peers - context.silent.keys()):
             if message.body == AGAIN:
                 out.append(m.TunnelDoubted(context.mesh, peer))
             elif now >= self._pauses.until(peer):

@@ -203,8 +203,20 @@ class TcpFallback:
             if self._udp_fails(key)
             and key not in begun
             and key not in context.agreed
+            and not self._has_better_way(key)
             and context.members[key].record.protocol >= Since.TCP
         ]
+
+    def _has_better_way(self, key: NodeKey) -> bool:
+        """Whether a member cannot be dialled, and is reached in another way. Only the end that begins a tunnel by TCP
+        tests UDP again, at the published endpoints, so a tunnel that begins here would never return to UDP."""
+        context = self._context
+        if key not in context.silent or not context.members[key].is_undiallable_peer:
+            return False
+        if not self._is_client():
+            return context.waits_for(key)
+        living = filter(context.is_live_peer, context.members.rings.peers)
+        return any(context.members[peer].record.diallable for peer in living)
 
     def _asks_at(self, key: NodeKey) -> float:
         """The time from which a tunnel by TCP may be asked for."""

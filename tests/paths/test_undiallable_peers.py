@@ -1,0 +1,67 @@
+"""Peers behind NAT, which stay peers because they have duties, get the same paths as clients do. In the simulator."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+import pytest
+
+from scenarios.script.model import Group, Script
+from scenarios.simulated.stage import SimulatedStage
+from smeg.model.record_settings import MeshSettings
+from smeg.replacing import replace
+from tests.paths.random_networks import BY_PATH, Nobody
+from tests.paths.test_simulated_paths import talk
+from tests.variations import long_cases
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(autouse=True)
+def gates_cannot_be_dialled(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The simulator has no dial-backs, so their result is put into the records."""
+    made = MeshSettings.own_record
+    monkeypatch.setattr(
+        MeshSettings, "own_record", lambda own, *given: replace(made(own, *given), diallable="gate" not in own.name)
+    )
+
+
+def started(seed: int, gates: int = 1, gates_have_udp: bool = True) -> SimulatedStage:
+    groups = (
+        Group("hub", 1),
+        Group("gate", gates, nat=True, udp=gates_have_udp),
+        Group("laptop", 1, "client", nat=True),
+    )
+    script = Script("gates", "", gates + 2, groups, {"demo": ("hub", "gate", "laptop")}, expect=(BY_PATH,))
+    stage = SimulatedStage(script, gates + 2, seed)
+    stage.set_up(Nobody())
+    return stage
+
+
+def paths_after(stage: SimulatedStage, pairs: list[tuple[str, str]], seconds: float) -> set[str]:
+    assert talk(stage, pairs, seconds) == []
+    return {stage.path(*pair) for pair in pairs}
+
+
+@pytest.mark.parametrize(("seed", "gates"), [(0, 1), (2, 2), *long_cases((1, 1), (2, 1), (0, 2), (1, 2), (3, 2))])
+def test_all_paths_become_direct_and_do_so_again_when_the_nat_has_forgotten_them(seed: int, gates: int) -> None:
+    stage = started(seed, gates)
+    pairs = list(permutations(stage.hosts, 2))
+    assert paths_after(stage, pairs, 40.0) == {"direct"}
+    stage.tunnels.moved("gate-1")
+    assert paths_after(stage, pairs, 40.0) == {"direct"}
+
+
+@pytest.mark.parametrize("seed", [0, 3])
+def test_an_idle_gate_is_reached_at_once_and_soon_after_its_nat_has_forgotten_the_tunnel(seed: int) -> None:
+    stage, pairs = started(seed), [("hub-1", "gate-1")]
+    stage.run(900.0)
+    assert paths_after(stage, pairs, 0.0) == {"direct"}
+    stage.tunnels.moved("gate-1")
+    assert paths_after(stage, pairs, 8.0) == {"direct"}
+
+
+@pytest.mark.parametrize("seed", [0, 3])
+def test_a_gate_without_udp_is_reached_by_tcp(seed: int) -> None:
+    stage = started(seed, gates_have_udp=False)
+    assert paths_after(stage, [("hub-1", "gate-1")], 20.0) == {"tcp"}
