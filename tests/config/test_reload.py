@@ -95,14 +95,20 @@ def test_an_optional_actor_is_replaced_if_one_of_its_keys_changes(line: str, rep
 
 
 @pytest.mark.parametrize(
-    ("text", "role"),
-    [("", "auto"), ("metered: true", "metered"), ("role: client", "client"), ("advertiseRoutes: true", "peer")],
+    ("text", "role", "forwards"),
+    [
+        ("", "auto", False),
+        ("metered: true", "metered", False),
+        ("role: client", "client", False),
+        ("advertiseRoutes: true", "auto", True),
+    ],
 )
-def test_the_role_for_the_record_follows_from_the_keys(text: str, role: str) -> None:
+def test_the_role_for_the_record_follows_from_the_keys(text: str, role: str, forwards: bool) -> None:
     host = VirtualRuntime(1).host("node")
     factory = ActorFactory(host, production(parse(text, "node.yaml", BASE), host))
     stored = StoredMesh("a" * 32, "home", node_key(key := Secret(bytes(32))), "smeg-home", 0, key, ())
-    assert factory.self_configured(stored).settings.role == role
+    settings = factory.self_configured(stored).settings
+    assert (settings.role, settings.forwards_for_others) == (role, forwards)
 
 
 def test_the_docs_list_the_keys_that_need_a_restart() -> None:

@@ -6,9 +6,10 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import OwnRecord
 from smeg.paths.agreements.silent_clients import RESTART_INTERVAL
 from smeg.paths.relays import Relays
-from tests.builders import grant
+from tests.builders import NodeLedger, grant
 from tests.paths.cores import KEYS, MESH, NODES, Cores, ledger_of
 
 CLIENT = MESH.founder("client", given=grant(Role.CLIENT))
@@ -20,17 +21,18 @@ DIRECT_IS_SILENT = m.TunnelsSeen(MESH.id, {CLIENT.key: m.Silence(0.0, ())})
 
 
 class Mesh(Cores):
-    def __init__(self) -> None:
+    def __init__(self, ledger: NodeLedger = LEDGER, listener: NodeKey = CLIENT.key) -> None:
+        self._listener = listener
         self._restarted: list[bytes] = []
-        super().__init__([*NODES, CLIENT], LEDGER, seed=0)
+        super().__init__([*NODES, CLIENT], ledger, seed=0)
 
     def emitted(self, key: NodeKey, message: Message) -> None:
         super().emitted(key, message)
-        if isinstance(message, m.RestartTunnel) and key == CLIENT.key:
+        if isinstance(message, m.RestartTunnel) and key == self._listener:
             self._restarted.append(message.wireguard)
 
     def restarts_after(self, key: NodeKey, report: m.TunnelsSeen) -> set[NodeKey]:
-        """The peers whose tunnels the client restarts after a member's WireGuard device actor has reported this."""
+        """The peers whose tunnels the listener restarts after a member's WireGuard device actor has reported this."""
         self._restarted.clear()
         self.send(key, report)
         self.run(0.5)
@@ -50,3 +52,12 @@ def test_each_member_asks_once_and_restarts_are_rate_limited() -> None:
     mesh.run(RESTART_INTERVAL)
     assert mesh.restarts_after(OTHERS[0], RELAYED_IS_SILENT) == set()
     assert mesh.restarts_after(OTHERS[2], RELAYED_IS_SILENT) == {RELAYS.relay}
+
+
+def test_a_peer_that_cannot_be_dialled_restarts_the_tunnel_that_another_peer_finds_silent() -> None:
+    gate, other = NODES[0], KEYS[1]
+    is_silent = m.TunnelsSeen(MESH.id, {gate.key: m.Silence(0.0, ())})
+    assert Mesh(listener=gate.key).restarts_after(other, is_silent) == set()
+    ledger = ledger_of([*NODES, CLIENT])
+    ledger.take([gate.record(2, OwnRecord(gate.label, diallable=False)).raw])
+    assert Mesh(ledger, gate.key).restarts_after(other, is_silent) == {other}
