@@ -10,7 +10,8 @@ membership that ends in any other way is replaced by a new one.
 from __future__ import annotations
 
 from actors.factory import ActorFactory
-from actors.meshes import MeshEntry, Meshes
+from actors.mesh_entry import MeshEntry
+from actors.meshes import Meshes
 from actors.runtime import Runtime
 from smeg.backoff import Backoff
 from smeg.config.variables import TOKEN_VARIABLE
@@ -53,6 +54,11 @@ class ConfiguredJoin:
         """The place of the token, for people. Empty if none is configured."""
         config = self._factory.config
         return TOKEN_VARIABLE if config.token is not None else config.token_file
+
+    def has_unexpired_token(self) -> bool:
+        """Whether a daemon with new keys would have a token to join with."""
+        token = self._token
+        return token is not None and token.mesh not in self._stays_out and self._runtime.wall() < token.invite.deadline
 
     # The meshes to stay out of.
 

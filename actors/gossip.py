@@ -21,7 +21,7 @@ from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import node_key
+from smeg.documents.keys import node_key, x25519_public
 from smeg.edges.gossip.connections import SLACK_SECONDS
 from smeg.edges.gossip.datagrams import TunnelSockets
 from smeg.edges.gossip.dial_back import DialBacks
@@ -93,6 +93,7 @@ class GossipActor(Actor):
         self._keys = keys
         self._bind = (address, port)
         self._own = node_key(keys.identity)
+        self._own_curve = x25519_public(keys.curve)
         self._limits = limits
         self._fast_keepalive = limits.keepalive == CLIENT_LIMITS.keepalive
         self._random: Random = runtime.random(self.name)
@@ -162,6 +163,8 @@ class GossipActor(Actor):
                 return self._read(now)
             case m.SendMember() | m.SendStranger():
                 self.outbox.send(message, now)
+            case m.SendToHolders():
+                self.outbox.send_to_holders(message, now)
             case m.Watched():
                 self._watched.set_watched(message)
             case m.Dial():
@@ -333,6 +336,9 @@ class GossipActor(Actor):
         out: list[Message] = []
         for event in events:
             match event:
+                case AddressReported(self._own_curve) | ConnectFailed(self._own_curve):
+                    # This node dials its own key only to look for a twin, and usually there is none.
+                    pass
                 case AddressReported(curve, address):
                     self._addresses.discovery.add_report(curve, address)
                     out += self._addresses.changes()

@@ -2,22 +2,20 @@
 
 A mesh is created, joined or read from disk, and its five actors are started together. If one of them fails, all five
 are stopped and started again from what is on disk. The interface stays meanwhile, and no other mesh notices. When a
-mesh ends, its interface is removed and its actors stop, and then the Store deletes it. `MeshPhase` lists these steps.
+mesh ends, its interface is removed and its actors stop, and then the Store deletes it. A paused mesh has
+neither actors nor an interface, but stays on disk. `MeshPhase` lists these steps.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from enum import Enum, auto
 from math import inf
-
-from msgspec import Struct, field
 
 from actors.address import ActorKind
 from actors.factory import ActorFactory
+from actors.mesh_entry import MeshEntry, MeshPhase
 from actors.runtime import Runtime
-from actors.supervision import DAY, MAX_TICKETS, STOP_TIMEOUT, NodeProblems, Supervisor
-from actors.wiring import MESH_ACTORS, Directory, Slot
+from actors.supervision import DAY, STOP_TIMEOUT, NodeProblems, Supervisor
+from actors.wiring import Directory, Slot
 from smeg import messages as m
 from smeg.answers.mesh_view import find_mesh
 from smeg.commands.meshes import LeftMesh, MadeMesh
@@ -45,86 +43,6 @@ END_SHOWN_FOR = 7 * DAY
 shown until it enters one."""
 
 
-class MeshPhase(Enum):
-    RUNNING = auto()
-    RESTARTING = auto()
-    """Its actors are stopping, or the wait after a failure is not over. LOADING follows."""
-    LOADING = auto()
-    """The Store reads it from disk. RUNNING follows."""
-    STOPPING = auto()
-    """It has ended. Its interface is being removed, and its actors are stopping. DELETING follows."""
-    DELETING = auto()
-    """The Store deletes it from disk."""
-
-
-class MeshEntry(Struct):
-    stored: StoredMesh
-    origin: Origin
-    """RESUMED as soon as the mesh has worked once."""
-    token: Token | None = None
-    tickets: list[int] = field(default_factory=list)
-    """The requests to create, join or leave the mesh. They are answered when it works, or when it is gone."""
-    phase: MeshPhase = MeshPhase.RUNNING
-    deadline: float = 0.0
-    """While RESTARTING, the earliest time to read the mesh again. While STOPPING, when to give up on its actors."""
-    has_worked: bool = False
-    """Whether its actors have ever sent `MeshStarted`."""
-    is_ephemeral: bool = False
-    had_extra_device: bool = False
-    """Whether a WireGuard device actor was started only to remove the interface."""
-    port: int = 0
-    """The UDP port of its interface, or the one that the interface will try first. 0 if there is none yet."""
-    problem: Problem | None = None
-    """Why the mesh has ended. None if this node has left it."""
-    ended: Ended | None = None
-    """The same reason, if the Store has to save it for `status`."""
-
-    @property
-    def is_ending(self) -> bool:
-        return self.phase in (MeshPhase.STOPPING, MeshPhase.DELETING)
-
-    @property
-    def is_member(self) -> bool:
-        return self.origin is Origin.RESUMED and not self.is_ending
-
-    @property
-    def is_joining_unasked(self) -> bool:
-        """Whether this is an attempt of `configured_join.py`."""
-        return self.origin is Origin.JOINED and not self.tickets
-
-    @property
-    def is_restarting(self) -> bool:
-        return self.phase in (MeshPhase.RESTARTING, MeshPhase.LOADING)
-
-    @property
-    def slots(self) -> list[Slot]:
-        return [(kind, self.stored.id) for kind in MESH_ACTORS]
-
-    @property
-    def interrupted(self) -> Problem:
-        name = self.stored.name
-        return Problem("interrupted", f"{name} stopped or restarted before it answered", "see `smeg-cli status`")
-
-    def announcement(self) -> m.MeshAnnounced:
-        """The state of the mesh, for `status`."""
-        state = "joining" if self.origin is Origin.JOINED else "starting"
-        return m.MeshAnnounced(self.stored.id, self.stored.name, "restarting" if self.is_restarting else state)
-
-    def store_requests(self) -> list[Message]:
-        """The request to the Store whose answer ends this phase, if there is one."""
-        if self.phase is MeshPhase.LOADING:
-            return [m.LoadMesh(self.stored.id)]
-        return [m.ForgetMesh(self.stored.id, self.ended)] if self.phase is MeshPhase.DELETING else []
-
-    def add_ticket(self, ticket: int) -> None:
-        self.tickets = [*self.tickets[-MAX_TICKETS:], ticket]
-
-    def answer_tickets(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:
-        replies: list[Message] = [m.Reply(ticket, result, problem) for ticket in self.tickets]
-        self.tickets = []
-        return replies
-
-
 class Meshes(dict[str, MeshEntry]):
     """All meshes by id."""
 
@@ -134,6 +52,8 @@ class Meshes(dict[str, MeshEntry]):
         self._factory = factory
         self._supervisor = supervisor
         self._problems = problems
+        self.pause_reason: Problem | None = None
+        """Set while all meshes are paused."""
 
     def names(self) -> dict[str, str]:
         return {mesh: entry.stored.name for mesh, entry in self.items()}
@@ -141,6 +61,7 @@ class Meshes(dict[str, MeshEntry]):
     def find_running(self, text: str) -> MeshEntry:
         """The mesh with this name or id. Raises `LocalError`, also while the mesh starts, restarts or stops."""
         entry = find_mesh(self.names(), text, self)
+        self._check_not_paused()
         if not entry.has_worked or entry.is_ending:
             raise LocalError("mesh-not-ready", f"{entry.stored.name} is starting or stopping", "try again soon")
         if entry.is_restarting:
@@ -151,7 +72,7 @@ class Meshes(dict[str, MeshEntry]):
 
     def create(self, name: str, keys: Keys, ticket: int) -> None:
         """Start a new mesh. Raises `LocalError`."""
-        self._check_limit()
+        self._check_may_add()
         name = label_or_text(name)
         if name in self.names().values():
             raise LocalError("name-taken", f"this node is already in a mesh called {name}", "choose another name")
@@ -163,7 +84,7 @@ class Meshes(dict[str, MeshEntry]):
 
     def join(self, token: Token, *tickets: int) -> MeshEntry:
         """Start the mesh of a token. Raises `LocalError`."""
-        self._check_limit()
+        self._check_may_add()
         if token.mesh in self:
             message = f"this node is already starting or joining {token.name}"
             raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli list-meshes`")
@@ -172,7 +93,12 @@ class Meshes(dict[str, MeshEntry]):
         self._add(entry := MeshEntry(stored, Origin.JOINED, token, [*tickets]))
         return entry
 
-    def _check_limit(self) -> None:
+    def _check_not_paused(self) -> None:
+        if (reason := self.pause_reason) is not None:
+            raise LocalError(reason.code, reason.message, reason.hint)
+
+    def _check_may_add(self) -> None:
+        self._check_not_paused()
         if len(self) >= MAX_MESHES:
             message = f"a node can be in at most {MAX_MESHES} meshes"
             raise LocalError("too-many-meshes", message, "leave another mesh first")
@@ -266,15 +192,44 @@ class Meshes(dict[str, MeshEntry]):
         if entry is not None and entry.is_restarting and self._supervisor.have_ended(entry.slots):
             entry.stored = stored
             entry.origin = Origin.RESUMED
-            entry.phase = MeshPhase.RUNNING
+            self._start_unless_paused(entry)
+
+    def _start_unless_paused(self, entry: MeshEntry) -> None:
+        if self.pause_reason is None:
+            entry.phase, entry.is_paused, entry.had_extra_device = MeshPhase.RUNNING, False, False
             self.start(entry)
+        else:
+            entry.phase = MeshPhase.PAUSED
+
+    # Pausing.
+
+    def pause(self, reason: Problem, now: float) -> list[Message]:
+        """Stop all meshes until `resume`. A mesh that was being created or joined ends instead."""
+        self.pause_reason = reason
+        out: list[Message] = []
+        for mesh, entry in self.items():
+            if entry.is_member:
+                entry.phase, entry.is_paused, entry.deadline = MeshPhase.PAUSING, True, now + STOP_TIMEOUT
+                self._remove_interface(entry, entry.deadline)
+                self._supervisor.stop(entry.slots, entry.deadline)
+                out += [entry.announcement(), *entry.answer_tickets(None, reason)]
+            else:
+                self.stop(mesh, reason, now)
+        return out
+
+    def resume(self) -> None:
+        self.pause_reason = None
+        for entry in self.values():
+            if entry.phase is MeshPhase.PAUSED:
+                self._start_unless_paused(entry)
 
     # Ending.
 
     def stop(self, mesh: str, problem: Problem | None, now: float) -> None:
         """End the mesh on this node. `problem` is None if the node has left it."""
         entry = self.get(mesh)
-        if entry is None or entry.is_ending:
+        # The `MeshStopped` that a pause causes comes back to Node, too.
+        if entry is None or entry.is_ending or (problem is None and entry.is_paused):
             return
         entry.phase = MeshPhase.STOPPING
         entry.deadline = now + STOP_TIMEOUT
@@ -308,7 +263,7 @@ class Meshes(dict[str, MeshEntry]):
     def remove_interfaces(self, deadline: float) -> None:
         """For the end of the daemon. The meshes stay on disk."""
         for entry in self.values():
-            if entry.phase is not MeshPhase.DELETING:
+            if entry.phase not in (MeshPhase.DELETING, MeshPhase.PAUSED):
                 self._remove_interface(entry, deadline)
 
     def _remove_interface(self, entry: MeshEntry, deadline: float) -> None:
@@ -341,13 +296,17 @@ class Meshes(dict[str, MeshEntry]):
     def act(self, schedule: Schedule) -> list[Message]:
         out: list[Message] = []
         for mesh, entry in self.items():
-            if entry.phase is MeshPhase.STOPPING:
+            if entry.phase in (MeshPhase.STOPPING, MeshPhase.PAUSING):
                 self._remove_interface(entry, entry.deadline)
             if not self._supervisor.have_ended(entry.slots):
                 continue
             if entry.phase is MeshPhase.RESTARTING and schedule.is_due(entry.deadline):
                 entry.phase = MeshPhase.LOADING
                 out += entry.store_requests()
+            elif entry.phase is MeshPhase.PAUSING:
+                entry.phase = MeshPhase.LOADING
+                self._supervisor.forget(entry.slots)
+                out += [m.MeshStopped(mesh), entry.announcement(), *entry.store_requests()]
             elif entry.phase is MeshPhase.STOPPING:
                 entry.phase = MeshPhase.DELETING
                 self._supervisor.forget(entry.slots)

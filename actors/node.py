@@ -26,7 +26,9 @@ from actors.configured_join import ConfiguredJoin
 from actors.device_support import DeviceSupport
 from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory
-from actors.meshes import MeshEntry, Meshes, MeshPhase
+from actors.giving_way import GivingWay
+from actors.mesh_entry import MeshEntry, MeshPhase
+from actors.meshes import Meshes
 from actors.node_commands import Task, carry_out
 from actors.reloading import ReloadHandler
 from actors.runtime import Runtime
@@ -39,7 +41,7 @@ from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys, Origin
 from smeg.model.stored import StoredMesh
-from smeg.problems.members import REPLACED
+from smeg.problems.members import REPLACED, SECOND_DAEMON
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -68,6 +70,8 @@ class Node(Actor):
         self._reloading = ReloadHandler(runtime, self._factory, self._supervisor, self._problems, self._meshes)
         self._configured_join = ConfiguredJoin(runtime, self._factory, self._meshes)
         self._devices = DeviceSupport(self._factory, self._supervisor)
+        self._giving_way: GivingWay | None = None
+        """None until the Store has read the keys."""
         self._has_control_socket = False
         self._is_ready = False
         """Whether the meshes on disk were started."""
@@ -85,7 +89,8 @@ class Node(Actor):
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         self._devices.handle(message)
-        out = self._handle(message, now)
+        out = self._giving_way.handle(message, now) if self._giving_way is not None else []
+        out += self._handle(message, now)
         return [*self._publish_state(now), *out]
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
@@ -96,6 +101,7 @@ class Node(Actor):
             self._shut_down(None)
         if self._stop is None:
             self._start_meshes()
+            out += self._giving_way.act(schedule) if self._giving_way is not None else []
         # A request may change the configuration, so this comes before the steps that follow from such a change.
         deferred, self._deferred = self._deferred, []
         for request in deferred:
@@ -115,6 +121,7 @@ class Node(Actor):
 
     def problems(self) -> Iterable[Problem]:
         found = [*self._problems.all(), *self._supervisor.problems(), *self._configured_join.problems()]
+        found += self._giving_way.problems() if self._giving_way is not None else []
         return found + self._devices.problems() + overridden_keys(self._factory.config)
 
     def _handle(self, message: Message, now: float) -> list[Message]:
@@ -154,6 +161,10 @@ class Node(Actor):
                 return self._meshes.rekeyed(mesh, now)
             case m.MeshLoaded(stored):
                 self._meshes.loaded(stored)
+            case m.StateSetAside(folder):
+                # `program.py` starts the daemon again, with new keys.
+                self.runtime.log("warning", "the copied state is set aside, to join as a new member", folder=folder)
+                self._shut_down(SECOND_DAEMON.problem(f"the copied state was moved to {folder}"))
             case m.Reload() if self._factory.keys is not None:
                 return self._reloading.reload(None, now)
             case m.Shutdown(m.Leftovers.NOTHING) if self._meshes.ephemeral():
@@ -206,7 +217,8 @@ class Node(Actor):
             # The Store was replaced. Requests to the one before may be lost, so they are repeated.
             requests = [request for entry in self._meshes.values() for request in entry.store_requests()]
             return [*requests, *(m.DocumentsLost(mesh) for mesh in self._meshes)]
-        self._factory.keys = Keys(loaded.identity, loaded.curve)
+        keys = self._factory.keys = Keys(loaded.identity, loaded.curve)
+        self._giving_way = GivingWay(self.runtime, keys, self._supervisor, self._meshes, self._configured_join)
         self._meshes.update({stored.id: MeshEntry(stored, Origin.RESUMED) for stored in loaded.meshes})
         for problem in loaded.problems:
             # The documents of a damaged database come back by themselves, so this problem is shown only for a day.

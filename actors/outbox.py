@@ -87,6 +87,13 @@ class Outbox:
             self.transport.spread(connected, message.mesh, message.channel.value, message.payload)
         return datagrams == len(message.to)
 
+    def send_to_holders(self, message: m.SendToHolders, now: float) -> None:
+        target, channel = ConnectionTarget(message.curve, message.endpoints), m.Channel.TWINS
+        if self._is_ready(target):
+            self.transport.send_to_holders(target.curve, message.mesh, channel.value, message.payload)
+        else:
+            self._hold(target, m.SendStranger(message.mesh, channel, target.curve, message.payload), now)
+
     def send_packets(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> bool:
         """Send WireGuard packets over the gossip connection. They are never held back. Returns whether they were
         sent."""

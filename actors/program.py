@@ -17,7 +17,7 @@ from smeg import __version__
 from smeg.edges.system.late_imports import refuse_replaced_files
 from smeg.edges.system.standard_streams import Program, plain_errors
 from smeg.errors import LocalError, Problem
-from smeg.problems.members import REPLACED
+from smeg.problems.members import REPLACED, SECOND_DAEMON
 
 
 @click.command(cls=Program, context_settings={"help_option_names": ["-h", "--help"]})
@@ -53,7 +53,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool)
     with _without_collection():
         from actors.daemon import run
     problem = run(config, file.read_again, clean_up)
-    if problem is not None and problem.code == REPLACED.code:
+    if problem is not None and problem.code in (REPLACED.code, SECOND_DAEMON.code):
         # Another machine has the same keys as this one. The next start makes new keys here.
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], file.environ)
     if problem is not None:

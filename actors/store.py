@@ -50,6 +50,8 @@ class Disk(Protocol):
 
     def forget_mesh(self, mesh: str, ended: Ended | None = None) -> Path | None: ...
 
+    def set_aside(self) -> Path: ...
+
     def take_backup(self) -> Path: ...
 
     def mark_backed_up(self, meshes: Iterable[str]) -> None: ...
@@ -122,6 +124,8 @@ class StoreActor(Actor):
                 return self._load(mesh_id, now)
             case m.ForgetMesh(mesh_id, ended):
                 return [*self._forget(mesh_id, ended), *self._report_keys_only_here()]
+            case m.SetStateAside():
+                return self._set_aside(now)
             case m.TakeBackup(ticket):
                 return self._back_up(ticket, now)
             case m.NoteBackup(ticket, meshes):
@@ -177,6 +181,13 @@ class StoreActor(Actor):
         except LocalError as error:
             return [m.DiskFailed(mesh, error.problem), m.MeshForgotten(mesh)]
         return [m.MeshForgotten(mesh, str(kept or ""))]
+
+    def _set_aside(self, now: float) -> Iterable[Message]:
+        self._write_pending(now)
+        try:
+            return [m.StateSetAside(str(self.disk.set_aside()))]
+        except LocalError as error:
+            return [m.DiskFailed("", error.problem)]
 
     def _back_up(self, ticket: int, now: float) -> Iterable[Message]:
         self._write_pending(now)

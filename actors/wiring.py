@@ -28,6 +28,10 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.SendMember: (ActorKind.GOSSIP,),
     m.Spread: (ActorKind.GOSSIP,),
     m.SendStranger: (ActorKind.GOSSIP,),
+    m.SendToHolders: (ActorKind.GOSSIP,),
+    m.Witnesses: (ActorKind.NODE,),
+    m.TwinGaveWay: (ActorKind.MESH, ActorKind.WIREGUARD_DEVICE),
+    m.TwinWasRestored: (ActorKind.MESH,),
     m.Dial: (ActorKind.GOSSIP,),
     m.QueryKeys: (ActorKind.GOSSIP,),
     m.KeyQueried: (ActorKind.MESH,),
@@ -70,10 +74,10 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.EpochSeen: (ActorKind.CONTROL,),
     m.ReplicasCompared: (ActorKind.CONTROL,),
     m.DetectionTimes: (ActorKind.CONTROL,),
-    m.Watched: (ActorKind.GOSSIP,),
+    m.Watched: (ActorKind.GOSSIP, ActorKind.MESH),
     m.LinkRefused: (ActorKind.HEARTBEAT,),
     m.LinkSilent: (ActorKind.HEARTBEAT,),
-    m.LinkRestored: (ActorKind.WIREGUARD_DEVICE, ActorKind.MESH),
+    m.LinkRestored: (ActorKind.WIREGUARD_DEVICE, ActorKind.MESH, ActorKind.NODE),
     m.DigestChanged: (ActorKind.HEARTBEAT, ActorKind.CONTROL),
     m.RoleReason: (ActorKind.CONTROL,),
     m.RecordUpkeep: (ActorKind.MESH,),
@@ -155,6 +159,8 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.SaveOwn: (ActorKind.STORE,),
     m.ForgetMesh: (ActorKind.STORE,),
     m.LoadMesh: (ActorKind.STORE,),
+    m.SetStateAside: (ActorKind.STORE,),
+    m.StateSetAside: (ActorKind.NODE,),
     m.TakeBackup: (ActorKind.STORE,),
     m.NoteBackup: (ActorKind.STORE,),
     m.NoteExport: (ActorKind.STORE,),
@@ -208,6 +214,7 @@ BY_CHANNEL: Mapping[m.Channel, ActorKind] = {
     m.Channel.DIAL_BACK: ActorKind.MESH,
     m.Channel.JOIN: ActorKind.MEMBERSHIP,
     m.Channel.WELCOME: ActorKind.MESH,
+    m.Channel.TWINS: ActorKind.NODE,
 }
 
 STATES = frozenset(
@@ -218,6 +225,7 @@ STATES = frozenset(
         m.FirstContact,
         m.HearingChanged,
         m.Watched,
+        m.Witnesses,
         m.DigestChanged,
         m.RoleReason,
         m.ReplicasCompared,
@@ -303,9 +311,8 @@ class Directory:
     def listeners(self, message: Message) -> list[Slot]:
         """The slots that listen to `message`, in the order of the table."""
         mesh = getattr(message, "mesh", "")
-        if isinstance(message, m.Received):
-            return [(BY_CHANNEL[message.channel], mesh)]
-        return [(kind, mesh if kind in MESH_ACTORS else "") for kind in LISTENERS[type(message)]]
+        kinds = (BY_CHANNEL[message.channel],) if isinstance(message, m.Received) else LISTENERS[type(message)]
+        return [(kind, mesh if kind in MESH_ACTORS else "") for kind in kinds]
 
     def addresses(self, message: Message) -> tuple[Address, ...]:
         """The addresses of the running actors that listen to `message`."""

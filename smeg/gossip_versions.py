@@ -111,3 +111,6 @@ class Since:
     UNDIALLABLE_PEERS: Final = 8
     """Older peers do not mend their tunnels when they are asked to, so they count as diallable:
     `smeg/documents/records.py`."""
+    TWINS: Final = 8
+    """Older members are not asked to pass greetings between two daemons with one key: `smeg/local/witnesses.py`. An
+    older daemon answers no greeting, so only its documents show that it is a twin: `smeg/local/publishing.py`."""

@@ -92,6 +92,10 @@ class PayloadKind(bytes, Enum):
     """A number of 4 bytes, then WireGuard packets for the receiver's interface."""
     DATAGRAMS_ACK = b"Z"
     """The number of the latest `DATAGRAMS` that has arrived."""
+    TO_MIRROR = b"m"
+    """A greeting for other daemons with the sender's keys: see `local.twin_greetings`. See `Since.TWINS`."""
+    MIRRORED = b"r"
+    """Such a greeting. It is sent over every connection that has proved the key from which it came."""
     PING = b"?"
     PONG = b"!"
 

@@ -1,6 +1,6 @@
-# A virtual machine is cloned, or a state directory restored from a backup while its owner still runs: two daemons are one
-# node. They cannot both be reached, but the one who was there has to say so, nobody may flood the others with what the
-# two say against each other, and nobody else may be the worse for it.
+# A virtual machine is cloned, or a state directory is copied while its owner still runs: two daemons are one
+# node. The later daemon has to give way and say so, nobody may flood the others with what the two say against each
+# other, and nobody else may be the worse for it.
 about: a second daemon runs with a copy of another's state directory, until somebody stops it
 hosts:
   peers: {count: rest}
@@ -26,7 +26,7 @@ timeline:
 expect:
   always: [no-live-node-pruned, {bounded: {rate: 200}}]
   eventually:
-    - told: {problem: second-daemon, hosts: peers-3}
+    - told: {problem: second-daemon, hosts: clone}
       within: 20 s
       after: twice
     - known-by-all: death

@@ -108,6 +108,9 @@ class SimulatedGossip(Actor):
                 target = self._network.find(message.to, (), self._station)
                 if target is not None:
                     self._network.send(self._station, target, message.mesh, message.channel, message.payload)
+            case m.SendToHolders():
+                for holder in self._network.holders(message.curve, message.endpoints, self._station):
+                    self._network.send(self._station, holder, message.mesh, m.Channel.TWINS, message.payload)
             case m.MembersChanged():
                 self._switchboard.members_changed(message)
                 self._targets.clear()

@@ -208,6 +208,17 @@ class Network:
             source.linked[curve] = found, found.starts
         return found or first
 
+    def holders(self, curve: bytes, endpoints: tuple[Endpoint, ...], source: Station) -> list[Station]:
+        """All other hosts with this key that have a connection with `source`, or else the host at the endpoints."""
+        if curve in self.shared:
+            with_key = (one for one in self._named.values() if one.curve == curve)
+            connected = [one for one in with_key if one.is_connected(source)]
+        else:
+            connected = [one for one in (self._stations.get(curve),) if one is not None and source.is_connected(one)]
+        dialled = (self._by_address.get(endpoint.host) for endpoint in endpoints)
+        found = connected or [one for one in dialled if one is not None and one.curve == curve][:1]
+        return [one for one in found if one is not source]
+
     def listen(self, station: Station, receiver: Receiver) -> None:
         station.state, station.receiver = State.LISTENING, receiver
         station.starts += 1
@@ -316,6 +327,9 @@ class Network:
             self.recorder(source.name, target.name, payload)
         if self.shared and source.curve in self.shared:
             target.last_sender[source.curve] = source
+            if source.is_connected(target):
+                # The connection of another host with this key has not ended this one.
+                target.connections[source.curve] = source.starts
         if target.receiver is None or self._cut_off(source, target):
             return
         draw = self._draw

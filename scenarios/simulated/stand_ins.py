@@ -95,6 +95,10 @@ class MemoryDisk:
         self._meshes.pop(mesh, None)
         self._documents.pop(mesh, None)
 
+    def set_aside(self) -> Path:
+        self._meshes, self._documents = {}, {}
+        return Path("copy-1")
+
     def take_backup(self) -> Path:
         raise LocalError("no-backup", "this disk is memory")
 

@@ -49,7 +49,7 @@ class MeshView(Struct):
     id: str
     name: str
     phase: str = "starting"
-    """`joining`, `starting` or `restarting`, and `started` once the Mesh actor has reported its start."""
+    """`joining`, `starting`, `restarting` or `paused`, and `started` once the Mesh actor has reported its start."""
     own: NodeKey | None = None
     """This node, once the members are known."""
     is_member: bool = False
@@ -177,7 +177,7 @@ class MeshView(Struct):
 
     @property
     def state(self) -> str:
-        """`joining`, `starting`, `restarting` or `active`."""
+        """`joining`, `starting`, `restarting`, `paused` or `active`."""
         if self.phase != "started":
             return self.phase
         return "starting" if self.awaits_snapshots else "active"
@@ -185,7 +185,7 @@ class MeshView(Struct):
     @property
     def is_loading(self) -> bool:
         """Whether the members are not known yet, because the daemon has just started."""
-        return self.members is None or (self.started is None and not self.table)
+        return self.phase != "paused" and (self.members is None or (self.started is None and not self.table))
 
     @property
     def awaits_snapshots(self) -> bool:

@@ -206,7 +206,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
     Family("smegmesh_alarms_total", "counter", "Problems that have begun or changed, by code.", labels=("code",)):
         lambda daemon: daemon.counters.alarms,
     Family("smegmesh_mesh_state", "gauge", "1 for the state that a mesh of this node is in: starting, active, "
-           "restarting.", labels=("mesh", "state")):
+           "restarting, paused.", labels=("mesh", "state")):
         lambda daemon: daemon.by_mesh(lambda view: {view.state: 1}),
     Family("smegmesh_members", "gauge", "Members by role (peer, client) and by their state as this node sees it "
            "(alive, daemon-down, pruned, quarantined, unknown).", labels=("mesh", "role", "state")):

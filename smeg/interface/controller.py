@@ -25,6 +25,7 @@ from smeg.interface.interface import RETRY_AFTER, Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.link_watch import LinkWatch
 from smeg.interface.monitor import TunnelMonitor
+from smeg.model.interface import has_session
 from smeg.schedule import Schedule
 
 CHECK_INTERVAL = 30.0
@@ -84,6 +85,11 @@ class InterfaceController:
                 return [*self._planner.inherited_paths()]
             case m.InterfaceGuarded() if message.interface == self._interface.name:
                 self._awaits_guard = False
+            case m.TwinGaveWay() if self._interface.is_open:
+                # The other ends may have replaced these sessions by sessions with the twin.
+                for key, tunnel in self._interface.read_stats().items():
+                    if has_session(tunnel):
+                        self._monitor.handle(m.RestartTunnel(self._mesh, key), now)
             case m.Resolved():
                 self._planner.choose_endpoints_again(self._interface.planned, now)
             case m.Readable():

@@ -27,6 +27,7 @@ from smeg.local.retiring_tokens import RetiringTokens
 from smeg.local.served_devices import ServedDevices
 from smeg.local.setting_copies import SettingCopies
 from smeg.local.static_client_host import StaticClientHost
+from smeg.local.witnesses import WitnessChoice
 from smeg.model.record_settings import MeshSettings
 
 
@@ -67,6 +68,7 @@ class Behaviours:
             self.presence,
             self.profile,
             self.role,
+            WitnessChoice(context),
         )
         """These get all snapshots, and act in this order while the node is active."""
 

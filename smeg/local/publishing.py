@@ -5,7 +5,7 @@ every member, so changes that follow each other closely are published together.
 
 If other members know a newer document of this node than it has written itself, a second daemon may be running with a
 copy of its state folder. The two would outbid each other for ever. So this node waits longer after each such conflict,
-and reports it to its user.
+and reports it to its user. That lasts only until one of the two gives way (`twins.py`), which older releases never do.
 """
 
 from __future__ import annotations
@@ -40,6 +40,8 @@ ALARM_LASTS = 600.0
 STARTUP_GRACE = 60.0
 """Seconds after the start in which a conflict proves nothing: a node whose disk was lost or restored finds its own
 earlier documents."""
+TWIN_MARGIN = 1000
+"""Counters that a twin may have used after the one that it has reported."""
 
 
 class Publishing:
@@ -100,6 +102,11 @@ class Publishing:
             case m.MembersChanged() if self._writer is not None:
                 if self._writer.adapt_to_members(message.members):
                     self._second_daemon.note_conflict(now)
+            case m.TwinGaveWay() if self._writer is not None:
+                # Members that have the twin's record dial the twin, so that record may never arrive here.
+                self._writer.raise_counter(message.counter + TWIN_MARGIN)
+                self._writer.supersede(self.record)
+                self._second_daemon.end()
             case m.RecordUpkeep() if self._writer is not None:
                 self._writer.set_upkeep(message.ends, message.tally)
             case m.AdvertisementsChanged():
@@ -168,6 +175,10 @@ class SecondDaemon:
         """Others know a newer document of this node that it has not written itself."""
         self._last_conflict_at = now
         self.paused_until = now + self._backoff.failed(now)
+
+    def end(self) -> None:
+        """The other daemon has given way."""
+        self._last_conflict_at, self.paused_until = None, 0.0
 
     def act(self, schedule: Schedule) -> None:
         if self._last_conflict_at is not None and schedule.is_due(self._last_conflict_at + ALARM_LASTS):

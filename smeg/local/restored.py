@@ -44,6 +44,8 @@ class Restored:
         self._replicated_record: Record | None = None
         self._replicated_annexes: Mapping[str, Annex] = {}
         self._timeout_at = 0.0
+        self._twin_restored_at = 0
+        """When a twin says that it was restored. Members may no longer send this daemon the annex that says so."""
         self._wait_until = 0.0
 
     def begin(self, now: float) -> None:
@@ -63,6 +65,8 @@ class Restored:
                 self._replicated_record = own.record if own is not None else None
             case m.AnnexesChanged():
                 self._replicated_annexes = message.annexes.get(self._node, {})
+            case m.TwinWasRestored():
+                self._twin_restored_at = message.restored
         has_news = self._publishing.paused and before != (self._replicated_record, self._replicated_annexes)
         if has_news and self._progress.is_member:
             self._wait_until = min(self._timeout_at, now + WAIT_AFTER_NEWS)
@@ -70,7 +74,7 @@ class Restored:
     def why_replaced(self) -> Problem | None:
         """The problem, if this node's state was restored on another machine."""
         stored = self._saving.stored
-        if stored.stale or self._last_restored_at() <= stored.restored:
+        if stored.stale or max(self._last_restored_at(), self._twin_restored_at) <= stored.restored:
             return None
         message = f"another machine has taken the place of this one in {stored.name}: a backup was restored there"
         return REPLACED.problem(message)

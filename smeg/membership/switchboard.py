@@ -163,6 +163,7 @@ class Switchboard:
         sender = members.holder(curve) if members is not None else None
         may_answer = channel in FROM_THE_DIALLED and (mesh, curve) in self._dialled
         may_answer &= channel is Channel.WELCOME or (mesh, curve) not in self._untrusted
-        if sender is None and channel is not Channel.JOIN and not may_answer:
+        # A daemon that has given way to its twin knows no members. The twin's greetings have their own seal.
+        if sender is None and channel not in (Channel.JOIN, Channel.TWINS) and not may_answer:
             raise RemoteError("not-a-member", "the gossip message is from a node that is not in that mesh")
         return m.Received(mesh, channel, sender, curve, payload)

@@ -10,6 +10,7 @@ from msgspec import Struct
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import Member
+from smeg.documents.tokens import Contact
 from smeg.model.round_trip import UNKNOWN, RoundTrip
 
 
@@ -26,6 +27,8 @@ class Channel(bytes, Enum):
     """Tests whether other members can dial a member. Release 1 drops these messages."""
     TUNNEL = b"T"
     """WireGuard's own packets, if UDP does not get through. No actor gets them."""
+    TWINS = b"C"
+    """Two daemons with the keys of one node find each other. The Node actor gets these messages."""
     WELCOME = b"W"
     """The answer to a stranger, from the member that it dialled."""
 
@@ -71,6 +74,44 @@ class SendStranger(Struct, frozen=True):
     channel: Channel
     to: bytes
     payload: bytes
+
+
+class SendToHolders(Struct, frozen=True):
+    """Send a message on the channel `TWINS` over every connection that has proved a CURVE key. If there is no such
+    connection, the endpoints are dialled."""
+
+    mesh: str
+    curve: bytes
+    endpoints: tuple[Endpoint, ...]
+    payload: bytes
+
+
+class Witnesses(Struct, frozen=True):
+    """The nodes through which this daemon looks for another daemon with its keys. It looks again after each change."""
+
+    mesh: str
+    contacts: tuple[Contact, ...]
+    restored: int
+    """The value of `StoredMesh.restored`."""
+    counter: int
+    """The counter of the newest record that this daemon has written."""
+
+
+class TwinGaveWay(Struct, frozen=True):
+    """Another daemon with the keys of this node has stopped its tunnels. Members may still have its record and its
+    sessions."""
+
+    mesh: str
+    counter: int
+    """The counter of the last record that the other daemon has reported."""
+
+
+class TwinWasRestored(Struct, frozen=True):
+    """Another daemon with the keys of this node runs with a state that was restored later than this daemon's."""
+
+    mesh: str
+    restored: int
+    """Its value of `StoredMesh.restored`."""
 
 
 class Dial(Struct, frozen=True):

@@ -21,7 +21,7 @@ class Readable(Struct, frozen=True):
 
 
 class MeshAnnounced(Struct, frozen=True):
-    """A mesh of this node, and its state: joining, starting or restarting."""
+    """A mesh of this node, and its state: joining, starting, restarting or paused."""
 
     mesh: str
     name: str

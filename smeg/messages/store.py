@@ -48,6 +48,16 @@ class ForgetMesh(Struct, frozen=True):
     """Why the mesh has ended, for `status`. None if this node has left it, or has never got into it."""
 
 
+class SetStateAside(Struct, frozen=True):
+    """Move the keys and all meshes of this node to another folder. The answer is `StateSetAside` or `DiskFailed`."""
+
+
+class StateSetAside(Struct, frozen=True):
+    """The daemon has to end now. The next daemon makes new keys."""
+
+    folder: str
+
+
 class LoadMesh(Struct, frozen=True):
     """Read one mesh again, so that its actors can be restarted. The answer is `MeshLoaded` or `DiskFailed`."""
 

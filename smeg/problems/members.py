@@ -73,9 +73,15 @@ TOKEN_OVERDRAWN = ProblemKind(
 SECOND_DAEMON = ProblemKind(
     "second-daemon",
     Gravity.PROBLEM,
-    "Another daemon signs documents with the keys of the node.",
+    "Another daemon runs with the keys of the node.",
     "if a copy of the state folder is in use elsewhere, stop smeg-node there and give it an empty stateDir; if this "
     "host was restored from a backup, just wait",
+    waits="this daemon returns when the other is gone; to make this machine a member of its own, stop smeg-node here, "
+    "give it an empty stateDir, and join again",
+    joins="this daemon returns when the other is gone; if the other stays for a minute, this machine joins as a new "
+    "member with its configured token",
+    admin="this daemon returns when the other is gone; it has an admin's key or the root key, so it never becomes a "
+    "new member by itself: stop one of the two, and move its stateDir to a safe place",
 )
 DOUBLE_COUNTER = ProblemKind(
     "double-counter",

@@ -31,6 +31,11 @@ def note_host(folder: Path) -> None:
         write_file(folder / _FILE, _here(folder), PRIVATE_FILE)
 
 
+def forget_host(folder: Path) -> None:
+    """Raises `OSError`."""
+    (folder / _FILE).unlink(missing_ok=True)
+
+
 def _here(folder: Path) -> bytes:
     """A system that hides one of these ids is told apart by the others."""
     parts = [os.fsencode(folder)]

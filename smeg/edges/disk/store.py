@@ -25,6 +25,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret, new_secret
 from smeg.documents.signing import MAX_REMOVE
 from smeg.edges.disk.backup import MESHES, finish_restore, write_archive
+from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
 from smeg.edges.disk.endings import add_ending, forget_endings, read_endings
 from smeg.edges.disk.keyfiles import (
@@ -195,6 +196,14 @@ class Store:
             kept = folder.retire()
         self._documents.replace_all(mesh, ())
         return kept
+
+    def set_aside(self) -> Path:
+        """Move the keys and meshes to a new folder, and return its path. Then only `close` may be called."""
+        self._check_open()
+        self._documents.close()
+        aside = set_aside(self._folder)
+        self._closed = True
+        return aside
 
     def take_backup(self) -> Path:
         """Save everything in one archive, a private file in the state folder. See `backup.write_archive`."""

@@ -150,6 +150,12 @@ class Connections:
         """Whether there is an open connection that has proved this key."""
         return curve in self._open_by_key
 
+    def routing_ids(self, curve: bytes) -> list[bytes]:
+        """The routing ids of all open connections that have proved this key, the oldest first."""
+        if not self.is_connected(curve):
+            return []
+        return [connection.routing_id for connection in self._open.values() if connection.curve == curve]
+
     def opened(self, descriptor: int, now: float) -> None:
         self.closed(descriptor)
         self._open[descriptor] = _Connection(now, remote_address(descriptor))

@@ -31,9 +31,9 @@ DIAL_BACK = b"D"
 """The sender asks to be dialled, so the address from which it connects is needed."""
 FROM_STRANGER = frozenset({JOIN})
 """The channels on which a key that is not a member may send."""
-FROM_UNKNOWN_SERVER = frozenset({b"W", b"M"})
+FROM_UNKNOWN_SERVER = frozenset({b"W", b"M", b"C"})
 """The channels on which a server that this node dialled may send before it is known as a member: the answer to a
-request to join."""
+request to join, and the greetings for a daemon that has given way to its twin."""
 
 HELLO_FRAMES = [b"", HELLO, b""]
 

@@ -52,6 +52,11 @@ class Sender:
         if self._inbound.get(curve) == routing_id:
             del self._inbound[curve]
 
+    def fall_back(self, curve: bytes, routing_id: bytes) -> None:
+        """Send to this key over this connection, unless a newer one is still open."""
+        if curve not in self._inbound:
+            self.remember(curve, routing_id)
+
     def spread(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes, now: float) -> int:
         """Hand the same message to the connections that reach these keys. Returns how many took it."""
         try:
@@ -67,6 +72,23 @@ class Sender:
                 sent += 1
         count_traffic(self._counts, "out", channel, len(payload), sent)
         return sent
+
+    def send_over_each(
+        self, curve: bytes, inbound: Iterable[bytes], mesh: str, channel: bytes, payload: bytes, now: float
+    ) -> None:
+        """Hand a message to the connection that this node made to a key, and to the connections that were made with
+        this key. `inbound` are their routing ids."""
+        connections = [(self._bound, routing_id) for routing_id in inbound]
+        if (dialled := self._dialler.routing_id(curve)) is not None:
+            self._dialler.used(dialled, now)
+            connections.append((self._dialler.socket, dialled))
+        parts = pack(mesh, channel, payload)
+        for socket, routing_id in connections:
+            has_budget = self._budget.take(curve, channel, len(payload), now)
+            if reason := _try_send(socket, routing_id, parts) if has_budget else "receiver-rate":
+                self._counts[f"dropped-{reason}"] += 1
+            else:
+                count_traffic(self._counts, "out", channel, len(payload))
 
     def answer(self, routing_id: bytes, parts: Sequence[bytes]) -> None:
         """Answer on the connection by which the request came. If it has ended, there is no answer."""

@@ -207,6 +207,12 @@ class Transport:
         self._mark_touched()
         return sent
 
+    def send_to_holders(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> None:
+        """Like `send`, but over every connection that has proved the key. Several daemons may hold one key."""
+        inbound = self._listener.connections.routing_ids(curve)
+        self._sender.send_over_each(curve, inbound, mesh, channel, payload, self._now)
+        self._mark_touched()
+
     def receive(self, now: float) -> Batch:
         """Read a limited number of messages from each socket, and answer handshakes. Never waits."""
         self._now = now
@@ -278,7 +284,9 @@ class Transport:
         self._policy.member_connections = connections.of_members
         for ended in connections.ended:
             self._sender.forget(ended.curve, ended.routing_id)
-            if not connections.is_connected(ended.curve):
+            if remaining := connections.routing_ids(ended.curve):
+                self._sender.fall_back(ended.curve, remaining[-1])
+            else:
                 self._events.append(InboundClosed(ended.curve))
         connections.ended.clear()
 

@@ -1,0 +1,26 @@
+"""Sets the keys and meshes of a state folder aside, because they are a copy of those that another machine uses."""
+
+from __future__ import annotations
+
+from itertools import count
+from pathlib import Path
+
+from smeg.edges.disk.backup import MESHES
+from smeg.edges.disk.document_table import DATABASE
+from smeg.edges.disk.keyfiles import private_folder, system_calls
+from smeg.edges.disk.last_host import forget_host
+
+
+def set_aside(folder: Path) -> Path:
+    """Move them to a new folder `copy-N` in the state folder, and return its path. Raises `LocalError`.
+
+    The meshes are moved first. If the host fails after that, the next daemon finds keys that no mesh needs and that may
+    come from another host, and so makes new keys.
+    """
+    aside = next(path for number in count(1) if not ((path := folder / f"copy-{number}") / MESHES).exists())
+    with system_calls(f"move the state to {aside}"):
+        private_folder(aside)
+        forget_host(folder)
+        for path in (folder / MESHES, folder / "identity.key", folder / "curve.key", *folder.glob(f"{DATABASE}*")):
+            path.rename(aside / path.name)
+    return aside

@@ -1,0 +1,80 @@
+"""A real daemon in a clone of a running machine gives way, returns, or becomes a new member."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+
+import pytest
+
+from scenarios.real.hosts import World
+from tests.daemons.natted import Nat
+from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
+
+pytestmark = pytest.mark.slow
+MESH = "fleet"
+
+
+@pytest.fixture
+def world() -> Iterator[World]:
+    with make_world() as made:
+        yield made
+
+
+def start_as_clone(copy: Node, original: Node) -> None:
+    shutil.copytree(original.host.folder / "state", copy.host.folder / "state")
+    copy.start()
+    wait_for_value("the clone gives way", lambda: (states(copy), copy.problems()), (["paused"], ["second-daemon"]), 10)
+
+
+def states(node: Node) -> list[str]:
+    return [row["state"] for row in node.call("list-meshes")["meshes"]]
+
+
+def test_a_clone_behind_nat_leaves_the_traffic_to_the_original_until_that_is_gone(world: World) -> None:
+    admin = Node(world.host("admin"), world.wireguard())
+    laptop, copy = (
+        Node(Nat(world, number).host, world.wireguard(), role="client", publicEndpoint=None) for number in (1, 2)
+    )
+    start_mesh([admin, laptop], MESH)
+    address = laptop.address(MESH)
+    wait_for("the original is reached", lambda: admin.pings(address), 10)
+    start_as_clone(copy, laptop)
+    wait_for_value("the clone has no tunnels", copy.interfaces, [], 10)
+    wait_for("the original is reached again", lambda: admin.pings(address), 10)
+    wait_for_value("the original is healthy", laptop.problems, [], 10)
+    assert "answers in fleet" in copy.cli("status", check=False).stdout
+    laptop.stop()
+    wait_for_value("the clone returns", lambda: (states(copy), copy.problems()), (["active"], []), 40)
+    wait_for("the clone is reached", lambda: admin.pings(address), 20)
+
+
+def test_a_clone_of_the_only_peer_gives_way_and_can_be_stopped(world: World) -> None:
+    admin, copy = (Node(world.host(name), "dry-run") for name in ("admin", "copy"))
+    admin.start()
+    admin.call("new-mesh", name=MESH)
+    start_as_clone(copy, admin)
+    assert "root key" in copy.call("status")["problems"][0]["hint"]
+    copy.stop()
+    assert states(admin) == ["active"]
+    assert list(copy.host.folder.glob("state/meshes/*/root.key"))
+
+
+@pytest.mark.long
+def test_a_clone_with_a_token_file_becomes_a_new_member(world: World) -> None:
+    admin = Node(world.host("admin"), "dry-run")
+    web, copy = (Node(world.host(name), "dry-run", tokenFile="/run/home/token") for name in ("web", "copy"))
+    admin.start()
+    admin.call("new-mesh", name=MESH)
+    token = admin.call("invite", mesh=MESH, uses=5)["token"]
+    for node in (web, copy):
+        (node.host.folder / "token").write_text(token)
+    web.start()
+    wait_for_value("the original is a member", lambda: states(web), ["active"], 10)
+    start_as_clone(copy, web)
+    all_alive = dict.fromkeys(("admin", "web", "copy"), "alive")
+    wait_for_value("the clone is a member of its own", lambda: admin.states(MESH), all_alive, 120)
+    wait_for_value("both are healthy", lambda: web.problems() + copy.problems(), [], 10)
+    aside = copy.host.folder / "state/copy-1"
+    assert (aside / "identity.key").read_text() == (web.host.folder / "state/identity.key").read_text()
+    assert list(aside.glob("meshes/*/mesh.json"))
