@@ -88,6 +88,7 @@ class Outbox:
         return datagrams == len(message.to)
 
     def send_to_holders(self, message: m.SendToHolders, now: float) -> None:
+        self._switchboard.greeted(message)
         target, channel = ConnectionTarget(message.curve, message.endpoints), m.Channel.TWINS
         if self._is_ready(target):
             self.transport.send_to_holders(target.curve, message.mesh, channel.value, message.payload)

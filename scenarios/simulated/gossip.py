@@ -109,6 +109,7 @@ class SimulatedGossip(Actor):
                 if target is not None:
                     self._network.send(self._station, target, message.mesh, message.channel, message.payload)
             case m.SendToHolders():
+                self._switchboard.greeted(message)
                 for holder in self._network.holders(message.curve, message.endpoints, self._station):
                     self._network.send(self._station, holder, message.mesh, m.Channel.TWINS, message.payload)
             case m.MembersChanged():

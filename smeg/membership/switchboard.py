@@ -52,6 +52,8 @@ class Switchboard:
         """The dialled keys that have yet to show that they belong to the mesh."""
         self._code_endpoints: dict[str, Mapping[bytes, Endpoint]] = {}
         """By mesh and CURVE key: the endpoint at which a short code of the member was answered."""
+        self._witnesses: dict[str, set[bytes]] = {}
+        """By mesh: the keys to which greetings were sent while no members were known."""
         self.curves = Curves(self._members)
         """Always shows the current members."""
         self.is_near: Callable[[str], bool] = lambda host: False
@@ -59,10 +61,12 @@ class Switchboard:
 
     def members_changed(self, message: m.MembersChanged) -> None:
         self._members[message.mesh] = message.with_hidden
+        self._witnesses.pop(message.mesh, None)
 
     def mesh_stopped(self, mesh: str) -> None:
         self._members.pop(mesh, None)
         self._code_endpoints.pop(mesh, None)
+        self._witnesses.pop(mesh, None)
         self._dialled = {key: endpoints for key, endpoints in self._dialled.items() if key[0] != mesh}
         self._untrusted &= self._dialled.keys()
 
@@ -74,6 +78,11 @@ class Switchboard:
         elif key not in self._dialled:
             self._untrusted.add(key)
         self._dialled[key] = message.endpoints
+
+    def greeted(self, message: m.SendToHolders) -> None:
+        """A daemon that has given way to its twin knows no members, but has to hear the answers to its calls."""
+        if message.mesh not in self._members:
+            self._witnesses.setdefault(message.mesh, set()).add(message.curve)
 
     def found_at(self, message: m.MembersFoundAt) -> None:
         self._code_endpoints[message.mesh] = message.endpoints
@@ -163,7 +172,7 @@ class Switchboard:
         sender = members.holder(curve) if members is not None else None
         may_answer = channel in FROM_THE_DIALLED and (mesh, curve) in self._dialled
         may_answer &= channel is Channel.WELCOME or (mesh, curve) not in self._untrusted
-        # A daemon that has given way to its twin knows no members. The twin's greetings have their own seal.
-        if sender is None and channel not in (Channel.JOIN, Channel.TWINS) and not may_answer:
+        may_answer |= channel is Channel.TWINS and curve in self._witnesses.get(mesh, ())
+        if sender is None and channel is not Channel.JOIN and not may_answer:
             raise RemoteError("not-a-member", "the gossip message is from a node that is not in that mesh")
         return m.Received(mesh, channel, sender, curve, payload)
