@@ -41,6 +41,7 @@ def shakes_hands(peer: Host, other: Host | None = None) -> None:
 
 def with_spare(world: World) -> tuple[Host, Host, Host]:
     admin, first, spare = world.hosts
+    assert world.run(10.0, lambda: spare.name in first.members("demo"))
     assert first.ask("add-device", mesh="demo", spare=spare.name, **PHONE)["spare"]["name"] == spare.name
     world.run(2.0)
     return admin, first, spare

@@ -153,3 +153,10 @@ def test_a_mesh_that_stopped_leaves_nothing_behind() -> None:
     assert [curve(node) in made.curves for node in (OTHER, FOUNDER, CLIENT)] == [True, False, False]
     assert made.meshes_of(STRANGER) == made.meshes_of(curve(FOUNDER)) == []
     assert not passes(made, STRANGER, HOME.id, Channel.WELCOME)
+
+
+def test_a_daemon_without_members_hears_greetings_only_from_the_witnesses_that_it_has_called() -> None:
+    made = Switchboard()
+    made.greeted(m.SendToHolders(HOME.id, curve(FOUNDER), ENDPOINTS, b"call"))
+    assert {each for each in Channel if passes(made, curve(FOUNDER), HOME.id, each)} == {Channel.JOIN, Channel.TWINS}
+    assert not passes(made, STRANGER, HOME.id, Channel.TWINS)
