@@ -41,7 +41,7 @@ class GivingWay:
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
-            case m.Witnesses():
+            case m.WitnessesChosen():
                 self._twins.set_witnesses(message)
             case m.LinkRestored(mesh):
                 self._twins.link_restored(mesh)

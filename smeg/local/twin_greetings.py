@@ -24,7 +24,7 @@ _FORMAT = struct.Struct(f">B{RANDOM_BYTES}s{RANDOM_BYTES}sdQQ")
 GREETING_BYTES = _FORMAT.size + _SEAL_BYTES
 
 
-class Purpose(IntEnum):
+class GreetingPurpose(IntEnum):
     CALL = 0
     """Asks every other daemon with these keys to answer."""
     WAITING_CALL = 1
@@ -33,7 +33,7 @@ class Purpose(IntEnum):
 
 
 class Greeting(Struct, frozen=True):
-    purpose: Purpose
+    purpose: GreetingPurpose
     daemon: bytes
     """The random id of the sender. Each start of a daemon has another id."""
     challenge: bytes
@@ -58,7 +58,7 @@ def unseal(sealed: bytes, mesh: str, identity: Secret) -> Greeting:
         raise RemoteError("malformed", "the greeting was not sealed with the keys of this node")
     purpose, *rest = _FORMAT.unpack(body)
     try:
-        return Greeting(Purpose(purpose), *rest)
+        return Greeting(GreetingPurpose(purpose), *rest)
     except ValueError as error:
         raise RemoteError("malformed", f"the greeting has the unknown purpose {purpose}") from error
 

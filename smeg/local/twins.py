@@ -26,7 +26,7 @@ from smeg.documents.keys import x25519_public
 from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
 from smeg.local.settings import Keys
-from smeg.local.twin_greetings import GREETING_BYTES, RANDOM_BYTES, Greeting, Purpose, seal, unseal
+from smeg.local.twin_greetings import GREETING_BYTES, RANDOM_BYTES, Greeting, GreetingPurpose, seal, unseal
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, expect, pack, unpack
@@ -53,7 +53,7 @@ MAX_WAITING_TWINS = 1024
 class _Calls(Struct):
     """The calls in one mesh."""
 
-    witnesses: m.Witnesses
+    witnesses: m.WitnessesChosen
     last_at: float = -SHORTEST_WAIT
     wait: float = SHORTEST_WAIT
     missing_echoes: int = ECHOES
@@ -96,7 +96,7 @@ class Twins:
         self.absence: Absence | None = None
         """None while this daemon is at work."""
 
-    def set_witnesses(self, witnesses: m.Witnesses) -> None:
+    def set_witnesses(self, witnesses: m.WitnessesChosen) -> None:
         calls = self._calls.setdefault(witnesses.mesh, _Calls(witnesses))
         # A daemon that has given way keeps the witnesses through which it has found its twin.
         calls.witnesses = witnesses if self.absence is None else replace(calls.witnesses, counter=witnesses.counter)
@@ -124,7 +124,7 @@ class Twins:
         calls, greeting = self._calls[message.mesh], unseal(sealed, message.mesh, self._identity)
         if greeting.daemon == self._id:
             self._note_echo(calls, greeting)
-        elif greeting.purpose is Purpose.ANSWER:
+        elif greeting.purpose is GreetingPurpose.ANSWER:
             return self._note_answer(calls, greeting, now)
         elif self.absence is None:
             return self._answer(calls, greeting, Contact(message.curve, ()), now)
@@ -139,8 +139,8 @@ class Twins:
     def _answer(self, calls: _Calls, call: Greeting, witness: Contact, now: float) -> list[Message]:
         """A call proves nothing, because it may be an old one that somebody repeats."""
         mesh = calls.witnesses.mesh
-        out: list[Message] = [self._greet(calls, witness, Purpose.ANSWER, call.challenge, now)]
-        if call.purpose is Purpose.CALL:
+        out: list[Message] = [self._greet(calls, witness, GreetingPurpose.ANSWER, call.challenge, now)]
+        if call.purpose is GreetingPurpose.CALL:
             # The caller may be the earlier daemon. Only its answer to a call from here can show that.
             calls.begin_again()
         elif (mesh, call.daemon) not in self._waiting_twins:
@@ -190,10 +190,12 @@ class Twins:
         self._challenges = {key: each for key, each in self._challenges.items() if now - each.sent_at < CHALLENGE_LASTS}
         challenge = self._random.randbytes(RANDOM_BYTES)
         self._challenges[challenge] = _Challenge(now)
-        purpose = Purpose.CALL if self.absence is None else Purpose.WAITING_CALL
+        purpose = GreetingPurpose.CALL if self.absence is None else GreetingPurpose.WAITING_CALL
         return [self._greet(calls, witness, purpose, challenge, now) for witness in calls.witnesses.contacts]
 
-    def _greet(self, calls: _Calls, witness: Contact, purpose: Purpose, challenge: bytes, now: float) -> Message:
+    def _greet(
+        self, calls: _Calls, witness: Contact, purpose: GreetingPurpose, challenge: bytes, now: float
+    ) -> Message:
         own, mesh = calls.witnesses, calls.witnesses.mesh
         greeting = Greeting(purpose, self._id, challenge, now - self._started_at, own.restored, own.counter)
         # A connection with this node's own key leads straight to the twin.

@@ -57,7 +57,7 @@ class WitnessChoice(Behaviour):
         if stored.stale:
             return []
         contacts = (*self._members(), *self._own_contact())
-        return [m.Witnesses(stored.id, contacts, stored.restored, self._context.publishing.record.counter)]
+        return [m.WitnessesChosen(stored.id, contacts, stored.restored, self._context.publishing.record.counter)]
 
     def _members(self) -> list[Contact]:
         """Peers come first, because a daemon that has given way can still dial them."""

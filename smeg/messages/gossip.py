@@ -86,7 +86,7 @@ class SendToHolders(Struct, frozen=True):
     payload: bytes
 
 
-class Witnesses(Struct, frozen=True):
+class WitnessesChosen(Struct, frozen=True):
     """The nodes through which this daemon looks for another daemon with its keys. It looks again after each change."""
 
     mesh: str

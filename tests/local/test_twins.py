@@ -30,7 +30,7 @@ KEYS = new_keys()
 
 def daemon(started_at: float, keys: Keys = KEYS) -> Twins:
     twins = Twins(keys, Random(started_at), started_at)
-    twins.set_witnesses(m.Witnesses(MESH, (WITNESS,), 0, 0))
+    twins.set_witnesses(m.WitnessesChosen(MESH, (WITNESS,), 0, 0))
     return twins
 
 
