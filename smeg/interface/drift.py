@@ -6,7 +6,7 @@ packet can also draw a tunnel back to a path that both ends have left, and no la
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -14,23 +14,26 @@ from smeg.model.interface import PeerStats, WgPeer
 from smeg.paths.view import View
 
 
-def drawn_to_relay(view: View, relayed: Container[bytes], stats: Mapping[bytes, PeerStats]) -> list[bytes]:
-    """The tunnels that are planned without a relay, but in which WireGuard answers through another member. `relayed`:
-    the WireGuard keys of the members that are meant to be reached through a relay."""
-    neighbours = view.neighbours_by_endpoint
-    return [
-        key
-        for key, tunnel in stats.items()
-        if key not in relayed and tunnel.endpoint is not None and (owner := neighbours.get(tunnel.endpoint))
-        if owner in view.members and view.members[owner].certified.wireguard != key
-    ]
+def answered_through_relay(
+    view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
+) -> dict[bytes, Endpoint]:
+    """The direct tunnels of a client in which WireGuard answers through a relay, each with the right endpoint.
 
-
-def to_draw_back(drawn: Iterable[bytes], planned: Mapping[bytes, WgPeer]) -> dict[bytes, Endpoint]:
-    """The tunnels among these that a client keeps open, each with the planned endpoint. The other end has sent through
-    a relay because it did not know the direct tunnel yet."""
-    kept_open = (planned[key] for key in drawn if key in planned and planned[key].keepalive)
-    return {peer.public_key: peer.endpoint for peer in kept_open if peer.endpoint is not None}
+    If the other end did not know the direct tunnel yet, its last packet came through a relay. `relayed`: the members
+    that are meant to be reached through a relay."""
+    members = view.members
+    if members.rings.is_peer(view.own):
+        return {}
+    relayed_keys = {members[key].certified.wireguard for key in relayed if key in members}
+    roamed = {}
+    for key, tunnel in stats.items():
+        used, peer = tunnel.endpoint, planned.get(key)
+        if peer and peer.keepalive and key not in relayed_keys and used and peer.endpoint and used != peer.endpoint:
+            roamed[key] = used, peer.endpoint
+    if not roamed:
+        return {}
+    owners = {at: member.certified.wireguard for member in members.table.values() for at in member.direct_endpoints}
+    return {key: right for key, (used, right) in roamed.items() if used in owners and owners[used] != key}
 
 
 def drawn_from_tcp(view: View, stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint]:

@@ -23,7 +23,7 @@ from smeg.documents.keys import Entropy, NodeKey
 from smeg.interface.descriptors import Descriptors
 from smeg.interface.device_tunnels import DeviceTunnels
 from smeg.interface.diagnoser import Diagnoser
-from smeg.interface.drift import drawn_from_tcp, drawn_to_relay, to_draw_back
+from smeg.interface.drift import answered_through_relay, drawn_from_tcp
 from smeg.interface.handshakes import (
     HIGHER_KEY_WAIT,
     WAIT_AFTER_START,
@@ -52,8 +52,6 @@ STANDBY_POLL_SECONDS = 2.0
 """Between two polls while a device may switch to this node, if its handshake cannot wake the actor."""
 IDLE_FACTOR = 3
 """Polls are rarer by this factor while no packet passes."""
-MAX_DRAWN = 32
-"""The most members whose probes are answered only because their packets come through a relay."""
 
 
 class TunnelMonitor:
@@ -102,7 +100,6 @@ class TunnelMonitor:
         """The peers that are reached through a third one by agreement."""
         self._dialled: set[NodeKey] = set()
         """The members with which a direct path was being tried or used at the last change of paths."""
-        self._drawn_to_relay: list[bytes] = []
         self._down: frozenset[NodeKey] = frozenset()
         self._returning_until = 0.0
         """Until when a handshake is expected from a silent member whose daemon is back."""
@@ -289,7 +286,8 @@ class TunnelMonitor:
         for key in self._udp.answering_by_udp - answering:
             self._diagnoser.asking.begin_again(key)
             self._update_probes(now)
-        self._correct_drift(stats, now)
+        interface.send_keepalives(answered_through_relay(view, planner.relayed, stats, interface.planned))
+        interface.send_keepalives(drawn_from_tcp(view, stats))
         devices = self._devices.update(stats, now)
         self._poll_fast_while_connecting(now)
         if active:
@@ -315,15 +313,6 @@ class TunnelMonitor:
         for relay in sorted({planner.relayed[each.key] for each in failing if each and each.key in planner.relayed}):
             self._meter.ping_host(relay, now)
 
-    def _correct_drift(self, stats: Mapping[bytes, PeerStats], now: float) -> None:
-        interface, view = self._interface, self._planner.view
-        drawn = drawn_to_relay(view, self._planner.relayed_keys(), stats)
-        interface.send_keepalives(to_draw_back(drawn, interface.planned) if view.is_client else {})
-        interface.send_keepalives(drawn_from_tcp(view, stats))
-        if drawn[:MAX_DRAWN] != self._drawn_to_relay:
-            self._drawn_to_relay = drawn[:MAX_DRAWN]
-            self._update_probes(now)
-
     # Probes for direct paths.
 
     def _seeking_direct_path(self) -> set[NodeKey]:
@@ -334,9 +323,9 @@ class TunnelMonitor:
     def _update_probes(self, now: float) -> None:
         """Probe the members to which a direct path is sought, and those by TCP that answer by UDP again."""
         planner = self._planner
-        # A member that has chosen TCP or a relay by itself probes this node. It needs only answers, so no endpoints.
-        only_answered = (*planner.wireguard_keys(planner.tcp.served).values(), *self._drawn_to_relay)
-        targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(only_answered, ())
+        # A member that has chosen TCP probes this node itself. Up to release 4, its probes do not name their sender.
+        serving = planner.wireguard_keys(planner.tcp.served).values()
+        targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(serving, ())
         for key, wireguard in planner.wireguard_keys(self._seeking_direct_path() | self._udp.answering_by_udp).items():
             targets[wireguard] = self._endpoints.all_resolved(planner.view.members[key], planner.view, now)
         self._probes.set_members(targets, now)

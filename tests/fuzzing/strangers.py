@@ -67,11 +67,11 @@ class Datagrams(Target):
     """Packets at WireGuard's port, and heartbeats."""
 
     def __init__(self) -> None:
-        self._probes = PathProbes(relaying.BOB, bytes)
+        self._probes = PathProbes(relaying.BOB, bytes, lambda key, source: True)
         self._probes.set_members({relaying.KEYS[relaying.ALICE]: (relaying.A,)}, 0)
 
     def examples(self):
-        alice = PathProbes(relaying.ALICE, bytes)
+        alice = PathProbes(relaying.ALICE, bytes, lambda key, source: True)
         alice.set_members({relaying.KEYS[relaying.BOB]: (relaying.B,)}, 0)
         yield from (packet for packet, _ in alice.due(0))
         yield from (relaying.initiate(relaying.CAROL), relaying.answer(7, relaying.ONE), relaying.cookie(relaying.ONE))

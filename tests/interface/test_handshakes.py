@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.interface.drift import drawn_to_relay, to_draw_back
+from smeg.interface.drift import answered_through_relay
 from smeg.interface.handshakes import unknown_to_relays
 from smeg.model.interface import PeerStats, WgPeer
 from smeg.paths.view import View
@@ -44,12 +44,11 @@ def test_a_tunnel_stays_if_its_relay_does_or_the_other_end_has_moved_first() -> 
     assert restarted(Endpoint("198.51.100.1", 4000), {CLIENT: FORMER}) == []
 
 
-def stray(at: Endpoint | None, relayed: Iterable[NodeKey] = ()) -> dict[bytes, Endpoint]:
+def stray(at: Endpoint | None, own: NodeKey = CLIENT, relayed: Iterable[NodeKey] = ()) -> dict[bytes, Endpoint]:
     """The stray answers of a node with a tunnel to `PEER`, whose last packets came from the endpoint `at`."""
     peer = WgPeer(wireguard(PEER), (), endpoint(PEER), 25)
-    view = View(MESH.id, CLIENT, everybody(), NOBODY, (), 51820, 1420, 25)
-    drawn = drawn_to_relay(view, set(map(wireguard, relayed)), {wireguard(PEER): PeerStats(at, 1.0, 0, 0)})
-    return to_draw_back(drawn, {wireguard(PEER): peer})
+    view = View(MESH.id, own, everybody(), NOBODY, (), 51820, 1420, 25)
+    return answered_through_relay(view, relayed, {wireguard(PEER): PeerStats(at, 1.0, 0, 0)}, {wireguard(PEER): peer})
 
 
 def test_a_tunnel_in_which_the_last_packets_came_through_a_relay_is_found() -> None:
@@ -61,5 +60,6 @@ def test_a_member_that_uses_its_own_endpoint_or_a_new_one_is_answered_there() ->
         assert stray(at) == {}
 
 
-def test_tunnels_that_are_to_use_a_relay_stay_as_they_are() -> None:
+def test_tunnels_that_are_to_use_a_relay_and_those_of_peers_stay_as_they_are() -> None:
     assert stray(endpoint(FORMER), relayed=[PEER]) == {}
+    assert stray(endpoint(FORMER), own=NEW) == {}

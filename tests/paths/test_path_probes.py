@@ -16,11 +16,15 @@ HERE, THERE = Endpoint("192.0.2.1", 51820), Endpoint("2001:db8::2", 51820)
 UNEXPECTED = Endpoint("198.51.100.7", 40000)
 
 
+def is_member(key: bytes, source: Endpoint) -> bool:
+    return key in (x25519_public(ONE), x25519_public(OTHER))
+
+
 class Pair:
     """Two members that look for each other. Packets from the other one come `other_from` this endpoint."""
 
     def __init__(self, other_from: Endpoint = THERE, other_listens: bool = True) -> None:
-        self.one, self.other = (PathProbes(own, Random(1).randbytes) for own in (ONE, OTHER))
+        self.one, self.other = (PathProbes(own, Random(1).randbytes, is_member) for own in (ONE, OTHER))
         self.one.set_members({x25519_public(OTHER): (THERE,)}, 0.0)
         self.other.set_members({x25519_public(ONE): (HERE,)}, 0.0)
         self._other_from = other_from
@@ -63,12 +67,12 @@ def test_a_path_that_works_in_one_direction_only_is_not_found() -> None:
 
 def test_strangers_get_no_answer_and_prove_nothing() -> None:
     pair = Pair()
-    stranger = PathProbes(secret("stranger"), Random(2).randbytes)
+    stranger = PathProbes(secret("stranger"), Random(2).randbytes, is_member)
     stranger.set_members({x25519_public(ONE): (HERE,)}, 0.0)
     ((unknown, _),), ((sent, _),) = stranger.due(0.0), pair.one.due(0.0)
     answer = pair.other.receive(sent, HERE)
     assert answer is not None
-    late = PathProbes(ONE, Random(3).randbytes)
+    late = PathProbes(ONE, Random(3).randbytes, is_member)
     late.set_members({x25519_public(OTHER): (THERE,)}, 0.0)
     for packet in (unknown, sent, sent[:-1], sent + b"x", b"", answer[:-1]):
         assert pair.one.receive(packet, UNEXPECTED) is None
@@ -77,13 +81,13 @@ def test_strangers_get_no_answer_and_prove_nothing() -> None:
 
 
 def test_a_member_with_an_impossible_key_is_left_out() -> None:
-    probes = PathProbes(ONE, Random(1).randbytes)
+    probes = PathProbes(ONE, Random(1).randbytes, is_member)
     probes.set_members({bytes(32): (HERE,), x25519_public(OTHER): (THERE,)}, 0.0)
     assert [endpoint for _, endpoint in probes.due(0.0)] == [THERE]
 
 
 def test_attempts_become_rarer_but_never_end() -> None:
-    probes, now, times = PathProbes(ONE, Random(1).randbytes), 0.0, list[float]()
+    probes, now, times = PathProbes(ONE, Random(1).randbytes, is_member), 0.0, list[float]()
     probes.set_members({x25519_public(OTHER): (THERE,)}, now)
     while now < 3600.0:
         assert len(probes.due(now)) == 1
@@ -93,3 +97,13 @@ def test_attempts_become_rarer_but_never_end() -> None:
     assert pauses == sorted(pauses)
     assert (pauses[0], pauses[-1]) == (FIRST_INTERVAL, LONGEST_INTERVAL)
     assert len(times) < 120
+
+
+def test_a_member_is_answered_by_a_node_that_does_not_probe_it() -> None:
+    pair = Pair()
+    pair.other.set_members({}, 0.0)
+    ((packet, _),) = pair.one.due(0.0)
+    assert x25519_public(ONE) not in packet
+    assert pair.other.receive(packet[:-1] + bytes([packet[-1] ^ 1]), HERE) is None
+    pair.one.receive(pair.other.receive(packet, HERE), THERE)
+    assert (pair.one.answered, pair.other.answered) == ({x25519_public(OTHER): THERE}, {})

@@ -62,7 +62,7 @@ class Bench:
         assert self.port.sessions == {ONE, TWO}
 
     def start_daemon(self) -> None:
-        probes = PathProbes(RELAY, Random(1).randbytes)
+        probes = PathProbes(RELAY, Random(1).randbytes, lambda key, source: False)
         self.relay = SharedPort(KEYS[RELAY], probes, lambda _: None, self._tunnels, lambda: 0.0)
         self.relay.opened(self.port)
 

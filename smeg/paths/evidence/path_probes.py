@@ -5,6 +5,9 @@ WireGuard's, so they change no tunnel. Only an answer proves a path: one that wo
 other end send where nobody listens. Strangers get no answer, because each packet is signed with a key that only the two
 ends have. There is one key for each direction, so a packet that is sent back proves nothing.
 
+A probe also names its sender, in a form that only holders of the receiver's public key can read. So a node answers even
+a member that it does not probe itself, for example because it has booted and forgotten their detour.
+
 Each packet is as large as one of WireGuard's that carries 1,280 bytes, because every interface has at least this MTU.
 So a path on which only small packets arrive is not used.
 """
@@ -19,7 +22,7 @@ from math import inf
 from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import Entropy, Secret, possession, x25519_public
+from smeg.documents.keys import KEY_BYTES, Entropy, Secret, possession, x25519_public
 from smeg.errors import RemoteError
 from smeg.paths.evidence.path_size import MIN_MTU
 from smeg.relaying.table import LEAST_DATA_BYTES
@@ -30,7 +33,8 @@ _ASK = b"?"
 _ANSWER = b"!"
 _NONCE_BYTES = 8
 _SIGNATURE_BYTES = 16
-_PADDING = bytes(MIN_MTU + LEAST_DATA_BYTES - len(MAGIC) - len(_ASK) - _NONCE_BYTES - _SIGNATURE_BYTES)
+_SENDER_AT = len(_ASK) + _NONCE_BYTES
+_PADDING = bytes(MIN_MTU + LEAST_DATA_BYTES - len(MAGIC) - _SENDER_AT - KEY_BYTES - _SIGNATURE_BYTES)
 FIRST_INTERVAL = 0.25
 """Seconds between two probes at first."""
 INTERVAL_SHARE = 1 / 8
@@ -58,10 +62,8 @@ class _ProbedMember(Struct):
 class PathProbes:
     """The probes of one interface. Members are named by their WireGuard keys. Times are monotonic seconds."""
 
-    def __init__(
-        self, own: Secret, entropy: Entropy, may_use: Callable[[bytes, Endpoint], bool] = lambda member, source: True
-    ) -> None:
-        """Packets from an endpoint that a member's tunnel may not use are ignored."""
+    def __init__(self, own: Secret, entropy: Entropy, may_use: Callable[[bytes, Endpoint], bool]) -> None:
+        """`may_use` says whether a key is that of a member, whose tunnel may have this endpoint."""
         self._may_use = may_use
         self._own = own
         self._public = x25519_public(own)
@@ -79,9 +81,7 @@ class PathProbes:
                 continue
             # A key that gives no shared secret is skipped. WireGuard makes no tunnel with it, either.
             with suppress(RemoteError):
-                send_key = possession(self._own, member, MAGIC + member)
-                receive_key = possession(self._own, member, MAGIC + self._public)
-                self._members[member] = _ProbedMember(endpoints, send_key, receive_key, now, now)
+                self._members[member] = _ProbedMember(endpoints, *self._keys(member), now, now)
         self.answered = {member: endpoint for member, endpoint in self.answered.items() if member in self._members}
 
     def due(self, now: float) -> list[tuple[bytes, Endpoint]]:
@@ -93,7 +93,8 @@ class PathProbes:
             target.next_at = now + min(max(FIRST_INTERVAL, (now - target.since) * INTERVAL_SHARE), LONGEST_INTERVAL)
             target.sent_at = now
             target.nonces = (*target.nonces, self._entropy(_NONCE_BYTES))[-MAX_NONCES:]
-            packet = self._sign(_ASK + target.nonces[-1] + _PADDING, target.send_key)
+            nonce = target.nonces[-1]
+            packet = self._sign(_ASK + nonce + _masked(self._public, member, nonce) + _PADDING, target.send_key)
             probes += [(packet, endpoint) for endpoint in dict.fromkeys((*target.endpoints, *target.observed))]
         return probes
 
@@ -111,7 +112,24 @@ class PathProbes:
                     return self._sign(_ANSWER + content[1:], target.send_key)
                 if content[1 : 1 + _NONCE_BYTES] in target.nonces:
                     self.answered.setdefault(member, source)
-        return None
+                return None
+        return self._answer_other_member(packet, content, source)
+
+    def _answer_other_member(self, packet: bytes, content: bytes, source: Endpoint) -> bytes | None:
+        if not content.startswith(_ASK) or len(content) < _SENDER_AT + KEY_BYTES:
+            return None
+        member = _masked(content[_SENDER_AT:][:KEY_BYTES], self._public, content[len(_ASK) : _SENDER_AT])
+        if not self._may_use(member, source):
+            return None
+        try:
+            send_key, receive_key = self._keys(member)
+        except RemoteError:
+            return None
+        return self._sign(_ANSWER + content[1:], send_key) if packet == self._sign(content, receive_key) else None
+
+    def _keys(self, member: bytes) -> tuple[bytes, bytes]:
+        """The keys for sending and for receiving. Raises `RemoteError`."""
+        return possession(self._own, member, MAGIC + member), possession(self._own, member, MAGIC + self._public)
 
     def next_poll(self) -> float:
         """When the next probe is due. Probes are sent with a poll, which also reports their answers."""
@@ -121,3 +139,9 @@ class PathProbes:
     @staticmethod
     def _sign(content: bytes, key: bytes) -> bytes:
         return MAGIC + content + blake2s(content, key=key, digest_size=_SIGNATURE_BYTES).digest()
+
+
+def _masked(sender: bytes, receiver: bytes, nonce: bytes) -> bytes:
+    """Hides the sender's public key. A second call reveals the key again."""
+    mask = blake2s(MAGIC + nonce, key=receiver).digest()
+    return bytes(one ^ other for one, other in zip(sender, mask, strict=True))
