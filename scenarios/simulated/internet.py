@@ -130,6 +130,8 @@ class Internet:
         self.sites = sites
         self.blocked: set[frozenset[str]] = set()
         """Pairs of hosts between which UDP is blocked."""
+        self.blocked_one_way: set[tuple[str, str]] = set()
+        """Senders and receivers between which UDP is blocked in that direction only."""
         self.index_addresses()
 
     def index_addresses(self) -> None:
@@ -171,6 +173,8 @@ class Internet:
 
     def _arrive(self, site: Site, other: Site, port: int, source: Endpoint) -> tuple[str, int, Endpoint] | None:
         if other is site or not other.udp or frozenset((site.name, other.name)) in self.blocked:
+            return None
+        if (site.name, other.name) in self.blocked_one_way:
             return None
         if other.firewall is not None and not other.firewall.lets_in(port, source, self._clock()):
             return None

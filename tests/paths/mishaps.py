@@ -23,6 +23,7 @@ class TroubledNetwork(RandomNetwork):
         super().__init__(seed)
         self._random = Random(f"mishaps {seed}")
         self.story: list[str] = []
+        self._one_way: dict[frozenset[str], tuple[str, str]] = {}
         everybody = list(combinations(self.hosts, 2))
         # Some tunnels stay idle, because only packets show a tunnel's fault.
         talking = self._random.sample(everybody, min(len(everybody), self._random.randint(1, 3)))
@@ -32,8 +33,11 @@ class TroubledNetwork(RandomNetwork):
         """Returns what is wrong after the time limits."""
         self.stage.set_up(Nobody())
         self.stage.internet.blocked |= self.cut
-        mishaps = (self._boot, self._restart, self._rebind, self._cut, self._mend, self._set_clock_back, self._leave)
-        for mishap in self._random.choices(mishaps, [4, 2, 3, 3, 2, 1, 1], k=MISHAPS):
+        weights = {
+            self._boot: 4, self._restart: 2, self._rebind: 3, self._move: 2, self._unplug: 2, self._cut: 2,
+            self._cut_one_way: 2, self._mend: 2, self._set_clock_back: 1, self._leave: 1,
+        }  # fmt: skip
+        for mishap in self._random.choices(list(weights), list(weights.values()), k=MISHAPS):
             self._talk(self._random.choice((0, 1, 3, 10, 30)))
             mishap()
         return self._remaining(self._lost, WORKS_WITHIN) or self._remaining(self.mistakes, BEST_WITHIN)
@@ -56,9 +60,9 @@ class TroubledNetwork(RandomNetwork):
             self.stage.ping_pairs(self.pairs)
             self.stage.run(1.0)
 
-    def _do(self, action: a.Action, *hosts: str) -> None:
+    def _do(self, action: a.Action, *hosts: str, undo: bool = False) -> None:
         self.story.append(f"{self.stage.now:.0f} s: {type(action).__name__} {' '.join(hosts)}")
-        self.stage.do(PlannedAct(action, hosts))
+        self.stage.do(PlannedAct(action, hosts, undo=undo))
 
     def _some_hosts(self) -> list[str]:
         return self._random.sample(self.hosts, self._random.choice((1, 1, 2, len(self.hosts))))
@@ -84,6 +88,25 @@ class TroubledNetwork(RandomNetwork):
             office = [each for each in natted if self.kind(each) == "office"]
             self._do(a.NatRebind(Everyone()), *(office if host in office else [host]))
 
+    def _move(self) -> None:
+        """A peer gets another IPv4 address. Another peer has to keep its address, or nobody would be found again."""
+        movable = [host for host in self.hosts if self.kind(host) in ("open", "old") and host != "open-1"]
+        if movable:
+            self._do(a.Roam(Everyone()), self._random.choice(movable))
+
+    def _unplug(self) -> None:
+        host, flap = self._random.choice(self.hosts), a.Flap(Everyone(), 1.0, 1.0)
+        self._do(flap, host)
+        self._talk(self._random.choice((2, 8, 40)))
+        self._do(flap, host, undo=True)
+
+    def _cut_one_way(self) -> None:
+        sender, receiver = self._random.sample(self.hosts, 2)
+        pair = frozenset((sender, receiver))
+        if pair not in self.cut:
+            self._one_way[pair] = sender, receiver
+        self._set_cut(self.cut | {pair})
+
     def _cut(self) -> None:
         self._set_cut(self.cut | {frozenset(self._random.sample(self.hosts, 2))})
 
@@ -94,8 +117,11 @@ class TroubledNetwork(RandomNetwork):
         before, self.cut = self.cut, cut
         if not self.has_relays():
             self.cut = before
-        self.story.append(f"{self.stage.now:.0f} s: no UDP between {sorted(map(sorted, self.cut))}")
-        self.stage.internet.blocked = set(self.cut)
+        self._one_way = {pair: way for pair, way in self._one_way.items() if pair in self.cut}
+        internet = self.stage.internet
+        internet.blocked, internet.blocked_one_way = self.cut - self._one_way.keys(), set(self._one_way.values())
+        both_ways, one_way = sorted(map(sorted, internet.blocked)), sorted(internet.blocked_one_way)
+        self.story.append(f"{self.stage.now:.0f} s: no UDP between {both_ways}, nor from and to {one_way}")
 
     def _set_clock_back(self) -> None:
         host = self._random.choice(self.hosts)

@@ -1,5 +1,5 @@
-"""After any boots, restarts and changes of NATs, links, clocks and members, two hosts that exchange packets come to a
-working path, and then to the best kind of path.
+"""After any boots, restarts and changes of addresses, NATs, links, clocks and members, two hosts that exchange packets
+come to a working path, and then to the best kind of path.
 
 The long test tries more sequences. With `SMEG_MISHAPS=1000` it tries 1000.
 """
@@ -9,14 +9,11 @@ import os
 import pytest
 
 from tests.paths.mishaps import TroubledNetwork
+from tests.paths.random_networks import started_stage
+from tests.paths.test_simulated_paths import talk
+from tests.variations import long_cases
 
 SEQUENCES = int(os.environ.get("SMEG_MISHAPS", "120"))
-ONCE_FAILED = {
-    15: "a clock goes back while UDP is blocked",
-    34: "a spare relay has lost its idle tunnel with the relay",
-    94: "a peer has forgotten its detour",
-    143: "a client has forgotten its direct path",
-}
 
 
 def mistakes(seed):
@@ -25,12 +22,39 @@ def mistakes(seed):
     return [*found, *network.story] if found else []
 
 
-@pytest.mark.parametrize("seed", ONCE_FAILED, ids=ONCE_FAILED.values())
-def test_paths_recover_from_these_mishaps(seed):
-    assert mistakes(seed) == []
+@pytest.mark.parametrize("seeds", [range(3), *long_cases(*(range(first, SEQUENCES, 6) for first in range(3, 9)))])
+def test_paths_recover_from_any_mishaps(seeds):
+    assert {seed: found for seed in seeds if (found := mistakes(seed))} == {}
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("first", range(0, SEQUENCES, 20))
-def test_paths_recover_from_any_mishaps(first):
-    assert {seed: found for seed in range(first, first + 20) if (found := mistakes(seed))} == {}
+def boot(stage, name):
+    stage.hosts[name].lose_power()
+    stage.hosts[name].begin()
+
+
+@pytest.mark.parametrize("booted", ["open-1", "open-2"])
+def test_two_peers_leave_a_detour_that_one_of_them_has_forgotten(booted):
+    stage, pairs = started_stage({"open": 3}, seed=0), [("open-1", "open-2"), ("open-2", "open-1")]
+    stage.internet.blocked.add(frozenset(pairs[0]))
+    assert talk(stage, pairs, 30.0) == []
+    stage.internet.blocked.clear()
+    boot(stage, booted)
+    assert talk(stage, pairs, 20.0) == []
+    assert [stage.path(*pair) for pair in pairs] == ["direct", "direct"]
+
+
+def test_a_client_gets_a_direct_path_again_that_only_the_other_end_remembers():
+    stage = started_stage({"open": 4, "phone": 1}, seed=0)
+    pairs = [(next(host for host in stage.hosts if stage.path(host, "phone-1") == "relay"), "phone-1")]
+    talk(stage, pairs, 5.0)
+    assert stage.path(*pairs[0]) == "direct"
+    boot(stage, "phone-1")
+    assert talk(stage, [pairs[0][::-1]], 10.0) == []
+    assert stage.path(*pairs[0]) == "direct"
+
+
+def test_a_peer_notices_that_its_idle_tunnel_with_the_relay_of_a_client_is_broken():
+    stage = started_stage({"open": 4, "hotel": 1}, seed=1)
+    sender = next(host for host in stage.hosts if stage.path(host, "hotel-1") == "relay")
+    stage.internet.blocked.add(frozenset((sender, stage.relay("hotel-1"))))
+    assert talk(stage, [(sender, "hotel-1")], 15.0) == []
