@@ -287,7 +287,8 @@ class TunnelMonitor:
             self._diagnoser.asking.begin_again(key)
             self._update_probes(now)
         interface.send_keepalives(answered_through_relay(view, planner.relayed, stats, interface.planned))
-        interface.send_keepalives(drawn_from_tcp(view, stats))
+        # Only a handshake makes the other end accept packets by TCP again.
+        interface.send_keepalives(drawn_from_tcp(view, stats), restart=True)
         devices = self._devices.update(stats, now)
         self._poll_fast_while_connecting(now)
         if active:

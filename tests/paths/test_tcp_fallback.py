@@ -13,8 +13,9 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.datagrams import SERVED_FOR
-from smeg.model.interface import PeerStats
+from smeg.model.interface import PeerStats, Quality
 from smeg.model.path_state import LOCALHOST
+from smeg.paths.evidence.path_size import SMALL
 from smeg.paths.evidence.udp_tests import ANSWER_TIMEOUT
 from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, ledger_of
 
@@ -135,3 +136,14 @@ def test_a_node_that_loses_udp_again_is_reached_despite_old_sockets(nodes: int, 
     mesh.blocked, mesh.unaware = {key}, {*mesh.keys} - {key}
     mesh.run(30.0)
     assert mesh.apart() == []
+
+
+@pytest.mark.parametrize("keys", [KEYS[:2], KEYS[1::-1]], ids=["the lower key is first", "the higher key is first"])
+def test_an_end_that_has_just_agreed_to_tcp_does_not_ask_for_it_itself(keys: list[NodeKey]) -> None:
+    """Both ends find within milliseconds that only small packets pass. A second request would end the first tunnel."""
+    first, second = keys
+    mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
+    for own, other in ((first, second), (second, first)):
+        mesh.send(own, m.PathsMeasured(MESH.id, {other: Quality(0.001, 0.0, SMALL)}))
+        mesh.run(3 * DELAY)
+    assert (mesh.reports[first].by_tcp, mesh.reports[second].by_tcp) == ({second}, set())

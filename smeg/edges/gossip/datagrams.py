@@ -134,8 +134,13 @@ class TunnelSockets:
             return
         self._send(mesh, key, pack(PayloadKind.DATAGRAMS_ACK, (number,)))
         member_socket = self._member_sockets.get((mesh, key))
-        if member_socket is None and any(packet.startswith(_HANDSHAKE) for packet in packets):
+        has_ended = member_socket is None or member_socket.ends_at is not None
+        if has_ended and any(packet.startswith(_HANDSHAKE) for packet in packets):
+            # The member begins a tunnel by TCP, perhaps just after this node has ended its own.
             member_socket = self._socket_for(mesh, key, now)
+            if member_socket is not None:
+                member_socket.ends_at = None
+                self._changed = True
         # After the end, further packets would make WireGuard send to this socket again.
         if member_socket is None or member_socket.ends_at is not None:
             self.dropped += len(packets)

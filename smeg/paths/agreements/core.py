@@ -230,7 +230,7 @@ class Paths(Scheduled):
             case Kind.SILENT:
                 return self._silent_clients.handle_request(message, now)
             case Kind.TCP:
-                return self._tcp.handle_request(message, sender)
+                return self._tcp.handle_request(message, sender, now)
             case Kind.RELAY | Kind.DIRECT if between_peers and not self._direct.has_path(author):
                 return self._detours.handle_request(message, sender, now)
         return self._direct.handle_request(message, now)

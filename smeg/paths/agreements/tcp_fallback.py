@@ -137,13 +137,16 @@ class TcpFallback:
         self._tunnels |= {each.to: _Tunnel(State.DERIVED.after(Event.ASKED_FOR_TCP), each.number) for each in messages}
         return [context.send(message.to, message) for message in messages]
 
-    def handle_request(self, message: PathMessage, sender: NodeKey) -> list[Message]:
+    def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Another node asks for its packets to this one to go over TCP."""
         key = message.author
         if sender != key or (key in self._asked and self._context.own < key):
             # Both ends ask at once. The request of the lower key counts.
             return []
         self._step(key, Event.ENDED)
+        # This end has probably seen the same fault. Its own request would end the tunnel that it has just agreed to.
+        self._pauses.succeeded(key)
+        self._pauses.failed(key, now)
         self._set_reason(key, message.body == SMALL)
         return [self._context.send(key, self._context.agreement(message))]
 
