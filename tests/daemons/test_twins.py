@@ -13,6 +13,7 @@ from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
 
 pytestmark = pytest.mark.slow
 MESH = "fleet"
+PASSPHRASE = "a long passphrase for a test"
 
 
 @pytest.fixture
@@ -78,3 +79,15 @@ def test_a_clone_with_a_token_file_becomes_a_new_member(world: World) -> None:
     aside = copy.host.folder / "state/copy-1"
     assert (aside / "identity.key").read_text() == (web.host.folder / "state/identity.key").read_text()
     assert list(aside.glob("meshes/*/mesh.json"))
+
+
+@pytest.mark.long
+def test_a_backup_that_is_restored_beside_the_running_original_replaces_it(world: World) -> None:
+    admin, web, restored = (Node(world.host(name), "dry-run") for name in ("admin", "web", "restored"))
+    start_mesh([admin, web], MESH)
+    web.cli("backup", "web.backup", "--passphrase-file", "-", input=PASSPHRASE)
+    shutil.copy(web.host.folder / "web.backup", restored.host.folder)
+    restored.cli("restore", "web.backup", "--passphrase-file", "-", "--config", "node.yaml", input=PASSPHRASE)
+    restored.start()
+    wait_for_value("the original has left", lambda: list(web.host.folder.glob("state/meshes/*/mesh.json")), [], 30)
+    wait_for_value("the restored machine works", lambda: (states(restored), restored.problems()), (["active"], []), 30)
