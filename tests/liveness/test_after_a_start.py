@@ -61,6 +61,8 @@ def test_a_node_calls_no_other_member_alive_until_it_has_heard_from_one(first: s
     stage = started_stage({"open": 2, "home": 2}, 1)
     for host in stage.hosts.values():
         host.lose_power()
+    # No boot is so quick that a message from before the power cut would still arrive.
+    stage.run(1.0)
     stage.hosts[first].begin()
     stage.run(0.5)
     assert stage.hosts[first].members("demo") == dict.fromkeys(stage.hosts, "unknown") | {first: "alive"}

@@ -204,6 +204,7 @@ def answers(nodes: Iterable[Node], tour: tuple[tuple[str, ...], ...] = TOUR) -> 
             # `watch` prints one JSON document on each line. All other commands print a single indented one.
             texts = stdout.splitlines() if stdout.startswith('{"') else [stdout]
             documents = [json.loads(text) for text in texts]
+            assert status != 1 or "error" in documents[0], f"{' '.join(argv)} has failed: {stdout}"
             code = documents[0]["error"]["code"] if status == 1 else ""
             known["ends"].add(f"{status} {code}".strip())
             for path, type_ in shape(documents):
