@@ -17,7 +17,7 @@ from smeg.interface.former_keys import still_used
 from smeg.interface.planned_peers import PlannedPeers
 from smeg.model.devices.static_clients import StaticClient, still_valid
 from smeg.model.interface import InterfaceState, PeerStats, WgPeer, has_session
-from smeg.model.path_state import Agreed, Agreement
+from smeg.model.path_state import AgreedPath, Agreement
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.paths.hops import Hops
 from smeg.paths.inherited_paths import inherited_paths
@@ -166,10 +166,8 @@ class InterfacePlanner:
         endpoints = {key: peers[wireguard].endpoint for key, wireguard in direct.items()}
         dialled = {key: (endpoint,) for key, endpoint in endpoints.items() if endpoint is not None}
         if hops:
-            agreements = {
-                key: Agreement(Agreed.DIRECT, dialled.get(key, ())) if key == hop else Agreement(Agreed.DETOUR, (), hop)
-                for key, hop in hops.items()
-            }
+            agreements = {key: Agreement(AgreedPath.DETOUR, (), hop) for key, hop in hops.items() if key != hop}
+            agreements |= {key: Agreement(AgreedPath.DIRECT, dialled.get(key, ())) for key in direct}
             self._paths = replace(self._paths, agreements=agreements)
             self._update_states()
         return [m.PathsInherited(self.view.mesh, hops, dialled)]

@@ -20,7 +20,7 @@ def is_by_tcp(endpoint: Endpoint | None) -> bool:
     return endpoint is not None and endpoint.host == LOCALHOST
 
 
-class Agreed(Enum):
+class AgreedPath(Enum):
     """The UDP path on which the two ends have agreed. `smeg/paths/agreements/negotiation.py` has the steps between
     these."""
 
@@ -34,7 +34,7 @@ class Agreed(Enum):
 
 
 class Agreement(Struct, frozen=True):
-    udp: Agreed = Agreed.NOTHING
+    udp: AgreedPath = AgreedPath.NOTHING
     endpoints: tuple[Endpoint, ...] = ()
     """The endpoints at which the other end may be, according to itself and to relays."""
     third_peer: NodeKey | None = None
@@ -46,11 +46,11 @@ class Agreement(Struct, frozen=True):
     @property
     def is_dialled(self) -> bool:
         """Whether only the `endpoints` of this agreement are tried."""
-        return self.udp in (Agreed.PROBING, Agreed.DIRECT)
+        return self.udp in (AgreedPath.PROBING, AgreedPath.DIRECT)
 
     def hop_to(self, member: NodeKey) -> NodeKey | None:
         """The neighbour that gets the packets for the other end. None for the neighbour that every node derives."""
-        return member if self.udp is Agreed.DIRECT else self.third_peer
+        return member if self.udp is AgreedPath.DIRECT else self.third_peer
 
 
 class Silence(Struct, frozen=True):

@@ -26,7 +26,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.path_state import Agreed, Cause, Diagnosis
+from smeg.model.path_state import AgreedPath, Cause, Diagnosis
 from smeg.paths.hops import Hops
 from smeg.paths.view import View
 
@@ -109,7 +109,7 @@ def _own_way(member: NodeKey, view: View, used: Endpoint | None) -> tuple[Way, R
     if state.tcp is not None and (used or state.chosen_tcp) == state.tcp:
         answers_small_packets = state.agreement.is_udp_too_narrow or state.diagnosis == Diagnosis(Cause.ANSWERED)
         return Way.TCP, Reason.UDP_TOO_NARROW if answers_small_packets else Reason.NO_ANSWER_BY_UDP
-    return Way.THROUGH_NAT if state.agreement.udp is Agreed.DIRECT else Way.PUBLISHED, None
+    return Way.THROUGH_NAT if state.agreement.udp is AgreedPath.DIRECT else Way.PUBLISHED, None
 
 
 def _relayed_way(member: NodeKey, view: View) -> tuple[Way, Reason]:

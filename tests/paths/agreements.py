@@ -1,7 +1,7 @@
 """Makes the agreements and the states of paths for tests."""
 
 from smeg import messages as m
-from smeg.model.path_state import Agreed, Agreement, PathState
+from smeg.model.path_state import AgreedPath, Agreement, PathState
 
 
 def agreed(mesh, hops=(), dialled=(), by_tcp=()):
@@ -9,10 +9,10 @@ def agreed(mesh, hops=(), dialled=(), by_tcp=()):
     hops, dialled, agreements = dict(hops), dict(dialled), {}
     for key in (*hops, *dialled, *by_tcp):
         if hops.get(key) == key:
-            udp, third_peer = Agreed.DIRECT, None
+            udp, third_peer = AgreedPath.DIRECT, None
         else:
             third_peer = hops.get(key)
-            udp = Agreed.PROBING if key in dialled else Agreed.DETOUR if third_peer else Agreed.NOTHING
+            udp = AgreedPath.PROBING if key in dialled else AgreedPath.DETOUR if third_peer else AgreedPath.NOTHING
         agreements[key] = Agreement(udp, dialled.get(key, ()), third_peer, key in by_tcp)
     return m.PathsChanged(mesh, agreements)
 

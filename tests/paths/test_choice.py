@@ -5,7 +5,7 @@ from itertools import product
 import pytest
 
 from smeg.documents.endpoints import Endpoint
-from smeg.model.path_state import LOCALHOST, Agreed, Agreement, PathState, Silence
+from smeg.model.path_state import LOCALHOST, AgreedPath, Agreement, PathState, Silence
 from smeg.paths.agreements.negotiation import Event, State
 from smeg.paths.choice import Reason, Way, choose_path
 from smeg.paths.relays import Relays
@@ -36,12 +36,12 @@ def chosen(member, states, pruned=NOBODY, observed=None):
         (PEER, {PEER: PathState(roamed_to=ROAMED)}, (Way.PUBLISHED, None, IN_TURN)),
         (
             PEER,
-            {PEER: PathState(Agreement(Agreed.DETOUR, (), RELAYS.relay), silence=SILENT.silence)},
+            {PEER: PathState(Agreement(AgreedPath.DETOUR, (), RELAYS.relay), silence=SILENT.silence)},
             (Way.THIRD_PEER, Reason.NO_DIRECT_ANSWER, IN_TURN),
         ),
         (CLIENT, {}, (Way.RELAY, Reason.MEMBER_IS_CLIENT, IN_TURN)),
-        (CLIENT, {CLIENT: PathState(Agreement(Agreed.PROBING))}, (Way.RELAY, Reason.MEMBER_IS_CLIENT, IN_TURN)),
-        (CLIENT, {CLIENT: PathState(Agreement(Agreed.DIRECT))}, (Way.THROUGH_NAT, None, IN_TURN)),
+        (CLIENT, {CLIENT: PathState(Agreement(AgreedPath.PROBING))}, (Way.RELAY, Reason.MEMBER_IS_CLIENT, IN_TURN)),
+        (CLIENT, {CLIENT: PathState(Agreement(AgreedPath.DIRECT))}, (Way.THROUGH_NAT, None, IN_TURN)),
         (CLIENT, {RELAYS.relay: BY_TCP}, (Way.RELAY, Reason.MEMBER_IS_CLIENT, LOCAL)),
         (CLIENT, {RELAYS.relay: PathState(roamed_to=ROAMED)}, (Way.RELAY, Reason.MEMBER_IS_CLIENT, ROAMED)),
         (CLIENT, {RELAYS.relay: SILENT}, (Way.RELAY, Reason.NEXT_HOP_SILENT, IN_TURN)),
@@ -73,7 +73,7 @@ def test_every_state_is_reached_from_the_derived_path_or_inherited_and_can_end()
 
 def test_packets_take_a_new_path_only_after_the_other_end_has_agreed():
     def path(state):
-        return "tcp" if state.sends_by_tcp else state.agreed in (Agreed.DIRECT, Agreed.DETOUR) and state.agreed
+        return "tcp" if state.sends_by_tcp else state.agreed in (AgreedPath.DIRECT, AgreedPath.DETOUR) and state.agreed
 
     moves = {event for state, event in product(State, Event) if path(state.after(event)) not in (False, path(state))}
     assert moves == {Event.DIRECT_AGREED, Event.RELAY_AGREED, Event.TCP_AGREED}

@@ -17,7 +17,7 @@ from smeg.backoff import Backoff
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.path_state import Agreed, Agreement
+from smeg.model.path_state import AgreedPath, Agreement
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.negotiation import Event, State
 from smeg.paths.agreements.path_messages import Kind, PathMessage, candidate_endpoints
@@ -117,7 +117,7 @@ class Detours:
         return {
             key: Agreement(detour.state.agreed, detour.endpoints, detour.relay)
             for key, detour in sorted(self._detours.items())
-            if detour.state.agreed is not Agreed.NOTHING
+            if detour.state.agreed is not AgreedPath.NOTHING
         }
 
     def resume(self, hops: Mapping[NodeKey, NodeKey], now: float) -> None:

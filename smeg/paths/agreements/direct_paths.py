@@ -22,7 +22,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.model.members import Members
-from smeg.model.path_state import Agreed, Agreement
+from smeg.model.path_state import AgreedPath, Agreement
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.member_backoffs import MemberBackoffs
 from smeg.paths.agreements.negotiation import Event, State
@@ -65,7 +65,7 @@ class DirectPath(Struct):
 
     @property
     def in_use(self) -> bool:
-        return self.state.agreed is Agreed.DIRECT
+        return self.state.agreed is AgreedPath.DIRECT
 
     def ends_at(self) -> float:
         """When the path ends if nothing more happens."""
@@ -84,7 +84,7 @@ class DirectPaths:
         return {
             key: Agreement(path.state.agreed, path.endpoints, self._context.detours.get(key))
             for key, path in sorted(self._paths.items())
-            if path.state.agreed is not Agreed.NOTHING
+            if path.state.agreed is not AgreedPath.NOTHING
         }
 
     def resume(self, dialled: Mapping[NodeKey, tuple[Endpoint, ...]], now: float) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from enum import Enum, auto
 
-from smeg.model.path_state import Agreed
+from smeg.model.path_state import AgreedPath
 
 
 class Event(Enum):
@@ -52,8 +52,8 @@ class State(Enum):
         return State.DERIVED if event is Event.ENDED else _TRANSITIONS[self].get(event, self)
 
     @property
-    def agreed(self) -> Agreed:
-        return _AGREED.get(self, Agreed.NOTHING)
+    def agreed(self) -> AgreedPath:
+        return _AGREED.get(self, AgreedPath.NOTHING)
 
     @property
     def sends_by_tcp(self) -> bool:
@@ -82,10 +82,10 @@ _TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
     State.TCP: {Event.TUNNEL_FELL_SILENT: State.TCP_SILENT},
 }
 _AGREED = {
-    State.PROBING: Agreed.PROBING,
-    State.SWITCH_ASKED: Agreed.PROBING,
-    State.DIRECT: Agreed.DIRECT,
-    State.INHERITED: Agreed.DIRECT,
-    State.DETOUR: Agreed.DETOUR,
-    State.RETURN_ASKED: Agreed.DETOUR,
+    State.PROBING: AgreedPath.PROBING,
+    State.SWITCH_ASKED: AgreedPath.PROBING,
+    State.DIRECT: AgreedPath.DIRECT,
+    State.INHERITED: AgreedPath.DIRECT,
+    State.DETOUR: AgreedPath.DETOUR,
+    State.RETURN_ASKED: AgreedPath.DETOUR,
 }
