@@ -196,6 +196,9 @@ class PathContext:
         author = self.members[message.author]
         if message.kind in NOT_ABOUT_PATHS or message.hops:
             return False
+        if author.is_undiallable_peer:
+            # The last poll may still show the private endpoint that this node had planned.
+            return True
         if author.role is not Role.CLIENT:
             # The member may have begun to send by TCP just now.
             return author.key in self.tcp.served and not self.reaches(author.key)
