@@ -99,7 +99,7 @@ class Since:
     """Older members are not asked for `LONG_DEAD` (`smeg/liveness/hiding.py`). While a member is older, nobody drops
     the documents of ephemeral members: `smeg/membership/past.py`, `smeg/membership/upkeep.py`."""
 
-    # Version 8 came after release 4.
+    # Release 5 speaks version 8.
 
     RETIRED_TOKENS: Final = 8
     """While a member is older, admins retire no tokens, and nobody drops the documents of retired ones, because that
