@@ -33,13 +33,14 @@ def lacking_in_answers(today: Mapping[str, Any], release: Mapping[str, Any]) -> 
     return found
 
 
+def positional(parameters: list[str]) -> list[str]:
+    """The names of the positional parameters in a result of `describing.arguments`."""
+    return [each.rstrip("=") for each in takewhile(lambda each: not each.startswith("*"), parameters)]
+
+
 def accepts_all_calls(today: list[str], before: list[str]) -> bool:
     """Whether each call that fitted the parameters `before` means the same today. Both are results of
     `describing.arguments`."""
-
-    def positional(parameters: list[str]) -> list[str]:
-        return [each.rstrip("=") for each in takewhile(lambda each: not each.startswith("*"), parameters)]
-
     return (
         positional(today)[: len(positional(before))] == positional(before)
         and all(each in today or f"{each}=" in today for each in before if each != "*")

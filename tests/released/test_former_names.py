@@ -13,25 +13,22 @@ from scenarios.simulation import SimulatedConfig, World
 from smeg.config import Config, parse
 from smeg.documents.addresses import overlay_prefix
 from smeg.errors import LocalError
+from tests.released.comparing import positional
 from tests.released.examples import EXAMPLES
-from tests.released.kept import RELEASES
-
-
-def positional(release: int, path: str) -> list[str]:
-    return [name.rstrip("=") for name in RELEASES[release]["reachable"][path]]
+from tests.released.kept import RELEASES, since
 
 
 @pytest.mark.parametrize(
     ("release", "path", "kind"),
     [(release, "config()", Config) for release in RELEASES]
-    + [(release, "scenarios.simulation:SimulatedConfig", SimulatedConfig) for release in (3, 4)],
+    + [(release, "scenarios.simulation:SimulatedConfig", SimulatedConfig) for release in since(3)],
 )
 def test_a_configuration_takes_any_number_of_arguments_in_the_order_of_a_release(
     release: int, path: str, kind: type
 ) -> None:
     typed = {"metered": True, "gossip_port": 1, "public_endpoint": (), "token_file": "/token"}
     values = {field.name: typed.get(field.name, object()) for field in fields(kind)}
-    names = positional(release, path)
+    names = positional(RELEASES[release]["reachable"][path])
     for count in range(3, len(names) + 1):
         named = {name: value for name, value in values.items() if name not in names[:count]}
         assert kind(*(values[name] for name in names[:count]), **named) == kind(**values), names[count - 1]

@@ -51,7 +51,8 @@ ADAPTED = frozenset({
     "config()", "smeg.config:Config", "scenarios.simulation:SimulatedConfig", "config.shared.unshared",
     "scenarios.planned_runs:plan_all", "smeg.edges.control:ControlServer.reply",
 })  # fmt: skip
-"""These take the arguments of a release although the signature does not show it. `test_former_names.py` calls them."""
+"""These take the arguments of releases 1 to 4 although the signature does not show it. `test_former_names.py` calls
+them."""
 
 
 @pytest.fixture(scope="module")
@@ -68,7 +69,7 @@ def lost() -> dict[int, set[str]]:
 @pytest.mark.parametrize("release", RELEASES)
 def test_names_attributes_and_arguments_are_kept(release: int, lost: dict[int, set[str]]) -> None:
     """`smeg/moved.txt` brings back what was renamed or moved. A new field goes to the end of its class."""
-    assert sorted(lost[release] - ADAPTED - (LOST if release < 3 else set())) == []
+    assert sorted(lost[release] - (ADAPTED if release < 5 else set()) - (LOST if release < 3 else set())) == []
 
 
 def test_each_exception_is_needed(lost: dict[int, set[str]]) -> None:

@@ -5,7 +5,7 @@ and `docs/reference/python-api.md` into a checkout of that commit, run this ther
 
     .venv/bin/python -m tests.released.write
 
-A file must never lose anything that it contains. If it exists, only the paths of `reachable.py` are added.
+A file must never lose anything. If it exists, only missing parts and paths of `reachable.py` are added.
 """
 
 from __future__ import annotations
@@ -15,6 +15,8 @@ import lzma
 import subprocess
 import sys
 import time
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -50,7 +52,7 @@ from tests.released.network import (
     until,
 )
 
-NUMBERS = {"0.1.0": 1, "1.1.0": 2, "1.2.0": 3, "1.3.0": 4}
+NUMBERS = {"0.1.0": 1, "1.1.0": 2, "1.2.0": 3, "1.3.0": 4, "1.4.0": 5}
 """The number of each release by the version that its programs report."""
 CONFIGURATIONS = (
     "",
@@ -135,9 +137,15 @@ CONFIGURATIONS = (
     meshes:
       office: {alias: desk, services: ssh:22}
     """,
+    """
+    deviceDns: "[2001:db8::53]:5353"
+    acceptNames: office.lan
+    meshes:
+      office: {acceptNames: [corp.local, Lab.Example.org]}
+    """,
 )
-"""The last two have the keys that are new in releases 2 and 4. Release 3 has no new keys."""
-KNOWN_CONFIGURATIONS = {1: 4, 2: 5, 3: 5, 4: 6}
+"""The last three have the keys that are new in releases 2, 4 and 5. Release 3 has no new keys."""
+KNOWN_CONFIGURATIONS = {1: 4, 2: 5, 3: 5, 4: 6, 5: 7}
 """How many of these configurations each release can read."""
 ENVIRONMENTS = (
     fleet.VARIABLES,
@@ -153,8 +161,10 @@ ENVIRONMENTS = (
         "SMEG_MESHES": "{office: {acceptDefaults: true}}",
         "SMEG_TOKEN": "smeg1.AAAA",
     },
+    {"SMEG_DEVICE_DNS": "192.168.1.2", "SMEG_ACCEPT_NAMES": "office.lan,lab.example.org"},
 )
-"""Variables that configure a daemon, since release 4."""
+"""Variables that configure a daemon, since release 4. The last environment has those that are new in release 5."""
+KNOWN_ENVIRONMENTS = {4: 2, 5: 3}
 
 
 def state(node: Node) -> dict[str, str]:
@@ -215,15 +225,15 @@ def record_jobs() -> dict[str, Any]:
         return jobs.play(Path(folder)) | {"states": {name: get_state(Path(folder, name)) for name in jobs.NAMES}}
 
 
-def record_variables() -> dict[str, Any]:
+def record_variables(number: int) -> dict[str, Any]:
     """The variable of each key, and the configuration that each of `ENVIRONMENTS` gives."""
     from smeg.config.keys import KEYS
     from smeg.config.variables import with_variables
 
-    usual = defaults("host", True, {})
+    usual, environments = defaults("host", True, {}), ENVIRONMENTS[: KNOWN_ENVIRONMENTS[number]]
     return {
         "names": {key.name: key.variable for key in KEYS},
-        "meanings": [[environ, plain(with_variables(usual, environ))] for environ in ENVIRONMENTS],
+        "meanings": [[environ, plain(with_variables(usual, environ))] for environ in environments],
     }
 
 
@@ -266,11 +276,16 @@ def record(number: int) -> dict[str, Any]:
         nodes["three"].daemon.kill9()
         side_by_side(*(nodes[name].stop for name in NAMES if name != "three"))
         kept["states"] = {name: state(nodes[name]) for name in NAMES}
-    if number > 2:
-        kept["office"] = record_office()
-    if number > 3:
-        kept |= {"fleet": record_fleet(), "jobs": record_jobs(), "variables": record_variables()}
     return kept
+
+
+def later_parts(number: int) -> dict[str, Callable[[], Any]]:
+    """The function that records each part which release 1 lacks and this release has."""
+    by_first_release = {
+        3: {"office": record_office},
+        4: {"fleet": record_fleet, "jobs": record_jobs, "variables": partial(record_variables, number)},
+    }
+    return {name: part for first, parts in by_first_release.items() if first <= number for name, part in parts.items()}
 
 
 def main() -> None:
@@ -279,6 +294,7 @@ def main() -> None:
         sys.exit("this is for the program of a release: see its first lines")
     file = Path(__file__).with_name(f"release-{number}.json.xz")
     kept = json.loads(lzma.decompress(file.read_bytes())) if file.exists() else record(number)
+    kept |= {name: record_part() for name, record_part in later_parts(number).items() if name not in kept}
     kept["reachable"] = kept.get("reachable", {}) | dict([*reachable.of_modules(), *reachable.of_results()])
     data = json.dumps(kept, separators=(",", ":"), default=sorted).encode()
     file.write_bytes(lzma.compress(data, preset=9))
