@@ -174,6 +174,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.Saved: (ActorKind.MESH,),
     m.SaveFailed: (ActorKind.MESH,),
     m.Publish: (ActorKind.MEMBERSHIP,),
+    m.Published: (ActorKind.MESH,),
     m.MayAdmit: (ActorKind.MEMBERSHIP,),
     m.MeshStarted: (
         ActorKind.NODE,

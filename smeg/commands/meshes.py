@@ -102,7 +102,7 @@ class Losses(TypedDict):
 
 PARTING = Command(
     "parting", Parting, Losses,
-    "Whether a mesh would lose its last admin or its root key if a member is evicted or leaves.",
+    "Whether a mesh would lose its last admin, its root key or a change of rights if a member is evicted or leaves.",
     by="mesh",
 )  # fmt: skip
 

@@ -114,6 +114,14 @@ class OwnAnnexes:
     def has_changes(self) -> bool:
         return self._changed
 
+    @property
+    def has_unsigned_bodies(self) -> bool:
+        """Whether the next `revise` has to sign a body that was `set`."""
+        writer = self._writer
+        if writer is None or self.next_revision_at() is None:
+            return False
+        return any(body != writer.body(label) for label, body in self._bodies.items())
+
     def next_revision_at(self) -> float | None:
         """When to call `revise`. None if nothing has changed."""
         return self._publish_at if self._changed and self._advertised is not None else None

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterable
 from ipaddress import IPv6Address
 from random import Random
 
+from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import Entropy, node_key
 from smeg.documents.verifier import Verifier
@@ -48,6 +50,12 @@ class MeshContext:
         self.publishing = Publishing(self.directory, keys.identity, self.saving)
         self.as_spare: tuple[StaticClient, ...] = ()
         """The devices of other peers for which this node is the spare. `served_devices.py` sets it."""
+        self.waiting_requests: deque[m.Request] = deque()
+        """The commands that wait for their turn (`requests.py`)."""
+
+    def is_change_on_its_way(self, now: float) -> bool:
+        """Whether the directory is about to show a change of this node that commands have to see."""
+        return self.saving.holds_commands or self.publishing.is_about_to_sign_annexes(now)
 
     def devices(self) -> dict[IPv6Address, Listing]:
         """All valid devices by address, each with the peer that serves it now."""

@@ -109,6 +109,8 @@ class Mesh(Scheduled):
                 return self._saving.saved(message.ticket, now)
             case _, m.SaveFailed():
                 return self._saving.failed(message.ticket, message.problem, now)
+            case _, m.Published():
+                self._saving.published(message.number)
             case _, m.MembersChanged():
                 self._update(message, now)
                 return self._members_changed(message, now)
@@ -148,12 +150,14 @@ class Mesh(Scheduled):
     def act(self, schedule: Schedule) -> list[Message]:
         progress = self._progress
         out = self._advance(schedule)
-        out += self._requests.run_waiting(schedule.now)
-        if progress.state is State.OVER:
-            return out
         if progress.active:
             for behaviour in self._behaviours.in_order:
                 out += self._unasked.run(behaviour.act, schedule)
+        # The behaviours have acted on the last command. They act on the next command before anything is published.
+        if self._requests.is_next_due(schedule):
+            return out + self._requests.run_next(schedule.now)
+        if progress.state is State.OVER:
+            return out
         # A member publishes its documents even while it still waits for the other members' records.
         if progress.is_member:
             out += self._unasked.run(self._publish, schedule)

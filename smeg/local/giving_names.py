@@ -15,13 +15,11 @@ from smeg.commands.names import (
     NewName,
     OneName,
 )
-from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import MAX_TIME
-from smeg.documents.lineage import has_seen
 from smeg.documents.signed_settings import LONGEST
 from smeg.domains import MAX_DOMAINS, closest
-from smeg.errors import LocalError, Problem
+from smeg.errors import LocalError
 from smeg.local.carrying_out import method_carries_out
 from smeg.local.context import MeshContext
 from smeg.local.name_targets import find_target, refused_askers
@@ -29,7 +27,6 @@ from smeg.local.saving import Change
 from smeg.model.given_names import MAX_NAMES, WILDCARD, GivenName, GivenNames, full_name, key_of
 from smeg.model.name_merging import SETTING, Decision, merge, names_in, pack
 from smeg.model.naming import names_of
-from smeg.model.setting_versions import seen_in
 from smeg.names.outside import endpoint_names
 
 _MAKE_ROOM = "remove some with `smeg-cli name remove`; a wildcard can replace many names"
@@ -48,8 +45,6 @@ class NameGiver:
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
-        self._on_their_way: list[Decision] = []
-        """Decisions that were signed here, but may not be in the replica yet. The next version has to repeat them."""
 
     @method_carries_out(ADD_NAME)
     def add(self, arguments: NewName) -> Change[ChangedName]:
@@ -116,10 +111,7 @@ class NameGiver:
                 raise LocalError("name-taken", f"{key} already leads to a device", "choose another name")
 
     def _decisions(self) -> dict[str, Decision]:
-        standing = self._directory.setting(SETTING)
-        arrived = seen_in(standing.versions)
-        self._on_their_way = [each for each in self._on_their_way if not has_seen(arrived, each.change)]
-        return {**merge(standing.rivals).decisions, **{each.key: each for each in self._on_their_way}}
+        return dict(merge(self._directory.setting(SETTING).rivals).decisions)
 
     def _decide(
         self, key: str, name: GivenName | None, arguments: Mapping[str, object], refused: list[str]
@@ -148,13 +140,7 @@ class NameGiver:
                 raise LocalError("too-many-names", f"the names would take more than {LONGEST} bytes", _MAKE_ROOM)
             return packed
 
-        def failed(problem: Problem, now: float) -> list[Message]:
-            self._on_their_way = [each for each in self._on_their_way if each != decisions[key]]
-            return []
-
-        documents = signer.change(standing, value).documents
-        self._on_their_way.append(decisions[key])
-        return Change(documents=documents, answer=answer, on_failed=failed)
+        return Change(documents=signer.change(standing, value).documents, answer=answer)
 
 
 def _zones(arguments: Mapping[str, object]) -> HostZones:

@@ -11,32 +11,45 @@ from smeg.commands.values import InMesh, problem_row
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.local.authority import Authority
-from smeg.local.carrying_out import carries_out, method_carries_out
+from smeg.local.carrying_out import method_carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.lookup import find_member
 from smeg.local.progress import State
+from smeg.local.renewing import Renewing
 from smeg.local.saving import Change
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks
 
 LINGER_AFTER_LEAVE = 1.0
 """Seconds in which the news of a leave can spread before the mesh is taken down."""
+WAIT_FOR_OFFERS = 5.0
+"""Seconds that a leave waits for running members to adopt the rights that this admin has changed."""
 EXTRA_RECIPIENTS = 4
 """How many peers get a leave in addition to the neighbours on the rings. The neighbours may stop at the same moment and
 never pass it on."""
 
 
 class Leaving:
-    def __init__(self, context: MeshContext) -> None:
+    def __init__(self, context: MeshContext, renewing: Renewing) -> None:
         self._context = context
+        self._renewing = renewing
+        self._waits_until: float | None = None
         self._over_at: float | None = None
+
+    def has_to_wait(self, schedule: Schedule) -> bool:
+        """Whether a leave that is next in line has to wait. The offers of an admin end with its membership."""
+        if self._waits_until is None:
+            self._waits_until = schedule.now + WAIT_FOR_OFFERS
+        may_adopt = any(self._context.directory.is_up(each.key) for each in self._renewing.members_with_old_rights())
+        return may_adopt and not schedule.is_due(self._waits_until)
 
     @method_carries_out(LEAVE_MESH)
     def leave(self, arguments: InMesh) -> Change[LeftMesh]:
         """If the leave succeeds, the Node actor answers the request, once the mesh has stopped."""
         context = self._context
         context.progress.enter(State.LEAVING)
+        self._waits_until = None
         documents = (context.publishing.writer.leave(context.wall()).raw,)
 
         def saved(now: float) -> list[Message]:
@@ -55,12 +68,17 @@ class Leaving:
         """Whether this node has left, and the news has had time to spread."""
         return schedule.is_due(self._over_at)
 
-
-@carries_out(PARTING)
-def list_losses(context: MeshContext, arguments: Parting) -> Change[Losses]:
-    """Answer with what the mesh would lose together with a member: its last admin, or the root key."""
-    losses = _losses(context.directory, context.authority, arguments.get("node"))
-    return Change(answer={"losses": [problem_row(problem) for problem in losses]})
+    @method_carries_out(PARTING)
+    def list_losses(self, arguments: Parting) -> Change[Losses]:
+        """Answer with what the mesh would lose together with a member: its last admin, the root key, or the changes of
+        rights that only this node offers."""
+        losses = _losses(self._context.directory, self._context.authority, arguments.get("node"))
+        if arguments.get("node") is None and (members := self._renewing.members_with_old_rights()):
+            names = ", ".join(sorted(member.record.name for member in members))
+            message = f"the changed rights of {names} are not in force yet, and the change is lost if this node leaves"
+            hint = "wait until `smeg-cli members` shows the new rights, or repeat the change on another admin"
+            losses.append(Problem("rights-not-adopted", message, hint))
+        return Change(answer={"losses": [problem_row(problem) for problem in losses]})
 
 
 def _losses(directory: MemberDirectory, authority: Authority, text: str | None) -> list[Problem]:

@@ -38,6 +38,7 @@ class _Offer(Struct, frozen=True):
 
 class OwnCertificate(Behaviour):
     def __init__(self, context: MeshContext, role: OwnRole, rekeying: Rekeying) -> None:
+        self._context = context
         self._role = role
         self._rekeying = rekeying
         self._directory = context.directory
@@ -51,11 +52,18 @@ class OwnCertificate(Behaviour):
             self._check_at = now
 
     def act(self, schedule: Schedule) -> list[Message]:
-        if not self._saving.is_writing_files and schedule.is_due(self._check_at):
+        if not self._has_to_wait(schedule.now) and schedule.is_due(self._check_at):
             self._check_at = None
             if (offer := self._newest_offer()) is not None:
                 self._saving.commit(replace(self._adopt(offer), on_failed=self._keep_old))
         return []
+
+    def _has_to_wait(self, now: float) -> bool:
+        """A new key restarts the actors of the mesh, which would interrupt the commands that are not answered yet."""
+        context = self._context
+        if self._saving.stored.planned is None:
+            return self._saving.is_writing_files
+        return bool(context.waiting_requests) or context.is_change_on_its_way(now)
 
     def _adopt(self, offer: _Offer) -> Change[Any]:
         if offer.certified.wireguard != self._publishing.certified.wireguard:

@@ -122,15 +122,21 @@ class Publishing:
         if earlier_holders is not None:
             writer.set_earlier_holders(earlier_holders)
         # The annexes come first, because the record's floor voids the annexes that they replace.
+        has_unsigned_bodies = self.annexes.has_unsigned_bodies
         if schedule.is_due(self._annexes_at()) and (annexes := self.annexes.revise(now)):
-            self._saving.commit_annexes(annexes)
+            self._saving.commit_annexes(annexes, holds_commands=has_unsigned_bodies)
         elif not self.annexes.has_changes and not self._has_to_wait():
             # Commands that cancel each other leave no annexes to wait for.
             self._saving.answer_without_annexes()
         if schedule.is_due(self._record_at()):
-            self._saving.commit(Change(documents=(self.sign_record(),), retry=True))
+            self._saving.commit(Change(documents=(self.sign_record(),), retry=True, holds_commands=False))
             self._next_record_at = now + RECORD_INTERVAL
         self._second_daemon.act(schedule)
+
+    def is_about_to_sign_annexes(self, now: float) -> bool:
+        """Whether behaviours have set annexes that neither a full disk nor a second daemon holds back."""
+        is_held_back = self._saving.has_failed_changes or now < self._second_daemon.paused_until
+        return not is_held_back and self.annexes.has_unsigned_bodies
 
     def problems(self) -> list[Problem]:
         return self.annexes.problems() + self._second_daemon.problems()

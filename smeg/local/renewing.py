@@ -67,6 +67,10 @@ def _names_right_keys(certificate: NodeCertificate, member: Member, request: Key
     return certificate.wireguard == request.wireguard and (former is not None) == (request.overlap > 0)
 
 
+def _changes_rights(certificate: NodeCertificate, member: Member) -> bool:
+    return member.certified.grant != replace(certificate.grant, expires=member.certified.expires)
+
+
 class Renewing(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
@@ -177,6 +181,18 @@ class Renewing(Behaviour):
         pending = self._pending.get(member.key)
         return member.certified.grant if pending is None else pending.grant
 
+    def members_with_old_rights(self) -> list[Member]:
+        """The other members that have not adopted the changed rights that this node offers them."""
+        everybody = self._directory.everybody()
+        offers = ((everybody[node], each) for node, each in self._pending.items() if node in everybody)
+        return [
+            member
+            for member, certificate in offers
+            if member.key != self._directory.own
+            and _changes_rights(certificate, member)
+            and self._is_still_needed(member, certificate)
+        ]
+
     def offer(self, member: Member, grant: Grant) -> None:
         """Offer a member a certificate with other rights. Raises `LocalError`."""
         certificate = self._sign(member, grant)
@@ -227,8 +243,7 @@ class Renewing(Behaviour):
         # The date decides, not the rights: the member may have adopted another certificate that is not known here yet.
         if renewed_at(self._current_certificate(member)) >= renewed_at(certificate):
             return False
-        changes_rights = member.certified.grant != replace(certificate.grant, expires=member.certified.expires)
-        return changes_rights or self._directory.is_up(member.key)
+        return _changes_rights(certificate, member) or self._directory.is_up(member.key)
 
     def _sign_for_new_keys(self, admin: AdminCertificate, everybody: Mapping[NodeKey, Member]) -> None:
         """Sign certificates for members that ask for another key. Sign a pending certificate again if it names the

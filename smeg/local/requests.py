@@ -2,26 +2,32 @@
 
 The function of a command is marked as `carrying_out.py` describes. It returns a `Change`, which `saving` writes,
 publishes and answers.
+
+Commands take turns. A command begins only when all earlier changes of this node are on disk and in the directory, or
+have failed. So its function can read something and sign a new version of it, and needs no guard of its own.
+
+A turn never includes waiting for another machine. `grant` is over when this node offers the new certificate, and
+`rotate-key` when it asks for one. `test-ports` is answered later, outside its turn. Only `leave-mesh` may wait
+for members, and the commands behind it would be refused anyway.
 """
 
 from __future__ import annotations
 
-from collections import deque
-
 from smeg import messages as m
 from smeg.commands.catalogue import find
-from smeg.commands.meshes import JOIN_MESH, TEST_PORTS
+from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, TEST_PORTS
 from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.local import admins, evicting, invitations, ipv4_setting
 from smeg.local.behaviours import Behaviours
 from smeg.local.carrying_out import function_for
 from smeg.local.joining import join_again
+from smeg.schedule import Schedule
 
 TOPICS = (admins, evicting, invitations, ipv4_setting)
 """The modules with such functions that no behaviour imports."""
 MAX_WAITING = 256
-"""Requests that wait while the mesh's files are being written."""
+"""Requests that wait for their turn."""
 
 
 class Requests:
@@ -30,7 +36,7 @@ class Requests:
     def __init__(self, behaviours: Behaviours) -> None:
         self._behaviours = behaviours
         self._context = behaviours.context
-        self._waiting: deque[m.Request] = deque()
+        self._waiting = behaviours.context.waiting_requests
 
     def add(self, request: m.Request) -> list[Message]:
         if len(self._waiting) >= MAX_WAITING:
@@ -39,17 +45,25 @@ class Requests:
         self._waiting.append(request)
         return []
 
-    def run_waiting(self, now: float) -> list[Message]:
-        """Carry out the requests until one has to wait for the disk. If the node is not active, all are refused."""
+    def is_next_due(self, schedule: Schedule) -> bool:
+        """Whether it is the turn of a request. A node that is not active refuses requests without delay."""
         context = self._context
-        out: list[Message] = []
-        while self._waiting and not (context.progress.active and context.saving.is_writing_files):
-            request = self._waiting.popleft()
-            try:
-                out += self._run(request, now)
-            except LocalError as error:
-                out.append(m.Reply(request.ticket, problem=error.problem))
-        return out
+        if not self._waiting or (context.progress.active and self._has_to_wait(self._waiting[0], schedule)):
+            return False
+        # This makes the core act once more after the request.
+        return schedule.is_due(schedule.now)
+
+    def _has_to_wait(self, request: m.Request, schedule: Schedule) -> bool:
+        if self._context.is_change_on_its_way(schedule.now):
+            return True
+        return request.command == LEAVE_MESH.name and self._behaviours.leaving.has_to_wait(schedule)
+
+    def run_next(self, now: float) -> list[Message]:
+        request = self._waiting.popleft()
+        try:
+            return self._run(request, now)
+        except LocalError as error:
+            return [m.Reply(request.ticket, problem=error.problem)]
 
     def _run(self, request: m.Request, now: float) -> list[Message]:
         progress, saving = self._context.progress, self._context.saving

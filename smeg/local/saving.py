@@ -5,12 +5,13 @@ A command or a timer describes what it wants as a `Change`. `Saving.commit` does
 1. The Store actor writes the change (`SaveMesh` if the mesh's files change, otherwise `SaveOwn`).
 2. The Membership actor gets the documents in a `Publish`, and treats them like those of any other node: they count on
    this node, and gossip takes them to all members.
-3. The user gets the answer.
+3. The user gets the answer, and `Published` tells this actor that its directory shows the change.
 
 So a counter never goes back, even after a crash. If the change cannot be written, it is undone and the user gets the
 problem. If the store does not answer, the change is sent again, which is harmless.
 
-The files of a mesh change one at a time. Meanwhile commands and timers wait (`is_writing_files`).
+The files of a mesh change one at a time, so timers that change them wait (`is_writing_files`). Commands wait until all
+earlier changes have taken these steps (`holds_commands`).
 
 Most fields of this node's record, and its annexes, need no `Change` of their own. A behaviour only sets the new value,
 and `publishing` commits the next document.
@@ -50,6 +51,8 @@ class Change(Generic[R]):
     """Whether the command has changed an annex. Then it is answered when the next annexes are on disk."""
     retry: bool = False
     """Whether a failed write is repeated until it succeeds, instead of undoing the change."""
+    holds_commands: bool = True
+    """False for routine documents that no command reads. A stream of those must not keep commands waiting."""
     on_saved: Callable[[float], list[Message]] = lambda now: []
     on_failed: Callable[[Problem, float], list[Message]] = lambda problem, now: []
 
@@ -71,6 +74,8 @@ class Saving:
         self._last_number = 0
         self._pending: dict[int, _PendingChange] = {}
         """By the number with which the store answers."""
+        self._being_published: set[int] = set()
+        """The numbers of the changes that hold commands, and are on disk but not yet in the directory."""
         self._ready_replies: list[m.Reply] = []
         self._replies_after_annexes: list[m.Reply] = []
 
@@ -78,6 +83,17 @@ class Saving:
     def is_writing_files(self) -> bool:
         """Whether a change of the files may still be undone. No other one is committed meanwhile."""
         return any(each.change.files is not None and not each.change.retry for each in self._pending.values())
+
+    @property
+    def holds_commands(self) -> bool:
+        """Whether a change that commands have to see is on its way into the directory. A change that the store has
+        refused does not count, because the disk may stay full for days."""
+        being_written = (each.change for each in self._pending.values() if each.failure is None)
+        return bool(self._being_published) or any(change.holds_commands for change in being_written)
+
+    @property
+    def has_failed_changes(self) -> bool:
+        return any(each.failure is not None for each in self._pending.values())
 
     @property
     def has_unpublished_documents(self) -> bool:
@@ -91,19 +107,11 @@ class Saving:
 
     def commit(self, change: Change[Any], ticket: int | None = None) -> None:
         """Save, publish and answer. `ticket` identifies the request of a user, if there is one."""
-        replies = [m.Reply(ticket, change.answer)] if ticket is not None else []
-        if change.waits_for_annexes:
-            self._replies_after_annexes += replies
-            replies = []
-            # The next annexes wait until the failed changes are written, so these are repeated now.
-            for pending in self._pending.values():
-                if pending.failure is not None:
-                    pending.send_at = 0.0
-        self._add(change, replies)
+        self._add(change, [m.Reply(ticket, change.answer)] if ticket is not None else [])
 
-    def commit_annexes(self, documents: tuple[bytes, ...]) -> None:
+    def commit_annexes(self, documents: tuple[bytes, ...], holds_commands: bool = True) -> None:
         """Commit the next annexes, and answer the commands that wait for them."""
-        self._add(Change(documents=documents, retry=True), self._replies_after_annexes)
+        self._add(Change(documents=documents, retry=True, holds_commands=holds_commands), self._replies_after_annexes)
         self._replies_after_annexes = []
 
     def answer_without_annexes(self) -> None:
@@ -113,12 +121,23 @@ class Saving:
 
     def _add(self, change: Change[Any], replies: list[m.Reply]) -> None:
         if change.files is None and not change.documents:
-            self._ready_replies += replies
+            self._ready_replies += self._hold_for_annexes(change, replies)
             return
         self._last_number += 1
         self._pending[self._last_number] = _PendingChange(change, self.stored, replies)
         if change.files is not None:
             self.stored = change.files
+
+    def _hold_for_annexes(self, change: Change[Any], replies: list[m.Reply]) -> list[m.Reply]:
+        """The documents and files of this change are on disk. Returns the answers that need not wait any longer."""
+        if not change.waits_for_annexes:
+            return replies
+        self._replies_after_annexes += replies
+        # The next annexes wait until the failed changes are written, so these are repeated now.
+        for pending in self._pending.values():
+            if pending.failure is not None:
+                pending.send_at = 0.0
+        return []
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Send the new changes to the store, and repeat those that are due."""
@@ -138,20 +157,27 @@ class Saving:
         # A repeated change writes the current files, so that it does not undo a later change.
         return m.SaveMesh(replace(self.stored, documents=documents), number, forget_root)
 
-    # Answers of the store. A change that was repeated may get several.
+    # Answers of the Store and Membership actors. A change that was repeated may get several.
 
     def saved(self, number: int, now: float) -> list[Message]:
         pending = self._pending.pop(number, None)
         if pending is None:
             return []
         documents = pending.change.documents
-        replies = [reply for reply in pending.replies if reply.result is not None]
+        replies = self._hold_for_annexes(pending.change, [each for each in pending.replies if each.result is not None])
         following = pending.change.on_saved(now)
         if not documents:
             return [*following, *replies]
         # Membership passes a reply on once the documents count, because the user's next command may need them.
         publish = [m.Publish(self.stored.id, documents, reply) for reply in replies]
-        return [*(publish or [m.Publish(self.stored.id, documents)]), *following]
+        publish = publish or [m.Publish(self.stored.id, documents)]
+        if pending.change.holds_commands:
+            self._being_published.add(number)
+            publish[-1] = replace(publish[-1], number=number)
+        return [*publish, *following]
+
+    def published(self, number: int) -> None:
+        self._being_published.discard(number)
 
     def failed(self, number: int, problem: Problem, now: float) -> list[Message]:
         pending = self._pending.get(number)

@@ -134,6 +134,9 @@ class StaticClientHost:
 
     def _checked(self, clients: tuple[StaticClient, ...]) -> tuple[StaticClient, ...]:
         """Raises `LocalError` unless the last of these static clients, which is new, can be published."""
+        if self._saving.stored.planned is not None:
+            message = "this node is replacing its WireGuard key, so the file of the device would name the old key"
+            raise LocalError("key-changing", message, "try again when an admin's daemon has signed the new key")
         if clients[-1].wireguard in self._context.evicted_devices():
             raise LocalError("key-taken", "an admin has evicted the device with this key", "make another key")
         if not self._context.publishing.annexes.fits(LABEL, body(clients)):

@@ -36,8 +36,8 @@ class Announcements:
         """The ephemeral members that this node hides."""
         self.has_ended = False
         """Whether this node has the verdict `ended`."""
-        self.replies: list[m.Reply] = []
-        """Answers to commands. They are sent after the snapshots that show the effects of these commands."""
+        self.replies: list[m.Reply | m.Published] = []
+        """The answers to `Publish`. They are sent after the snapshots that show the published documents."""
         self.members = Members()
         """As last announced, together with the hidden ones."""
         self._announced_basis: object = None

@@ -188,6 +188,8 @@ class Membership(Scheduled):
     def _publish(self, message: m.Publish, now: float) -> list[Message]:
         if message.answer is not None:
             self._announced.replies.append(message.answer)
+        if message.number:
+            self._announced.replies.append(m.Published(self._mesh, message.number))
         changes = self.ledger.accept_documents(message.documents, self._wall())
         if self._announced.have_admins_signed():
             documents = self.ledger.replica.admin_documents.values()

@@ -142,6 +142,15 @@ class Publish(Struct, frozen=True):
     answer: Reply | None = None
     """The answer to the command that led to these documents. It is sent once they count on this node, because the next
     command may need them."""
+    number: int = 0
+    """Unless it is 0, `Published` repeats it."""
+
+
+class Published(Struct, frozen=True):
+    """The documents of a `Publish` count on this node. The snapshots that show them were sent before this message."""
+
+    mesh: str
+    number: int
 
 
 class MayAdmit(Struct, frozen=True):

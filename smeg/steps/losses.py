@@ -9,7 +9,7 @@ from smeg.errors import LocalError
 
 
 def losses_of(ask: Ask, mesh: str, node: str | None) -> list[ProblemRow]:
-    """The losses of a mesh without `node`: its last admin, or its root key. None stands for this node.
+    """The losses of a mesh without `node`, such as its last admin or its root key. None stands for this node.
 
     The list is empty if the daemon is too old to know.
     """

@@ -42,7 +42,7 @@ def test_an_unanswered_change_is_repeated_and_its_documents_are_published_once()
     assert saving.has_unpublished_documents
     assert saving.act(Schedule(RETRY_AFTER - 0.1)) == []
     assert saving.act(Schedule(RETRY_AFTER)) == [sent]
-    assert saving.saved(1, RETRY_AFTER) == [m.Publish(MESH.id, (b"record",))]
+    assert saving.saved(1, RETRY_AFTER) == [m.Publish(MESH.id, (b"record",), number=1)]
     assert saving.saved(1, RETRY_AFTER) == []
     assert not saving.has_unpublished_documents
 
@@ -69,7 +69,7 @@ def test_a_command_that_waits_behind_a_failed_change_has_it_repeated_immediately
         saving.check_written()
     saving.commit(Change(answer={}, waits_for_annexes=True), ticket=8)
     assert saving.act(Schedule(1.0)) == [sent]
-    assert saving.saved(1, 1.0) == [m.Publish(MESH.id, (b"annex",))], "the first command has its answer already"
+    assert saving.saved(1, 1.0) == [m.Publish(MESH.id, (b"annex",), number=1)], "the first command has its answer"
     saving.check_written()
 
 
@@ -79,10 +79,12 @@ def test_a_command_waits_for_the_change_before_it_and_sees_whether_that_was_undo
     requests, saving = Requests(Behaviours(context, MeshSettings("own", RoleSetting.PEER, ()))), context.saving
     for ticket in (7, 8):
         requests.add(m.Request(ticket, "root-forget", {}))
-    requests.run_waiting(0.0)
+    requests.run_next(0.0)
     assert [type(message) for message in saving.act(Schedule(0.0))] == [m.SaveMesh]
+    assert not requests.is_next_due(Schedule(0.0))
     assert saving.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
-    requests.run_waiting(0.0)
+    assert requests.is_next_due(Schedule(0.0))
+    requests.run_next(0.0)
     (second,) = saving.act(Schedule(0.0))
     assert second.forget_root
     assert saving.saved(2, 0.0) == [m.Reply(8, {"mesh": "home", "changed": True})]
