@@ -133,6 +133,7 @@ class GossipActor(Actor):
         address, port = self._bind
         transport = Transport(self._keys.curve, address, port, self._limits, self._random)
         transport.answer_key_queries(self._switchboard.meshes)
+        transport.dial_only(self._switchboard.may_dial)
         self._outbox = Outbox(transport, self._switchboard, self._resolver, self._beats)
         self._resolver.listen(lambda: self.address.tell(m.Resolved()))
         others = self._tunnels.descriptor, self._beats.descriptor, *self._addresses.descriptors

@@ -196,6 +196,12 @@ class Member(Struct, frozen=True):
         return Role.CLIENT if self.acts_as_client else self.certified.role
 
     @property
+    def may_be_peer(self) -> bool:
+        """Whether its certificate allows the role of a peer. No other member may be dialled, because whoever answers a
+        CURVE handshake can make libzmq abort."""
+        return self.certified.role is Role.PEER
+
+    @property
     def is_ephemeral(self) -> bool:
         return self.certified.grant.ephemeral
 

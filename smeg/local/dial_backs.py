@@ -7,7 +7,7 @@
 
 A node is dialled only at ports that it publishes, and only at the address from which it has connected itself or, with
 IPv6, on the same link (`edges/gossip/proven_endpoints.py`). The rate is limited. So no member can have others send
-packets to a stranger.
+packets to a stranger. A member that may not be a peer is only pinged.
 """
 
 from __future__ import annotations
@@ -21,7 +21,6 @@ from smeg import messages as m
 from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.commands.meshes import PortTest, PortTests
 from smeg.core import Message
-from smeg.documents.certificates import Role
 from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret, x25519_public
 from smeg.documents.records import Record
 from smeg.gossip_versions import Since
@@ -177,7 +176,7 @@ class DialBacks:
         if member is None:
             return []
         pinged = str(member.address) if member.record.protocol >= Since.PINGS else ""
-        can_be_dialled = member.certified.role is Role.PEER and member.record.wireguard
+        can_be_dialled = member.may_be_peer and member.record.wireguard
         if not (can_be_dialled or pinged) or not self._allowances.take(member.key, now):
             return []
         round_number = int.from_bytes(number, "big")

@@ -106,6 +106,11 @@ class Switchboard:
         holders = ((mesh, members.holder(curve)) for mesh, members in sorted(self._members.items()))
         return [(mesh, holder) for mesh, holder in holders if holder is not None]
 
+    def may_dial(self, curve: bytes) -> bool:
+        """False if the holder of this key is known in all of its meshes, and may be a peer in none of them."""
+        holders = [self.holders(mesh, [curve]).get(curve) for mesh in self.meshes_of(curve)]
+        return not holders or any(holder is None or holder.may_be_peer for holder in holders)
+
     def is_client(self, node: NodeKey) -> bool | None:
         """Whether a node is a client in all its meshes, so that nobody dials it. None if it is in no mesh."""
         roles = {members[node].role for members in self._members.values() if node in members}
@@ -150,7 +155,7 @@ class Switchboard:
         if member.role is Role.CLIENT:
             # Only hosts in the same network can dial a client. NAT or a firewall at the edge of that network keeps
             # others out.
-            endpoints = tuple(each for each in endpoints if self.is_near(each.host))
+            endpoints = tuple(each for each in endpoints if member.may_be_peer and self.is_near(each.host))
         return ConnectionTarget(member.certified.curve, endpoints)
 
     def target_of(self, message: m.SendMember | m.SendStranger) -> ConnectionTarget:

@@ -318,7 +318,7 @@ def _count_difference(old: list[Member], new: list[Member], counts: Callable[[Me
 
 
 def _may_be_peer(member: Member) -> bool:
-    return member.certified.role is Role.PEER
+    return member.may_be_peer
 
 
 def _is_client(member: Member) -> bool:
@@ -346,12 +346,12 @@ def _is_rekeyed(member: Member) -> bool:
 
 
 def _declares_client(member: Member) -> bool:
-    return bool(member.record.client) and _may_be_peer(member)
+    return bool(member.record.client) and member.may_be_peer
 
 
 def _must_decrypt(member: Member) -> bool:
     """Whether a member has to read the packets that it relays, or would have to if it were a peer."""
-    can_relay = member.record.relays or not _may_be_peer(member)
+    can_relay = member.record.relays or not member.may_be_peer
     return member.record.protocol < Since.END_TO_END or not can_relay
 
 

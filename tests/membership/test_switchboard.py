@@ -75,8 +75,17 @@ def test_a_dialled_stranger_may_only_answer_in_that_mesh(channel: Channel) -> No
     assert passes(made, STRANGER, WORK.id, channel) == (channel is Channel.JOIN)
 
 
-def test_a_client_is_dialled_only_in_a_network_of_this_host() -> None:
+def test_a_client_is_dialled_only_in_a_network_of_this_host_and_only_if_it_may_be_a_peer() -> None:
     made = board()
+    made.is_near = lambda host: True
+    assert made.member(HOME.id, CLIENT.key).endpoints == ()
+
+    known = changed(HOME.id, FOUNDER, CLIENT).members
+    client = known[CLIENT.key]
+    certified = replace(client.certified, grant=grant(Role.PEER))
+    chosen = replace(client, certified=certified, record=replace(client.record, client="chosen"))
+    made.members_changed(m.MembersChanged(HOME.id, known.change({CLIENT.key: chosen})))
+    made.is_near = lambda host: False
     assert made.member(HOME.id, CLIENT.key).endpoints == ()
     made.is_near = lambda host: host == "192.0.2.1"
     assert made.member(HOME.id, CLIENT.key).endpoints == (Endpoint("192.0.2.1", 51800),)

@@ -17,6 +17,7 @@ import zmq
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
+from smeg.edges.gossip.frames import MAX_FRAME
 from smeg.edges.gossip.proven_endpoints import proven_endpoints, read_local_network
 from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.pings import Echo
@@ -56,15 +57,15 @@ class DialBackAttempt:
         self._entropy = os.urandom(ENTROPY)
         self._tcp_works = self._udp_works = False
         network, record = read_local_network(), request.member.record
+        published = (record.gossip, record.wireguard) if request.member.may_be_peer else ((), ())
         gossip, tunnels = (
-            proven_endpoints(request.address, _resolved(endpoints, resolve, now), network)
-            for endpoints in (record.gossip, record.wireguard)
+            proven_endpoints(request.address, _resolved(endpoints, resolve, now), network) for endpoints in published
         )
         self._tunnels = tunnels.endpoints
         self._unpublished = gossip.unpublished
         self._outside = gossip.outside
         # A client publishes no endpoints that could be dialled.
-        self._conclusive = bool(record.gossip) and gossip.conclusive and tunnels.conclusive
+        self._conclusive = bool(published[0]) and gossip.conclusive and tunnels.conclusive
         self._echo = Echo(request.pinged) if request.pinged else None
         self._ping_answered = False
         if not gossip.endpoints and self._echo is None:
@@ -75,6 +76,9 @@ class DialBackAttempt:
         # Without this reference the socket would be closed.
         dealer = self._dealer = self._context.socket(zmq.DEALER)
         dealer.setsockopt(zmq.LINGER, 0)
+        # Nothing reads what the member sends, and libzmq would keep it in memory.
+        dealer.setsockopt(zmq.MAXMSGSIZE, MAX_FRAME)
+        dealer.setsockopt(zmq.RCVHWM, 1)
         dealer.setsockopt(zmq.CURVE_SERVERKEY, request.member.certified.curve)
         dealer.setsockopt(zmq.CURVE_PUBLICKEY, x25519_public(own))
         dealer.setsockopt(zmq.CURVE_SECRETKEY, own.reveal())

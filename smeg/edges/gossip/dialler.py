@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import random
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from itertools import count
 
 import zmq
@@ -67,6 +67,8 @@ class Dialler:
         self._by_address: dict[str, Target] = {}
         self._numbers = count(1)
         self._events = events
+        self.may_dial: Callable[[bytes], bool] = lambda curve: True
+        """Is asked before each attempt. If it refuses a key, that key is no longer dialled."""
         self.socket = make_router(context, curve, limits)
         self.socket.setsockopt(zmq.RECONNECT_IVL, _NEVER)
         # The socket monitor reports no errno. With this option ECONNREFUSED can still be recognised, because after all
@@ -270,6 +272,9 @@ class Dialler:
         return Attempt(routing_id, endpoint, f"tcp://{endpoint}", now, target.connect_timeout(self._limits), is_redial)
 
     def _try(self, target: Target, attempt: Attempt, now: float) -> None:
+        if not self.may_dial(target.curve):
+            del self._targets[target.curve]
+            return
         if attempt.address in self._by_address:
             # `disconnect` identifies a connection by its address, and would end the other key's connection, too.
             self._fail(target, attempt, Reason.ENDPOINT_IN_USE, now)

@@ -133,6 +133,10 @@ class Transport:
         """Tell this node's CURVE key to callers that know the id of one of these meshes."""
         self._listener.connections.key_answer = lambda: seal_answer(self._public, meshes())
 
+    def dial_only(self, may_dial: Callable[[bytes], bool]) -> None:
+        """Make no further connection to a key that this function refuses. Open connections stay."""
+        self._dialler.may_dial = may_dial
+
     def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Keep a connection to `curve` at one of `endpoints` until it is idle. Raises `LocalError` if `curve` is not a
         key."""

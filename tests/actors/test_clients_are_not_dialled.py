@@ -1,0 +1,95 @@
+"""Whoever answers a CURVE handshake can crash libzmq. So no socket connects to a member that may not be a peer."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator
+from contextlib import closing
+
+import pytest
+import zmq
+
+from smeg import messages as m
+from smeg.documents.certificates import Role
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import x25519_public
+from smeg.edges.gossip import dial_back
+from smeg.edges.gossip.frames import MAX_FRAME
+from smeg.edges.gossip.proven_endpoints import ProvenEndpoints
+from smeg.edges.gossip.routers import open_monitor
+from smeg.edges.system.sockets import is_readable
+from tests.actors.test_watched_links import HOME, OBSERVER, PEER, Observer, Processes, at, members
+from tests.actors.test_watched_links import processes as processes
+from tests.builders import MadeMesh, Node, grant, secret
+from tests.edges.transports import HOST, free_port
+from tests.nodes import GENEROUS
+
+DEMOTED = HOME.founder("peer", serial=2, given=grant(Role.CLIENT))
+"""`PEER` after an admin has taken its role."""
+CURVE = x25519_public(PEER.curve)
+
+
+@pytest.fixture
+def listener() -> Iterator[socket.socket]:
+    with socket.create_server((HOST, 0)) as made:
+        yield made
+
+
+def dials(observer: Observer) -> bool:
+    return CURVE in observer.actor.transport.dialled()
+
+
+@pytest.mark.parametrize(("node", "is_dialled"), [(PEER, True), (DEMOTED, False)], ids=["peer", "client"])
+@pytest.mark.parametrize("reason", ["message", "contact"])
+def test_only_a_possible_peer_is_dialled_although_it_is_near_or_a_stored_contact(
+    processes: Processes, listener: socket.socket, node: Node, is_dialled: bool, reason: str, monkeypatch
+) -> None:
+    monkeypatch.setattr("smeg.edges.system.interfaces.LocalNetworks.is_on_link", lambda *_: True)
+    place = at(listener.getsockname()[1])
+    observer = processes.observer({node: place})
+    if reason == "contact":
+        observer.handle(m.Dial(HOME.id, CURVE, place))
+    else:
+        observer.write_to(node)
+    assert dials(observer) == is_dialled
+
+
+def test_a_client_of_one_mesh_is_dialled_to_join_another(processes: Processes, listener: socket.socket) -> None:
+    observer = processes.observer({DEMOTED: ()})
+    observer.handle(m.Dial(MadeMesh("work").id, CURVE, at(listener.getsockname()[1])))
+    assert dials(observer)
+
+
+def test_a_peer_that_has_lost_its_role_keeps_its_connection_but_is_not_dialled_again(processes: Processes) -> None:
+    port = free_port()
+    observer, daemon = processes.observer({PEER: at(port)}), processes.daemon(PEER, port)
+    assert observer.dials(PEER)
+    observer.handle(members(HOME, {OBSERVER: (), DEMOTED: at(port)}))
+    assert observer.reaches(PEER)
+    processes.kill(daemon)
+    assert observer.until(lambda: not dials(observer))
+    assert observer.failures("refused") == 0
+
+
+def dial_back_to(node: Node, port: int, monkeypatch: pytest.MonkeyPatch) -> closing[dial_back.DialBackAttempt]:
+    # A dial-back would never go to this host itself.
+    monkeypatch.setattr(dial_back, "proven_endpoints", lambda _, found, __: ProvenEndpoints(tuple(found), True, True))
+    member = members(HOME, {node: (Endpoint(HOST, port),)}).members[node.key]
+    request = m.DialBack(HOME.id, member, 1, HOST, secret("dial-back"))
+    return closing(dial_back.DialBackAttempt(OBSERVER.curve, request, lambda *_: (), 0.0))
+
+
+def test_a_test_of_a_client_ends_at_once_and_says_nothing_about_its_ports(listener: socket.socket, monkeypatch) -> None:
+    with dial_back_to(DEMOTED, listener.getsockname()[1], monkeypatch) as attempt:
+        assert attempt.poll(0.0) == m.DialledBack(HOME.id, DEMOTED.key, 1, None, False)
+    assert not is_readable(listener, 0)
+
+
+def test_a_tested_peer_cannot_send_a_frame_of_any_size(monkeypatch: pytest.MonkeyPatch) -> None:
+    with zmq.Context() as context, context.socket(zmq.DEALER) as server:
+        server.linger, server.curve_server, server.curve_secretkey = 0, True, PEER.curve.reveal()
+        monitor = open_monitor(context, server, "tested", zmq.EVENT_DISCONNECTED)
+        with monitor, dial_back_to(PEER, server.bind_to_random_port(f"tcp://{HOST}"), monkeypatch):
+            assert server.poll(GENEROUS * 1000, zmq.POLLOUT)
+            server.send(bytes(MAX_FRAME + 1))
+            assert monitor.poll(GENEROUS * 1000)
