@@ -57,6 +57,8 @@ class DaemonFacts(Struct, frozen=True):
     """The id of each mesh, by the name of its interface."""
     rights: Rights | None = None
     """None for release 4 and older."""
+    wireguard_versions: tuple[str, ...] = ()
+    """The versions of the processes of wireguard-go that run its interfaces."""
 
 
 class MeshTest(Struct, frozen=True):

@@ -38,6 +38,7 @@ def mesh_row(view: MeshView, own: NodeKey) -> MeshRow:
         **view.reference,
         "interface": view.interface,
         "backend": view.backend,
+        "wireguard_version": view.wireguard_version or None,
         "port": view.listen_port,
         "address": view.address,
         "role": member.role.value if member is not None else "",

@@ -98,6 +98,7 @@ class MeshView(Struct):
     """The quality of the paths to members with which this host exchanges packets."""
     hears_nobody: bool = False
     """Whether this node is a client that has stopped hearing any member."""
+    wireguard_version: str = ""
 
     def update(self, message: Message, node: NodeKey, wall: int = 0) -> None:
         """Store a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970."""
@@ -151,6 +152,7 @@ class MeshView(Struct):
             case m.InterfaceReady():
                 self.interface = message.interface
                 self.backend = message.backend
+                self.wireguard_version = message.program_version
                 self.busy_port = message.occupied_port
             case m.InterfaceApplied():
                 self.plan = message.plan

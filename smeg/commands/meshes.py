@@ -9,6 +9,8 @@ from smeg.commands.values import Changed, InMesh, MeshName, NodeName, NodeText, 
 class MeshRow(MeshName):
     interface: str
     backend: str
+    wireguard_version: NotRequired[str | None]
+    """The version of the wireguard-go that runs the interface. Null with another backend, or if it is not known."""
     port: int | None
     address: str
     role: str

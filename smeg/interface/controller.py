@@ -151,6 +151,7 @@ class InterfaceController:
             occupied_port=0 if state.listen_port == wanted_port else wanted_port,
             relays=self._monitor.port.is_usable,
             former_interface=self._former.name,
+            program_version=interface.program_version(),
         )
         return [ready, *self._planner.inherited_paths()]
 

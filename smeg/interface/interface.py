@@ -79,6 +79,9 @@ class Interface:
     def notes(self) -> tuple[Problem, ...]:
         return self._on_host.notes if self._on_host is not None else ()
 
+    def program_version(self) -> str:
+        return self._on_host.program_version() if self._on_host is not None else ""
+
     def open(self) -> tuple[Backend, InterfaceState]:
         """Create the interface, or adopt the existing one, on the first free port. Raises `LocalError`."""
         for port in self.ports[:-1]:

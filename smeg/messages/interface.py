@@ -55,6 +55,8 @@ class InterfaceReady(Struct, frozen=True):
     """Whether this host can pass on encrypted packets between other members."""
     former_interface: str = ""
     """The interface with this node's former key, if there is one."""
+    program_version: str = ""
+    """The version of the wireguard-go that runs the interface, if it is known."""
 
 
 class InterfaceApplied(Struct, frozen=True):

@@ -201,6 +201,9 @@ class OnHost(Protocol):
     def has_changed(self) -> bool:
         """Whether another program has changed something since the last call."""
 
+    def program_version(self) -> str:
+        """The version of the wireguard-go that runs the interface. Empty if there is none, or it is not known."""
+
     def read_link(self) -> InterfaceState:
         """Read the state of the interface without the part that WireGuard reports. This is cheap. Raises
         `device-gone`."""

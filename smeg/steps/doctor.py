@@ -77,11 +77,10 @@ def checkup(ask: Ask, config_file: Path | None) -> Checkup:
 
 def _gather_facts(ask: Ask, config: Config, code_port: int = 0) -> Facts:
     daemon, error, endpoint_hosts = _daemon_facts(ask)
-    interfaces = [name for name, _ in daemon.tunnels] if daemon is not None else []
     return replace(
         host_facts(config, daemon, error, endpoint_hosts),
         program=find_program(chosen(config.wireguard_program)),
-        slow_program=slow_version(config.wireguard_program, interfaces),
+        slow_program=slow_version(config.wireguard_program, daemon.wireguard_versions if daemon is not None else ()),
         code_port=code_port,
     )
 
@@ -152,6 +151,7 @@ def _daemon_facts(ask: Ask) -> tuple[DaemonFacts | None, Problem | None, list[st
         zone=zones[0] if dns_addresses and zones else "",
         meshes={str(mesh.get("interface")): str(mesh.get("id", "")) for mesh in meshes},
         rights=status.get("rights"),
+        wireguard_versions=tuple(str(found) for mesh in meshes if (found := mesh.get("wireguard_version"))),
     )
     hosts = (endpoint.rpartition(":")[0] for row in members for endpoint in row.get("endpoints", ()))
     return daemon, None, [host for host in hosts if host and not host.startswith("[")]

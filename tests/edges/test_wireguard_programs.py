@@ -9,7 +9,7 @@ import pytest
 
 from smeg.edges.wireguard import programs
 from smeg.edges.wireguard.speed import slow_version
-from tests.nodes import make_world
+from tests.nodes import Node, make_world
 
 
 @pytest.fixture
@@ -86,28 +86,36 @@ def test_of_two_that_say_the_same_version_the_fast_one_is_chosen(install):
     assert slow_version(slow, []) == ("0.0.20230223", False)
 
 
-RUNNING = """
-import json, os, subprocess, sys
-from smeg.documents.keys import Secret
-from smeg.edges.wireguard.speed import slow_version
-from smeg.edges.wireguard.userspace import UserspaceBackend
-from smeg.model.interface import InterfaceSpec
+DOCTOR = """
+import os, sys
+from smeg.cli.main import main
 
-backend = UserspaceBackend(sys.argv[1])
-backend.open(InterfaceSpec("smeg-x", Secret(bytes([1] * 32)), 0, 1420))
-os.environ["PATH"] = sys.argv[2] + ":" + os.environ["PATH"]
-print(json.dumps(slow_version("wireguard-go", ["smeg-x", "smeg-none"])))
-backend.close()
+os.environ["PATH"] = sys.argv[1] + ":" + os.environ["PATH"]
+sys.addaudithook(lambda event, details: event == "subprocess.Popen" and print("runs", *details[1], file=sys.stderr))
+main(["--json", "doctor", "--config", "node.yaml"])
 """
 
 
-def test_a_slow_one_that_still_runs_is_noticed_when_a_newer_one_is_there(install, tmp_path):
+@pytest.mark.slow
+def test_doctor_learns_from_the_daemon_that_a_slow_one_still_runs_and_does_not_run_it(install, tmp_path):
     real = shutil.which("wireguard-go", path="/usr/local/bin:/usr/bin:/bin")
     with make_world() as world:
         if real is None or world.wireguard() != "userspace":
             pytest.skip("WireGuard does not run in user space here")
-        install("first", "wireguard-go", "echo wireguard-go v9.0.0")
-        command = [sys.executable, "-c", RUNNING, real, str(tmp_path / "first")]
-        found = json.loads(world.host("a").run(command).stdout)
+        node = Node(world.host("a"), "userspace", wireguardProgram=real)
+        node.start()
+        node.cli("new-mesh", "home")
+        (node.host.folder / "node.yaml").write_text("backend: userspace\n")
+        installed = install("first", "wireguard-go", "echo wireguard-go v9.0.0")
+        done = node.host.run([sys.executable, "-c", DOCTOR, str(tmp_path / "first")], check=False)
+    assert f"runs {installed} --version" in done.stderr
+    assert "runs /proc/" not in done.stderr
     version = programs.version(real)
-    assert found == ([".".join(map(str, version)), True] if version < programs.FAST else ["", False])
+    warnings = [row for row in json.loads(done.stdout)["checks"] if "is slow" in row["message"]]
+    expected = [(".".join(map(str, version)), "stop")] if version < programs.FAST else []
+    assert [(row["message"].split()[1], row["hint"].split()[0]) for row in warnings] == expected
+
+
+@pytest.mark.parametrize("reported", ["", "x", "1.2", "0.0.1 and more", "0.0." + "1" * 5000], ids=len)
+def test_a_report_that_is_no_version_is_ignored(install, reported):
+    assert slow_version(install("first", "wireguard-go", "echo wireguard-go v9.0.0"), [reported]) == ("", False)

@@ -103,6 +103,9 @@ class HostBackend(ABC):
         state = self._read_wireguard(self.read_link())
         return replace(state, peers=self._allowed_ips.learn(state.peers))
 
+    def program_version(self) -> str:
+        return ""
+
     def read_link(self) -> InterfaceState:
         interface = self._opened()
         link = interface.link()

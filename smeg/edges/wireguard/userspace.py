@@ -21,6 +21,7 @@ from smeg.edges.wireguard.launching import error_output, launch
 from smeg.edges.wireguard.netlink_errors import device_gone, failure, interface_taken, port_in_use
 from smeg.edges.wireguard.programs import STOP_SECONDS, TUN, chosen
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
+from smeg.edges.wireguard.speed import running_version, version_text
 from smeg.edges.wireguard.uapi import (
     UapiDevice,
     UapiSocket,
@@ -70,6 +71,9 @@ class UserspaceBackend(HostBackend):
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
         return self._device().handshakes
+
+    def program_version(self) -> str:
+        return version_text(running_version(self._opened().spec.name))
 
     def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link:
         socket = UapiSocket(spec.name)
