@@ -43,9 +43,9 @@ class _FileFields(TypedDict, total=False):
 def history(settings: CliSettings, mesh: str | None, target: Path | None, source: Path | None) -> int:
     """List who was admitted, changed, evicted or made an admin.
 
-    Each line says when the change happened, and who signed it. Changes of tags and rules are listed, too. Only the
-    latest entries of each kind are kept for a node. The exit status is 3 if an entry that an admin has listed is
-    missing, or if a signature in FILE is wrong.
+    Each line says when the change happened, and who signed it. Changes of tags, rules, given names and the IPv4
+    network are listed, too, and so are evictions of devices. Only the latest entries of each kind are kept for a node.
+    The exit status is 3 if an entry that an admin has listed is missing, or if a signature in FILE is wrong.
     """
     more: _FileFields = {}
     if source is not None:

@@ -139,7 +139,8 @@ class HistoryRow(TypedDict):
     """When the entry was signed, in seconds since 1970 by the signer's clock. It is 0 if the time is unknown."""
     what: str
     name: str
-    """The name of the node that the entry is about. It is empty if the entry is about a token."""
+    """The name of the node or device that the entry is about, or of the signer if the entry is about the whole mesh.
+    It is empty if the entry is about a token."""
     id: str
     by: str
     """The name of the signer."""
@@ -161,6 +162,6 @@ class History(TypedDict):
 
 HISTORY = Command(
     "history", ReadingHistory, History,
-    "The admissions, changes, evictions and new admins of a mesh, each with its time and its signer.",
+    "The admissions, changes, evictions, new admins and settings of a mesh, each with its time and its signer.",
     by="membership", http=Http("GET /meshes/{mesh}/history"),
 )  # fmt: skip

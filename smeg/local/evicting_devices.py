@@ -11,7 +11,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 from smeg.model.devices.evictions import LABEL as EVICTED
-from smeg.model.devices.evictions import MAX_EVICTED, evictions, read_evictions, setting_name
+from smeg.model.devices.evictions import MAX_EVICTED, evictions, read_evictions, setting_name, setting_value
 from smeg.model.devices.static_clients import LABEL, StaticClient, static_clients
 from smeg.schedule import Schedule
 
@@ -64,7 +64,16 @@ class LastingDeviceEvictions(Behaviour):
         missing = in_annex - directory.evicted_devices - self._signed
         if missing and not directory.is_catching_up and context.authority.is_admin():
             for key in sorted(missing):
-                signed = context.settings.change(directory.setting(setting_name(key)), lambda _: b"evicted")
-                context.saving.commit(Change(documents=signed.documents, retry=True))
+                context.saving.commit(Change(documents=self._sign(key), retry=True))
             self._signed |= missing
         return []
+
+    def _sign(self, key: bytes) -> tuple[bytes, ...]:
+        context, directory = self._context, self._context.directory
+        names = (
+            f"{client.name}.{directory.members[client.first_peer or peer].record.name}"
+            for peer, client in context.devices().values()
+            if client.wireguard == key
+        )
+        value = setting_value(next(names, ""))
+        return context.settings.change(directory.setting(setting_name(key)), lambda _: value).documents

@@ -16,11 +16,10 @@ from smeg.documents.lineage import ChangeId
 from smeg.errors import Problem
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
-from smeg.local.setting_conflicts import conflicts
+from smeg.local.setting_conflicts import conflicts, mesh_facts
 from smeg.local.setting_signer import Signed
-from smeg.membership.settings_watch import TIMED
-from smeg.model import tags
 from smeg.model.rules_value import summary
+from smeg.model.setting_kinds import KINDS, TIMED
 from smeg.model.standing import Standing
 from smeg.schedule import Schedule
 
@@ -99,8 +98,8 @@ class SettingCopies(Behaviour):
         return checked
 
     def _merges(self, standings: Mapping[str, Standing]) -> Iterator[Callable[[], Signed]]:
-        for member, standing in tags.of_members(self._directory.members, standings):
-            if (value := tags.value_for_release_3(member, standing)) is not None:
+        for merge in filter(None, (kind.merged_for_release_3 for kind in KINDS)):
+            for standing, value in merge(standings, mesh_facts(self._directory)):
                 yield partial(self._signer.merged, standing, value)
 
     def _delay(self, standings: Mapping[str, Standing]) -> float:

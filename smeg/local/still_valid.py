@@ -14,9 +14,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, InviteEnd, NodeEviction, SettingPart
 from smeg.local.directory import MemberDirectory
-from smeg.membership.settings_watch import TIMED
-from smeg.model import name_merging, tags
-from smeg.model.devices.evictions import evicted_by_settings
+from smeg.model import tags
+from smeg.model.setting_kinds import Importance, kind_of
 
 MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
 """The most documents of a removed admin that can stay valid."""
@@ -26,13 +25,20 @@ class _Rank(IntEnum):
     OWN_CERTIFICATE = 0
     """The node that signs the removal needs it."""
     WHOLE_MESH = 1
-    """Admin changes, confirmations, the rules and the IPv4 network."""
+    """Admin changes, confirmations, and settings such as the rules."""
     REVOCATION = 2
     """It keeps a known node or a device out, or ends a token that may outlast the admin."""
     CERTIFICATE = 3
     OTHER = 4
     UNUSED_TOKEN = 5
     """It is about a token without users, which ends with its admin anyway."""
+
+
+_RANKS = {
+    Importance.WHOLE_MESH: _Rank.WHOLE_MESH,
+    Importance.KEEPS_OUT: _Rank.REVOCATION,
+    Importance.OTHER: _Rank.OTHER,
+}
 
 
 def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes], until: float) -> list[bytes]:
@@ -68,12 +74,10 @@ def _rank(
     match document:
         case AdminChange() | Confirmation():
             return _Rank.WHOLE_MESH
-        case SettingPart() if document.setting in (*TIMED, name_merging.SETTING):
-            return _Rank.WHOLE_MESH
         case SettingPart() if tags.is_of_invitation(document.setting) and document.setting not in used_tags:
             return _Rank.UNUSED_TOKEN
-        case SettingPart() if evicted_by_settings([document]):
-            return _Rank.REVOCATION
+        case SettingPart() if (kind := kind_of(document.setting)) is not None:
+            return _RANKS[kind.importance]
         case InviteEnd():
             return _Rank.REVOCATION if document.invite in lasting else _Rank.UNUSED_TOKEN
         case NodeEviction() if document.subject in nodes:

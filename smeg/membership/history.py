@@ -1,4 +1,4 @@
-"""The history of a mesh: who was admitted, changed, evicted or made admin, when, and who signed that.
+"""The history of a mesh: the changes of its members, admins and settings, each with its time and its signer.
 
 It follows from the signed documents that every member keeps. For each node only the latest admission, change, eviction
 and leave are known, so the history cannot grow beyond the replica. Admins sign lists of the entries that they know
@@ -14,6 +14,7 @@ from hashlib import blake2b
 from msgspec import Struct
 
 from smeg.commands.admins import History, HistoryRow
+from smeg.commands.values import ID_SHOWN
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import is_expiry
 from smeg.documents.certificates import AdminCertificate, Countersignature, Grant, InviteCertificate
@@ -27,18 +28,17 @@ from smeg.documents.removes import (
     InviteEnd,
     LastingEviction,
     NodeEviction,
-    SettingPart,
 )
 from smeg.documents.signed_settings import versions
 from smeg.documents.signing import document_hash
 from smeg.membership.ledger import Ledger
-from smeg.model import tags
-from smeg.model.enforced_rules import SETTING
 from smeg.model.ipv4 import plain
-from smeg.model.tag_merging import signed_tags
+from smeg.model.setting_kinds import kind_of
 
 
 class HistoryEvent(StrEnum):
+    """The events of settings are in `smeg/model/setting_kinds.py`."""
+
     ADMITTED = "admitted"
     CHANGED = "changed"
     """An admin has renewed or changed the certificate of a node."""
@@ -47,17 +47,14 @@ class HistoryEvent(StrEnum):
     ADMIN_ADDED = "admin-added"
     ADMIN_REMOVED = "admin-removed"
     TOKEN_CANCELLED = "token-cancelled"
-    RULES_CHANGED = "rules-changed"
-    TAGS_CHANGED = "tags-changed"
-    """An admin has changed the tags of a node, or has made an invitation with tags."""
 
 
 class HistoryEntry(Struct, frozen=True):
     at: int
     """In seconds since 1970, by the clock of the signer; 0 if the document does not say, as in release 1."""
-    what: HistoryEvent
+    what: HistoryEvent | str
     about: bytes
-    """The key of the node or admin. For a token, the first 8 bytes of the invite's hash."""
+    """The key of the node, admin or device. For a token, the first 8 bytes of the invite's hash."""
     by: bytes
     """The key that signed it."""
     detail: str = ""
@@ -65,6 +62,8 @@ class HistoryEntry(Struct, frozen=True):
     """Of a setting. It orders the entries of one second."""
     ephemeral: bool = False
     """Whether it is dropped together with an ephemeral member, or with a retired token."""
+    name: str = ""
+    """The name of `about`, if that is a device."""
 
     @property
     def id(self) -> bytes:
@@ -75,8 +74,10 @@ class HistoryEntry(Struct, frozen=True):
 
 def entries(ledger: Ledger) -> list[HistoryEntry]:
     """All entries, the oldest first."""
-    unsorted = [*_node_entries(ledger), *_admin_entries(ledger), *_tag_entries(ledger)]
-    return sorted(unsorted, key=lambda entry: (entry.at, entry.what, entry.about, entry.version, entry.by))
+    unsorted = [*_node_entries(ledger), *_admin_entries(ledger), *_setting_entries(ledger)]
+    return sorted(
+        unsorted, key=lambda entry: (entry.at, entry.what, entry.about, entry.version, entry.by, entry.detail)
+    )
 
 
 def _node_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
@@ -122,8 +123,6 @@ def _admin_entry(ledger: Ledger, document: AdminDocument) -> HistoryEntry | None
         case AdminChange(part=0) if (about := ledger.chain.issuer(document_hash(document.admin))) is not None:
             event = HistoryEvent.ADMIN_ADDED if document.appoints else HistoryEvent.ADMIN_REMOVED
             return HistoryEntry(document.at or about.serial, event, about.key, signer)
-        case SettingPart(part=0) if document.setting == SETTING:
-            return HistoryEntry(document.at, HistoryEvent.RULES_CHANGED, signer, signer, f"version {document.serial}")
         case InviteEnd():
             invite = ledger.chain.issuer(document.invite)
             detail = "it had expired" if isinstance(invite, InviteCertificate) and is_expiry(document, invite) else ""
@@ -135,16 +134,20 @@ def _admin_entry(ledger: Ledger, document: AdminDocument) -> HistoryEntry | None
     return None
 
 
-def _tag_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
-    """The versions of tags that people have signed. Each entry has all tags that the node or the token had then."""
+def _setting_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
+    """The entries for all kinds of settings. An entry about the whole mesh has the key of its signer in `about`."""
+
+    def member_name(node: NodeKey) -> str:
+        record = ledger.replica.records.get(node)
+        return record.name if record is not None else node_id(node)[:ID_SHOWN]
+
     for name, settings in versions(ledger.replica.admin_documents.values()).items():
-        owner = tags.owner_of(name)
-        for setting in settings if owner else ():
-            by, found = ledger.chain.issuer(setting.by), signed_tags(setting.value)
-            if by is not None and (setting.lineage is None or setting.lineage.original is None):
-                detail = f"tags: {', '.join(sorted(found))}" if found else "no tags"
-                detail = f"for one of its devices, {detail}" if tags.is_of_device(name) else detail
-                yield HistoryEntry(setting.at, HistoryEvent.TAGS_CHANGED, owner, by.key, detail, setting.version)
+        if (kind := kind_of(name)) is None:
+            continue
+        for line in kind.history(settings, member_name):
+            if (by := ledger.chain.issuer(line.signed_in.by)) is not None:
+                at, version = line.change or (line.signed_in.at, line.signed_in.version)
+                yield HistoryEntry(at, kind.event, line.about or by.key, by.key, line.detail, version, name=line.name)
 
 
 def _describe_grant(grant: Grant) -> str:
@@ -156,11 +159,11 @@ def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
     """The ids of the entries that an admin lists.
 
     `CHANGED` is not listed: nobody can hide it, because the record of the node names the new certificate.
-    `RULES_CHANGED` and `TAGS_CHANGED` are not listed, because older releases do not know them. Nor are the entries of
+    The entries of settings are not listed, because older releases would report them as missing. Nor are the entries of
     ephemeral members and of tokens, which would be missing once they are dropped.
     """
-    unlisted = (HistoryEvent.CHANGED, HistoryEvent.RULES_CHANGED, HistoryEvent.TAGS_CHANGED)
-    return frozenset(entry.id for entry in history if entry.what not in unlisted and not entry.ephemeral)
+    listed = set(HistoryEvent) - {HistoryEvent.CHANGED}
+    return frozenset(entry.id for entry in history if entry.what in listed and not entry.ephemeral)
 
 
 def _signed_lists(ledger: Ledger) -> list[HistoryList]:
@@ -214,8 +217,8 @@ def history_as_json(ledger: Ledger) -> History:
     rows: list[HistoryRow] = [
         {
             "at": entry.at,
-            "what": entry.what.value,
-            "name": name_of(entry.about),
+            "what": str(entry.what),
+            "name": entry.name or name_of(entry.about),
             "id": node_id(NodeKey(entry.about)),
             "by": name_of(entry.by),
             "signer": node_id(NodeKey(entry.by)),

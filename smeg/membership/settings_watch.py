@@ -14,13 +14,10 @@ from smeg.clock import TOLERATED_SKEW
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminDocument
 from smeg.membership.clocks import Clocks
-from smeg.model import enforced_rules, ipv4
 from smeg.model.rules_value import summary
+from smeg.model.setting_kinds import TIMED
 from smeg.model.standing import NamedChange, SettingsClock, standing_of
 from smeg.schedule import Schedule
-
-TIMED = (enforced_rules.SETTING, ipv4.SETTING)
-"""The settings for which times matter. Tags are merged instead."""
 
 
 class _Timed(Struct):

@@ -25,9 +25,10 @@ from smeg.model.devices.static_clients import StaticClient
 from smeg.model.standing import Standing, standings
 from smeg.model.tag_merging import Merged, merge, read_tags, write_tags
 
-_PREFIX = "tags:"
-_OF_DEVICE = _PREFIX + "device:"
-_OF_INVITATION = _PREFIX + "invitation:"
+PREFIX = "tags:"
+"""The beginning of the names of all settings with tags."""
+_OF_DEVICE = PREFIX + "device:"
+_OF_INVITATION = PREFIX + "invitation:"
 MAX_TAGS = 32
 """Tags of one member."""
 NONE: frozenset[str] = frozenset()
@@ -35,7 +36,7 @@ NONE: frozenset[str] = frozenset()
 
 def of_member(node: NodeKey) -> str:
     """The name of the setting with the tags of a member."""
-    return _PREFIX + node_id(node)
+    return PREFIX + node_id(node)
 
 
 def of_invitation(invite: bytes) -> str:
@@ -74,9 +75,9 @@ def tags_of_device(peer: NodeKey, client: StaticClient, settings: Mapping[str, S
 def owner_of(setting: str) -> bytes:
     """The key of the member whose tags a setting has, that of a device's peer, or the beginning of the invitation's
     hash. Empty for other settings."""
-    if not setting.startswith(_PREFIX):
+    if not setting.startswith(PREFIX):
         return b""
-    kind, _, text = setting.removeprefix(_PREFIX).rpartition(":")
+    kind, _, text = setting.removeprefix(PREFIX).rpartition(":")
     try:
         found = b32decode(text + "=" * (-len(text) % 8), casefold=True)
     except ValueError:
@@ -139,7 +140,7 @@ def tag_documents(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
     return frozenset(
         each.hash
         for each in admin_documents
-        if isinstance(each, AdminChange) or (isinstance(each, SettingPart) and each.setting.startswith(_PREFIX))
+        if isinstance(each, AdminChange) or (isinstance(each, SettingPart) and each.setting.startswith(PREFIX))
     )
 
 
@@ -148,7 +149,7 @@ def tags_of_members(
 ) -> dict[NodeKey, frozenset[str]]:
     """The members that have tags."""
     settings = standings(admin_documents)
-    if not any(name.startswith(_PREFIX) for name in settings):
+    if not any(name.startswith(PREFIX) for name in settings):
         return {}
     found = ((key, merged_tags(member, settings).tags) for key, member in members.items())
     return {key: tags for key, tags in found if tags}
@@ -158,7 +159,7 @@ def of_members(
     members: Mapping[NodeKey, Member], settings: Mapping[str, Standing]
 ) -> Iterator[tuple[Member, Standing]]:
     """The members that have a setting of their own among these, each with that setting."""
-    if any(name.startswith(_PREFIX) for name in settings):
+    if any(name.startswith(PREFIX) for name in settings):
         found = ((member, settings.get(of_member(key))) for key, member in members.items())
         yield from ((member, standing) for member, standing in found if standing is not None)
 

@@ -94,8 +94,8 @@ class AdminsWorld(UntracedWorld):
 
     hosts: list[Member]
 
-    def __init__(self, seed: int, hosts: int = 4, admins: int = 2) -> None:
-        super().__init__(seed, hosts, heartbeat_interval=2.0, repair_interval=2.0)
+    def __init__(self, seed: int, hosts: int = 4, admins: int = 2, **settings: Any) -> None:
+        super().__init__(seed, hosts, **{"heartbeat_interval": 2.0, "repair_interval": 2.0, **settings})
         self.start()
         self.form()
         for host in self.hosts[1:admins]:

@@ -33,18 +33,38 @@ MAX_EVICTED = 64
 """Keys in one annex."""
 _SIGNED = b"smegmesh/1/static-evicted\0"
 NOBODY: frozenset[bytes] = frozenset()
-_SETTING = re.compile(r"evicted-device:([0-9a-f]{64})")
+PREFIX = "evicted-device:"
+"""The beginning of the names of the settings."""
+_SETTING = re.compile(PREFIX + "([0-9a-f]{64})")
+_VALUE = re.compile(rb"evicted ([a-z0-9.-]{1,127})")
 
 
 def setting_name(wireguard: bytes) -> str:
-    """The name of the setting that evicts the static client with this key. Its value has no meaning."""
-    return f"evicted-device:{wireguard.hex()}"
+    """The name of the setting that evicts the static client with this key, whatever its value is."""
+    return PREFIX + wireguard.hex()
+
+
+def evicted_key(setting: str) -> bytes | None:
+    """The WireGuard key in the name of a setting. None if the setting evicts no static client."""
+    match = _SETTING.fullmatch(setting)
+    return bytes.fromhex(match[1]) if match else None
+
+
+def setting_value(name: str) -> bytes:
+    """The value keeps the name of the static client for the history. `name` is empty if it is not known."""
+    return f"evicted {name}".strip().encode()
+
+
+def evicted_name(value: bytes) -> str:
+    """The name in the value of a setting. Empty if it has none, as in release 5."""
+    match = _VALUE.fullmatch(value)
+    return match[1].decode() if match else ""
 
 
 def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
     """The WireGuard keys of the static clients that these documents evict."""
-    matches = (_SETTING.fullmatch(each.setting) for each in admin_documents if isinstance(each, SettingPart))
-    return frozenset(bytes.fromhex(match[1]) for match in matches if match)
+    keys = (evicted_key(each.setting) for each in admin_documents if isinstance(each, SettingPart))
+    return frozenset(filter(None, keys))
 
 
 def evictions(mesh: str, admin: AdminCertificate, seed: Secret, devices: Iterable[bytes]) -> bytes:

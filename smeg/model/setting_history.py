@@ -1,0 +1,92 @@
+"""The lines that the settings of a mesh have in its history. `setting_kinds.py` says which function is for which kind.
+
+Each function gets the versions of one setting, the highest number first. Any admin can sign any value, so a value is
+shown only after it was read and checked.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+
+from msgspec import Struct
+
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.documents.signed_settings import Setting
+from smeg.model import ipv4, tags
+from smeg.model.devices.evictions import evicted_key, evicted_name
+from smeg.model.given_names import Machine
+from smeg.model.name_merging import Decision, unpack
+from smeg.model.tag_merging import signed_tags
+
+MemberName = Callable[[NodeKey], str]
+"""Returns the name of a node, or its id if the name is not known."""
+
+
+class HistoryLine(Struct, frozen=True):
+    signed_in: Setting
+    detail: str
+    about: bytes = b""
+    """The key of the member or device, or the beginning of a token's hash. If it is empty, the line is about the whole
+    mesh."""
+    name: str = ""
+    """The name of `about`, if that is no member."""
+    change: tuple[int, int] | None = None
+    """The time and the number of the change, if it may be older than the version in which it is signed."""
+
+
+def of_rules(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+    return (HistoryLine(each, f"version {each.version}") for each in versions)
+
+
+def of_ipv4(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+    for each in versions:
+        try:
+            detail = f"network: {ipv4.read_range(each.value.decode())}"
+        except ValueError:
+            detail = "no network"
+        is_copy = each.lineage is not None and each.lineage.is_copy
+        yield HistoryLine(each, f"{detail}, signed again" if is_copy else detail)
+
+
+def of_tags(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+    """Each line has all tags that the member, the device or the token had then."""
+    for each in versions:
+        owner, found = tags.owner_of(each.name), signed_tags(each.value)
+        if owner and (each.lineage is None or each.lineage.original is None):
+            detail = f"tags: {', '.join(sorted(found))}" if found else "no tags"
+            detail = f"for one of its devices, {detail}" if tags.is_of_device(each.name) else detail
+            yield HistoryLine(each, detail, owner)
+
+
+def of_names(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+    """A line for each decision that a version still has.
+
+    A version repeats the decisions of other admins, but does not prove who made them. So a line names the admin of a
+    decision only if that admin has signed a version with it. Otherwise it names the first admin that has repeated it.
+    """
+    holders: defaultdict[Decision, list[Setting]] = defaultdict(list)
+    for version in reversed(versions):
+        for decision in (unpack(version.value) or {}).values():
+            holders[decision].append(version)
+    for decision, found in holders.items():
+        (admin, number), detail = decision.change, _describe(decision, member_name)
+        if original := next((each for each in found if each.by == admin), None):
+            yield HistoryLine(original, detail, change=(decision.at, number))
+        else:
+            yield HistoryLine(found[0], f"{detail}, signed again")
+
+
+def _describe(decision: Decision, member_name: MemberName) -> str:
+    name, given = decision.key.removesuffix("."), decision.name
+    if given is None:
+        return f"{name} is removed"
+    target = given.target
+    place = f"{target.address} at {target.site}" if isinstance(target, Machine) else member_name(target)
+    return f"{name} is forwarded to {place}" if given.is_forwarded else f"{name} leads to {place}"
+
+
+def of_evicted_device(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+    for each in versions:
+        if (key := evicted_key(each.name)) is not None:
+            yield HistoryLine(each, f"WireGuard key {wireguard_text(key)}", key, evicted_name(each.value))

@@ -1,0 +1,177 @@
+"""The kinds of settings that admins sign for a whole mesh. Each kind is declared here, and nowhere else is a list.
+
+A new kind needs a `SettingKind` in `KINDS`, a command that signs it (`smeg/local/setting_signer.py`), and a function
+that reads it from its `Standing`. Older releases store a setting that they do not know, and pass it on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from enum import Enum, auto
+
+from msgspec import Struct
+
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.documents.signed_settings import Setting
+from smeg.errors import Problem
+from smeg.model import enforced_rules, ipv4, name_merging, setting_history, tags
+from smeg.model.devices import evictions
+from smeg.model.setting_history import HistoryLine, MemberName
+from smeg.model.standing import Rival, Standing
+from smeg.problems.members import IPV4_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
+from smeg.problems.names import NAMES_CONFLICT
+
+MAX_NAMED = 5
+"""Tags or names that a message lists."""
+Standings = Mapping[str, Standing]
+"""By the names of the settings."""
+
+
+class Merge(Enum):
+    """What counts if admins have changed a setting without knowing of each other."""
+
+    LATEST_WINS = auto()
+    """Members check the times of the changes, and an admin signs a copy of the winner for release 3."""
+    ITEM_BY_ITEM = auto()
+    """Each member merges the rivals when it reads the setting."""
+    ANY_VERSION = auto()
+    """The setting counts as soon as it exists."""
+
+
+class Importance(Enum):
+    """It decides which settings stay valid if their admin is removed, and the removal has no room for all."""
+
+    WHOLE_MESH = auto()
+    KEEPS_OUT = auto()
+    OTHER = auto()
+
+
+class MeshFacts(Struct, frozen=True):
+    name: str
+    members: Mapping[NodeKey, Member]
+    signers: Callable[[Iterable[Rival]], list[str]]
+    """Returns the names of the admins that made these changes."""
+
+
+class SettingKind(Struct, frozen=True, kw_only=True):
+    name: str
+    """The name of the setting. If it ends with a colon, it is the beginning of the names of many settings."""
+    merge: Merge
+    merged_for_release_3: Callable[[Standings, MeshFacts], Iterable[tuple[Standing, bytes]]] | None = None
+    """Returns the values that an admin has to sign, because release 3 reads this kind but does not merge it."""
+    conflict: Callable[[Standings, MeshFacts], Problem | None] | None
+    """Tells admins in `status` that a change has lost. None if no change can lose."""
+    event: str
+    """The field `what` of its lines in the history."""
+    history: Callable[[Sequence[Setting], MemberName], Iterable[HistoryLine]]
+    """Gets the versions of one setting, the highest number first."""
+    importance: Importance
+
+
+def _rules_conflict(standings: Standings, mesh: MeshFacts) -> Problem | None:
+    message = _about_lost_version(standings.get(enforced_rules.SETTING), "the rules", mesh)
+    return RULES_CONFLICT.problem(message, mesh=mesh.name) if message else None
+
+
+def _ipv4_conflict(standings: Standings, mesh: MeshFacts) -> Problem | None:
+    message = _about_lost_version(standings.get(ipv4.SETTING), "the IPv4 network", mesh)
+    return IPV4_CONFLICT.problem(message) if message else None
+
+
+def _about_lost_version(standing: Standing | None, subject: str, mesh: MeshFacts) -> str:
+    """Empty if no version has lost."""
+    if standing is None or not standing.lost:
+        return ""
+    winner, *losers = mesh.signers([standing.rivals[0], *standing.lost])
+    lost = " and ".join(losers)
+    return (
+        f"{winner} and {lost} changed {subject} of {mesh.name} without knowing of each other; "
+        f"the version of {lost} is not in force"
+    )
+
+
+def _tags_conflict(standings: Standings, mesh: MeshFacts) -> Problem | None:
+    overruled = [
+        f"{tag} of {member.record.name}"
+        for member, standing in tags.of_members(mesh.members, standings)
+        for tag in tags.overruled(member, standing)
+    ]
+    if not overruled:
+        return None
+    named = _listed(overruled)
+    message = f"in {mesh.name}, one admin gave a tag while another took it away, so it is gone: {named}"
+    return TAGS_CONFLICT.problem(message)
+
+
+def _merged_tags(standings: Standings, mesh: MeshFacts) -> Iterator[tuple[Standing, bytes]]:
+    for member, standing in tags.of_members(mesh.members, standings):
+        if (value := tags.value_for_release_3(member, standing)) is not None:
+            yield standing, value
+
+
+def _names_conflict(standings: Standings, mesh: MeshFacts) -> Problem | None:
+    standing = standings.get(name_merging.SETTING)
+    if standing is None or not (lost := name_merging.merge(standing.rivals).lost):
+        return None
+    named = _listed([key.removesuffix(".") for key in lost])
+    message = f"in {mesh.name}, admins changed {named} without knowing of each other, so one change is not in force"
+    return NAMES_CONFLICT.problem(message)
+
+
+def _listed(words: list[str]) -> str:
+    return ", ".join(sorted(words)[:MAX_NAMED]) + (" and more" if len(words) > MAX_NAMED else "")
+
+
+KINDS = (
+    SettingKind(
+        name=enforced_rules.SETTING,
+        merge=Merge.LATEST_WINS,
+        conflict=_rules_conflict,
+        event="rules-changed",
+        history=setting_history.of_rules,
+        importance=Importance.WHOLE_MESH,
+    ),
+    SettingKind(
+        name=ipv4.SETTING,
+        merge=Merge.LATEST_WINS,
+        conflict=_ipv4_conflict,
+        event="ipv4-changed",
+        history=setting_history.of_ipv4,
+        importance=Importance.WHOLE_MESH,
+    ),
+    SettingKind(
+        name=tags.PREFIX,
+        merge=Merge.ITEM_BY_ITEM,
+        merged_for_release_3=_merged_tags,
+        conflict=_tags_conflict,
+        event="tags-changed",
+        history=setting_history.of_tags,
+        importance=Importance.OTHER,
+    ),
+    SettingKind(
+        name=name_merging.SETTING,
+        merge=Merge.ITEM_BY_ITEM,
+        conflict=_names_conflict,
+        event="names-changed",
+        history=setting_history.of_names,
+        importance=Importance.WHOLE_MESH,
+    ),
+    SettingKind(
+        name=evictions.PREFIX,
+        merge=Merge.ANY_VERSION,
+        conflict=None,
+        event="device-evicted",
+        history=setting_history.of_evicted_device,
+        importance=Importance.KEEPS_OUT,
+    ),
+)
+TIMED = tuple(kind.name for kind in KINDS if kind.merge is Merge.LATEST_WINS)
+"""The settings for which times matter."""
+_BY_NAME = {kind.name: kind for kind in KINDS}
+
+
+def kind_of(setting: str) -> SettingKind | None:
+    """None for a setting of a later release."""
+    beginning, colon, _ = setting.partition(":")
+    return _BY_NAME.get(beginning + colon)
