@@ -129,3 +129,51 @@ def test_each_obstacle_is_named_and_a_later_run_completes_the_work(bed: Bed, lap
     cloud.run(error["hint"].split("`")[1])
     answer_to(laptop, add)
     laptop.run(ping(cloud))
+
+
+def test_the_password_is_no_command_when_sudo_stops_reading_it(bed: Bed, laptop: Machine) -> None:
+    """PAM reads the password twice, and then lets bob in without it, as a module that remembers him would."""
+    web, password = boot_server(bed, laptop, "web"), "touch /run/password-has-run"
+    web.run("chpasswd", stdin=f"bob:{password}\n".encode())
+    web.write("/srv/remembers", "#!/bin/sh\necho >>/run/asked\n[ $(wc -l </run/asked) -gt 2 ]\n")
+    web.run(
+        "chmod +x /srv/remembers; sed -i '1a auth sufficient pam_exec.so seteuid quiet /srv/remembers' /etc/pam.d/sudo"
+    )
+    with at_terminal(laptop, f"sudo smeg-cli add bob@{web.address}") as terminal:
+        terminal.type_after("Password for sudo", "wrong\n")
+        terminal.type_after("Password for sudo", f"{password}\n")
+        status = terminal.exit_status()
+    assert not web.succeeds("test -e /run/password-has-run")
+    assert status == 0
+    journal = web.run("journalctl")
+    assert password not in terminal.screen + journal
+    assert "1 incorrect password attempt ;" in journal, "a typing error must not lock the account"
+
+
+def test_a_machine_that_claims_the_id_of_a_member_cannot_choose_its_login(bed: Bed, laptop: Machine) -> None:
+    web, clone = boot_server(bed, laptop, "web"), boot_server(bed, laptop, "clone")
+    (added,) = answer_to(laptop, f"sudo smeg-cli add root@{web.address}")["hosts"]
+    file = f"/home/alice/.ssh/smegmesh/{added['node']}"
+    login = laptop.run(f"cat {file}")
+    packages.install_tar(clone, packages.tar())
+    clone.write(
+        "/srv/answer", json.dumps(json.loads(web.run("smeg-cli --json status")) | {"changed": False, "at_boot": True})
+    )
+    clone.run("printf '#!/bin/sh\\ncat /srv/answer\\n' >$(readlink -f $(command -v smeg-cli))")
+
+    def notes(server: Machine) -> str:
+        return " ".join(answer_to(laptop, f"sudo smeg-cli add admin@{server.address}")["hosts"][0]["notes"])
+
+    said = notes(clone)
+    assert laptop.run(f"cat {file}") == login
+    assert f"{file} has the login root@{web.address}" in said
+    laptop.run(f"mv {file} /root/login")
+    assert "has other host keys" in notes(clone)
+    laptop.run(f"test ! -e {file}; mv /root/login {file}")
+
+    # The member itself may get another host key, and another user.
+    web.run("cd /etc/ssh; rm ssh_host_*; ssh-keygen -q -t ed25519 -N '' -f ssh_host_ed25519_key; systemctl restart ssh")
+    known = f"{web.address} {web.run('cat /etc/ssh/ssh_host_ed25519_key.pub')}"
+    laptop.run(as_alice("cat >.ssh/known_hosts"), stdin=known.encode())
+    assert "login" not in notes(web)
+    assert answer_to(laptop, "sudo smeg-cli upgrade web")["members"][0]["state"] == "current"

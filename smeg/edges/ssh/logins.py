@@ -10,27 +10,76 @@ from __future__ import annotations
 import re
 import subprocess
 from collections.abc import Sequence
+from dataclasses import dataclass
 from ipaddress import IPv6Address
 
 from smeg.documents.addresses import NODE_ID
-from smeg.edges.ssh.accounts import Account
+from smeg.edges.ssh.accounts import Account, ssh_accounts
 from smeg.edges.ssh.connection import Connection, checked_destination, log_in
 from smeg.errors import LocalError
 
 _HEAD = re.compile(r"# (?P<destination>\S+) port (?P<port>[0-9]{1,5})\s")
-_HOST_KEY = re.compile(r"^(?:ssh|ecdsa)-[a-z0-9-]+ [A-Za-z0-9+/=]+", re.MULTILINE)
+_HOST_KEY = re.compile(r"^(?:[^#\s]+ )??((?:ssh|ecdsa)-[a-z0-9-]+ [A-Za-z0-9+/=]+)", re.MULTILINE)
+"""A public key in a `.pub` file, or after the name of its host as in `known_hosts`."""
 _READ = '[ ! -e "$1" ] || cat "$1"'
 _WRITE = 'umask 077; mkdir -p "${1%/*}"; cat >"$1.new"; mv "$1.new" "$1"'
-_THROUGH_MESH = ("-oProxyCommand=none", "-oAddressFamily=inet6", "-oConnectTimeout=15")
+_CONNECT_SECONDS = 15
+_THROUGH_MESH = ("-oProxyCommand=none", "-oAddressFamily=inet6", f"-oConnectTimeout={_CONNECT_SECONDS}")
 
 
-def remember_login(connection: Connection, node: str) -> None:
-    """Save the destination and the host keys of this connection for a member. Raises `LocalError`."""
+@dataclass(frozen=True, slots=True)
+class Login:
+    """How ssh has reached a machine. The port of sshd and the host keys are what that machine says."""
+
+    account: Account
+    destination: str
+    port: int
+    host_keys: frozenset[str]
+
+
+def read_login(connection: Connection) -> Login:
+    """Raises `LocalError`."""
     keys = _HOST_KEY.findall(connection.run("cat /etc/ssh/ssh_host_*_key.pub").text)
     port = connection.accepted_at.port if connection.accepted_at else 22
-    text = f"# {connection.destination} port {port}\n" + "".join(f"{node} {key}\n" for key in keys)
-    if _access(connection.account, node, _READ) != text:
-        _access(connection.account, node, _WRITE, text)
+    return Login(connection.account, connection.destination, port, frozenset(keys))
+
+
+def remember_login(login: Login, node: str, address: IPv6Address) -> None:
+    """Save a login for the member that the machine claims to be. `address` is that member's address in the mesh.
+
+    Any machine can make that claim, and a clone makes it in good faith. So a login for another host is never replaced,
+    and the host keys are taken from the member's address. Raises `LocalError`.
+    """
+    for account in ssh_accounts():
+        saved = _HEAD.match(_access(account, node, _READ))
+        if saved and _host(saved["destination"]) != _host(login.destination):
+            message = f"{_path(account, node)} has the login {saved['destination']} for this member"
+            raise LocalError("other-login", message, "if that is this machine, delete the file and run `add` again")
+    head, text = f"# {login.destination} port {login.port}\n", _access(login.account, node, _READ)
+    if text.startswith(head) and frozenset() < frozenset(_HOST_KEY.findall(text)) <= login.host_keys:
+        return
+    keys = _host_keys_at(login.account, address, login.port)
+    if login.host_keys and not login.host_keys & keys:
+        message = f"the member at {address} has other host keys than this machine, which claims to be that member"
+        raise LocalError("other-node", message, "check whether one of the two is a clone")
+    _access(login.account, node, _WRITE, head + "".join(f"{node} {key}\n" for key in sorted(keys)))
+
+
+def _host(destination: str) -> str:
+    return destination.removeprefix("ssh://").rpartition("@")[2]
+
+
+def _host_keys_at(account: Account, address: IPv6Address, port: int) -> frozenset[str]:
+    """Raises `LocalError` if no host key is shown there."""
+    command = ["ssh-keyscan", "-t", "ed25519,ecdsa,rsa", "-T", str(_CONNECT_SECONDS), "-p", str(port), str(address)]
+    try:
+        done = subprocess.run(command, input=b"", capture_output=True, check=False, **account.process_options())
+    except OSError as error:
+        raise LocalError("no-ssh", f"cannot run ssh-keyscan: {error.strerror}") from None
+    if keys := _HOST_KEY.findall(done.stdout.decode(errors="replace")):
+        return frozenset(keys)
+    hint = "its sshd has to listen on IPv6, and its firewall and the rules have to allow ssh; then run `add` again"
+    raise LocalError("ssh-failed", f"ssh-keyscan gets no host key from port {port} of {address}", hint)
 
 
 def log_in_to_member(accounts: Sequence[Account], node: str, address: IPv6Address, user: str | None) -> Connection:

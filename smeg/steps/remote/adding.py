@@ -26,14 +26,14 @@ from smeg.commands.members import MEMBERS, MemberRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import ID_SHOWN, MeshName
 from smeg.documents.endpoints import Endpoint, parse_endpoint
-from smeg.edges.ssh.logins import remember_login
+from smeg.edges.ssh.logins import read_login, remember_login
 from smeg.edges.system.underlay import connect, may_be_overlay
 from smeg.errors import LocalError, SmegError
 from smeg.steps.configuring import configured
 from smeg.steps.polling import poll_for
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.machine import Progress, RemoteMachine
-from smeg.steps.remote.members import find_member, why_silent
+from smeg.steps.remote.members import address_of, find_member, why_silent
 from smeg.steps.remote.own_node import OwnNode
 
 TOKEN_SECONDS = 600
@@ -145,13 +145,14 @@ class Addition:
         self._install()
         up = self._start_as_member() if self._is_member() else self._join()
         daemon = self._await_introduction()
-        try:
-            remember_login(self._machine.connection, daemon.node)
-        except LocalError as error:
-            self._notes.append(f"the login is not remembered for `smeg-cli upgrade`: {error}")
+        login = read_login(self._machine.connection)
         self._machine.connection.close()
         self._progress("testing the connection without ssh")
         member = self._await_answer(daemon, up)
+        try:
+            remember_login(login, member["node"], address_of(self._mesh, member))
+        except LocalError as error:
+            self._notes.append(f"the login is not remembered for `smeg-cli upgrade`: {error}")
         return Added(
             name=member["name"],
             node=member["node"],

@@ -26,6 +26,9 @@ _UPLOAD_SECONDS = 3600.0
 _INSTALL_SECONDS = 900.0
 _PASSWORD_ATTEMPTS = 3
 _SYSTEM_PATH = "PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"
+_MARK = "smegmesh-input-begins"
+_SKIP_TO_MARK = f'until read -r line || exit; [ "$line" = {_MARK} ]; do :; done'
+"""PAM may let the user in without reading the password. The password must not reach the command then."""
 # /tmp is often in memory, and small.
 _UNPACK = (
     'folder=$(mktemp -d /var/tmp/smegmesh.XXXXXXXX) || exit; trap "" HUP PIPE; '
@@ -122,8 +125,7 @@ class RemoteMachine:
         hint = "log in as root, or as a user who may run all commands with sudo"
         if self._run(["command", "-v", "sudo"]).status:
             raise LocalError("needs-root", "this user is not root, and sudo is not installed", hint)
-        # If sudo does not ask, `-S` leaves the password in the input of the command. So `-n` is tried first, and with
-        # `-k` sudo asks either always or never.
+        # With `-k`, sudo does not rely on an earlier password, which could expire between two commands.
         self._sudo = ["sudo", "-k", "-n"]
         output = self._run(["true"])
         for _ in range(_PASSWORD_ATTEMPTS):
@@ -134,14 +136,21 @@ class RemoteMachine:
                 hint = "run this at a terminal to type a password, or log in as root"
                 break
             self._sudo, self._password_line = ["sudo", "-k", "-S", "-p", ""], f"{password}\n".encode()
-            output = self._run(["true"])
+            # After a wrong password, sudo would take the mark for a second wrong password.
+            output = self._shell("true")
         if output.status:
             raise LocalError("needs-root", f"sudo refuses: {output.reason}", hint)
 
     def _run(self, command: Sequence[str], stdin: bytes = b"", seconds: float = COMMAND_SECONDS) -> Output:
+        script = f'{_SKIP_TO_MARK}; {_SYSTEM_PATH}; umask 022; "$@"'
+        return self._shell(script, command, f"{_MARK}\n".encode() + stdin, seconds)
+
+    def _shell(
+        self, script: str, arguments: Sequence[str] = (), stdin: bytes = b"", seconds: float = COMMAND_SECONDS
+    ) -> Output:
         # sudo always gets `sh`, so that the same line of sudoers applies to every command.
-        script = shlex.join([*self._sudo, "sh", "-c", f'{_SYSTEM_PATH}; umask 022; "$@"', "sh", *command])
-        return self.connection.run(script, self._password_line + stdin, seconds)
+        command = shlex.join([*self._sudo, "sh", "-c", script, "sh", *arguments])
+        return self.connection.run(command, self._password_line + stdin, seconds)
 
     def upload(self, tar_file: Path, paced: bool = False) -> str:
         """Unpack a build in a new private folder, for `install`. Returns the folder."""
