@@ -23,6 +23,7 @@ from smeg.decoding import decode
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import restore_archive
 from smeg.edges.disk.keyfiles import private_folder
+from smeg.edges.disk.links import refuse_links
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.disk.sealed import check, seal, unseal
 from smeg.edges.disk.store import Store
@@ -93,6 +94,7 @@ def _restore(folder: Path, archive: bytes) -> tuple[str, ...]:
 
 def _lock(folder: Path) -> StateLock:
     private_folder(folder)
+    refuse_links(folder)
     try:
         return StateLock(folder)
     except LocalError as error:

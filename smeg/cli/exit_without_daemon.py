@@ -11,6 +11,7 @@ from pathlib import Path
 from smeg.cli.program import report
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_switch import read_switch, write_switch
+from smeg.edges.disk.links import refuse_links
 from smeg.edges.host_setup.keeper import is_blocked, stop_keeping_in
 from smeg.edges.system.daemon_user import as_owner
 from smeg.errors import LocalError
@@ -37,6 +38,7 @@ def stop_using_exit(config_file: Path | None) -> bool:
 
 def _turn_off(config: Config) -> bool:
     state_folder = config.state_dir
+    refuse_links(state_folder)
     before = read_switch(state_folder)
     write_switch(state_folder, after := ExitSwitch(use=False, offer=before.offer, turned_off=WHICHEVER))
     stop_keeping_in(state_folder)

@@ -260,7 +260,20 @@ def the_sysctl_that_a_container_is_told_to_set_is_enough(folder: Path) -> None:
         keeper.set_up(using)
 
 
+def the_file_of_former_settings_leads_to_no_other_file(folder: Path) -> None:
+    """The daemon's former user may have written the file, before the daemon went back to root."""
+    (victim := folder / "of-root").write_text("kept")
+    own = "ipv4/conf/all/src_valid_mark"
+    names = [str(victim), f"../../..{victim}", f"ipv4/conf/../../../../..{victim}", "ipv4/ip_default_ttl", own]
+    saved = {"boot": sh("cat /proc/sys/kernel/random/boot_id").strip(), "former": dict.fromkeys(names, "1")}
+    (folder / "sysctls.json").write_text(json.dumps(saved))
+    assert _settings(folder).restore(()) is None
+    assert victim.read_text() == "kept"
+    assert sh(f"cd /proc/sys/net; cat ipv4/ip_default_ttl {own}").split() == ["64", "1"]
+
+
 CHECKS = (
+    the_file_of_former_settings_leads_to_no_other_file,
     the_sysctl_that_a_container_is_told_to_set_is_enough,
     a_share_is_set_up_on_a_full_disk_and_the_next_daemon_turns_its_forwarding_off,
     a_bridge_is_for_containers_only_if_nothing_leads_out_of_it,

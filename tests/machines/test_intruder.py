@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -95,3 +97,41 @@ def test_the_table_of_an_exit_is_loaded_with_the_rights_of_the_daemon(one: Machi
     for mode, is_loaded in ((600, False), (644, True)):
         one.attempt(f"nft flush ruleset; chmod {mode} /srv/table.nft; systemctl restart {unit}")
         assert one.succeeds("nft list table inet included") == is_loaded
+
+
+@contextmanager
+def gone_back_to_root(machine: Machine) -> Iterator[None]:
+    """The steps in docs/reference/rights.md."""
+    machine.write(DROP_IN, "[Service]\nEnvironment=SMEGMESH_OWN_USER=no\nRestart=no\n")
+    machine.run(f"chown -R root: {STATE}; systemctl daemon-reload")
+    try:
+        yield
+    finally:
+        machine.run(f"systemctl stop smeg-node; chown -R smeg-node: {STATE}")
+
+
+@pytest.mark.parametrize("unit", ["smeg-exit", "nftables"])
+def test_the_table_of_an_exit_gets_no_rights_when_root_takes_the_folder_back(one: Machine, unit: str) -> None:
+    def is_loaded() -> bool:
+        one.attempt(f"nft flush ruleset; systemctl reset-failed; systemctl restart {unit}")
+        return one.succeeds("nft list table inet included")
+
+    one.run(f"""echo 'include "/srv/table.nft"' | {AS_DAEMON} tee {STATE}/exit.nft""")
+    one.write("/srv/table.nft", "table inet included\n")
+    with gone_back_to_root(one):
+        one.run("chmod 644 /srv/table.nft")
+        assert is_loaded()
+        one.run("chmod 600 /srv/table.nft")
+        assert not is_loaded()
+        one.run(f"ln -sf /srv/table.nft {STATE}/exit.nft")
+        assert not is_loaded()
+        one.run(f"rm {STATE}/exit.nft")
+
+
+def test_a_root_daemon_follows_no_link_that_the_former_user_has_left(one: Machine) -> None:
+    one.run(f"cd {STATE}; {AS_DAEMON} sh -c 'mv state.db kept; ln -s /run/made-by-root state.db'")
+    with gone_back_to_root(one):
+        one.attempt("systemctl start smeg-node")
+        one.run("test ! -e /run/made-by-root")
+        one.eventually(f"journalctl -u smeg-node | grep '{STATE}/state.db is a link'")
+        one.run(f"cd {STATE}; mv kept state.db; systemctl restart smeg-node; smeg-cli members")

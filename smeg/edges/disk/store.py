@@ -39,6 +39,7 @@ from smeg.edges.disk.keyfiles import (
     write_secret,
 )
 from smeg.edges.disk.last_host import is_last_host, note_host
+from smeg.edges.disk.links import refuse_links
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MeshFolder
@@ -62,6 +63,7 @@ class Store:
 
     def __init__(self, folder: Path, entropy: Entropy) -> None:
         private_folder(folder)
+        refuse_links(folder)
         self._folder = folder
         self._meshes = folder / MESHES
         self._entropy = entropy

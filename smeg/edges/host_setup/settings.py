@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 from collections.abc import Callable, Container, Iterable
 from hashlib import blake2b
 from pathlib import Path
@@ -37,6 +38,8 @@ _OF_EACH_INTERFACE = (
     "ipv6/conf/{}/force_forwarding",
     "ipv6/conf/{}/accept_ra",
 )
+_OWN_SETTING = re.compile("|".join(each.format("[^/]+") for each in (WHOLE_HOST[6], *_OF_EACH_INTERFACE)))
+"""The file may be from a daemon with fewer rights, so no other name in the file counts."""
 _ON = "1"
 _BORROWED = "2"
 Changed = Callable[[str, str, str, bool], None]
@@ -179,7 +182,8 @@ class KernelSettings:
             return {}, False
         match found:
             case {"boot": boot, "former": dict(former)} if boot == read_kernel_file(_BOOT_ID):
-                return {name: str(value) for name, value in former.items()}, found.get("has_borrowed") is True
+                own = {name: str(value) for name, value in former.items() if _OWN_SETTING.fullmatch(name)}
+                return own, found.get("has_borrowed") is True
         return {}, False
 
 
