@@ -9,6 +9,7 @@ import subprocess
 import time
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 from tests.machines import packages, trees
 from tests.machines.bed import Bed, switch_on
@@ -53,14 +54,15 @@ def timed(what: str) -> Iterator[None]:
     print(f"{time.monotonic() - began:.1f} s: {what}")
 
 
-def boot_laptop(bed: Bed) -> Machine:
-    """A machine behind a home router. It has installed the tar file, and made the mesh `home`."""
+def boot_laptop(bed: Bed, tar: Path | None = None) -> Machine:
+    """A machine behind a home router. It has installed a tar file, by default that of the working tree, and made the
+    mesh `home`."""
     laptop = bed.add("laptop", packages=BARE_WITH_SSH, nat="home")
     switch_on(laptop)
     laptop.run("echo 127.0.1.1 laptop >>/etc/hosts; useradd --create-home alice")
     laptop.write("/etc/sudoers.d/alice", "alice ALL=(ALL) NOPASSWD: ALL\n")
     laptop.run(as_alice(_ALICE))
-    tar = packages.tar()
+    tar = tar or packages.tar()
     with timed("unpack, install, and make a mesh"):
         packages.install_tar(laptop, tar)
         laptop.run(as_alice("sudo smeg-cli up --no-invite"))

@@ -25,8 +25,6 @@ BUILD_PACKAGES = ("make", "python3-venv")
 """The packages that `make install` and `make deb` need on a minimal Debian."""
 COMMIT = os.environ.get("SMEG_COMMIT") or None
 """The commit that is tested instead of the working tree."""
-RELEASE_3 = "22a930f3"
-RELEASE_4 = "f3a476d"
 MAKE = "umask 077; cd /root/smegmesh; PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels make"
 """Runs make in the sources from `put_source`."""
 MAKE_SECONDS = 900
@@ -99,15 +97,6 @@ def example(page: str, text: str) -> str:
     return block
 
 
-def has_commit(commit: str) -> bool:
-    """Whether the repository has this commit. A shallow clone lacks the old ones."""
-    try:
-        _git("cat-file", "-e", commit)
-    except subprocess.CalledProcessError:
-        return False
-    return True
-
-
 @cache
 def source(commit: str | None = COMMIT) -> bytes:
     """A tar archive of a commit, or of the working tree, without the tests. Equal files give an equal archive."""
@@ -171,13 +160,15 @@ def deb(release: int, commit: str | None = COMMIT) -> Path:
     return next(built.glob("*.deb"))
 
 
-def _build_release(script: str, version: str | None = None, append: dict[str, str] | None = None) -> Path:
+def _build_release(
+    script: str, version: str | None = None, append: dict[str, str] | None = None, commit: str | None = COMMIT
+) -> Path:
     if shutil.which("micromamba") is None:
         pytest.skip("not installed: micromamba")
 
     def build(folder: Path) -> None:
         (top := folder / "source").mkdir()
-        subprocess.run(["tar", "-x", "-C", top], input=source(), check=True)
+        subprocess.run(["tar", "-x", "-C", top], input=source(commit), check=True)
         if version is not None:
             file = top / "smeg/__init__.py"
             file.write_text(re.sub(r"__version__ = .*", f'__version__ = "{version}"', file.read_text()))
@@ -187,14 +178,14 @@ def _build_release(script: str, version: str | None = None, append: dict[str, st
         shutil.rmtree(top)
         shutil.rmtree(folder / "folders")
 
-    built = cached("release", [script, source(), repr((version, append))], build)
+    built = cached("release", [script, source(commit), repr((version, append))], build)
     forget_unused("release", _KEEP_SECONDS)
     return built / "release"
 
 
-def tar(version: str | None = None, append: dict[str, str] | None = None) -> Path:
+def tar(version: str | None = None, append: dict[str, str] | None = None, commit: str | None = COMMIT) -> Path:
     """The tar file for x86-64. It may get another version, and more text at the end of some of its source files."""
-    return next(_build_release(_TAR, version, append).glob("*.tar.gz"))
+    return next(_build_release(_TAR, version, append, commit).glob("*.tar.gz"))
 
 
 def signed_release() -> Path:

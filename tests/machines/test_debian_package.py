@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import pytest
-
-from tests.machines import packages
 from tests.machines.bed import Bed
 from tests.machines.installations import DAEMON, check_files, check_only_configuration_and_keys_are_left
 from tests.machines.router import INTERNET
 from tests.machines.user import form_mesh, install, ping, wait_until_all_reach_each_other
 from tests.machines.watching import files_left, no_ping_lost, traces_in_the_running_system
+from tests.released.programs import commit_of
 
 
 def test_an_upgrade_loses_no_ping_a_removal_keeps_the_keys_and_a_purge_leaves_nothing(bed: Bed) -> None:
@@ -45,10 +43,9 @@ def test_an_upgrade_loses_no_ping_a_removal_keeps_the_keys_and_a_purge_leaves_no
 
 
 def test_an_upgrade_from_release_3_loses_no_ping(bed: Bed) -> None:
-    if not packages.has_commit(packages.RELEASE_3):
-        pytest.skip("this clone lacks the commit of release 3")
+    release_3 = commit_of(3)
     one, two = bed.boot("one", "two")
-    install(one, two, commit=packages.RELEASE_3)
+    install(one, two, commit=release_3)
     form_mesh(one, two)
     one.run("smeg-cli service install --api")
     daemons = {one.run(DAEMON), two.run(DAEMON)}

@@ -14,6 +14,7 @@ from tests.machines.packages import install_tar, unpack_tar
 from tests.machines.trees import BARE
 from tests.machines.user import ANYBODY, form_mesh, install, wait_until_all_reach_each_other
 from tests.machines.watching import files_left, no_ping_lost
+from tests.released.programs import commit_of
 
 INSTALLED = "/opt/smegmesh/install"
 NO_TIMER = "! find /etc/systemd/system /opt/smegmesh.versions -maxdepth 2 | grep go-back"
@@ -120,12 +121,11 @@ def test_a_version_that_does_not_start_is_undone_at_once(members: list[Machine])
 
 
 def test_release_4_is_upgraded_without_loss_and_can_come_back(bed: Bed) -> None:
-    if not packages.has_commit(packages.RELEASE_4):
-        pytest.skip("this clone lacks the commit of release 4")
+    release_4 = commit_of(4)
     one, two = bed.boot("one", "two", packages=packages.BUILD_PACKAGES)
     before = one.changed_files()
     one.write("/etc/smegmesh/node.yaml", "hostsFile: /etc/hosts\nstateDir: /srv/mesh state\n")
-    packages.make_install(one, packages.RELEASE_4)
+    packages.make_install(one, release_4)
     install_tar(two)
     form_mesh(two, one)
     assert Manifest.parse(check(one)).order < Manifest.parse(check(two)).order

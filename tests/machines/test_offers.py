@@ -7,7 +7,6 @@ import re
 
 import pytest
 
-from tests.machines import packages
 from tests.machines.bed import Bed
 from tests.machines.machine import Machine
 from tests.machines.router import INTERNET
@@ -24,6 +23,7 @@ from tests.machines.traffic_program import PORT
 from tests.machines.user import form_mesh, install, mesh_addresses, ping
 from tests.machines.watching import files_left, traces_in_the_running_system
 from tests.nodes import wait_for_value
+from tests.released.programs import commit_of
 
 OFFICE, PRINTER = "192.168.1.0/24", "192.168.1.20"
 PORTS = ("51800/tcp", "51800/udp", "51820/tcp", "51820/udp")
@@ -117,15 +117,14 @@ def test_forwarding_is_as_before_when_the_offers_end_and_after_a_purge(bed: Bed)
 
 @pytest.mark.parametrize("order", [("laptop", "paris"), ("paris", "laptop")], ids=["user first", "exit first"])
 def test_an_upgrade_from_release_3_leaks_no_packet_and_loses_no_connection(bed: Bed, order: tuple[str, str]) -> None:
-    if not packages.has_commit(packages.RELEASE_3):
-        pytest.skip("this clone lacks the commit of release 3")
+    release_3 = commit_of(3)
     # The rules of release 3 need /etc/protocols.
     paris, laptop = machines = boot_with_internet(bed, paris=["netbase"], laptop=["netbase"])
     add_printer(paris)
     # An exit of release 3 cannot ask a DNS server with a public address on its own link.
     paris.write("/etc/resolv.conf", f"nameserver {INTERNET}\n")
     paris.run("nft 'table ip filter { chain forward { type filter hook forward priority 0; policy drop; }; }'")
-    install(*machines, commit=packages.RELEASE_3)
+    install(*machines, commit=release_3)
     form_mesh(*machines)
     paris.write("/root/rules.yaml", "allow: [{from: laptop}]")
     paris.run("smeg-cli rules apply /root/rules.yaml")

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import json
 
-import pytest
-
-from tests.machines import packages
 from tests.machines.bed import Bed
 from tests.machines.machine import Machine
 from tests.machines.user import form_mesh, install, ping, wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost, traces_in_the_running_system
 from tests.nodes import wait_for_value
+from tests.released.programs import commit_of
 
-RELEASE_4 = "f3a476d"
 CONFIG = "/etc/smegmesh/node.yaml"
 DROP_IN = "/etc/systemd/system/smeg-node.service.d/test.conf"
 DAEMON = "$(systemctl show --property=MainPID --value smeg-node)"
@@ -139,11 +136,10 @@ def test_a_stricter_unit_works_and_a_configuration_that_would_not_start_ends_no_
 
 
 def test_an_upgrade_from_release_4_loses_no_ping_and_can_be_undone(bed: Bed) -> None:
-    if not packages.has_commit(RELEASE_4):
-        pytest.skip("this clone lacks the commit of release 4")
+    release_4 = commit_of(4)
     one, two = bed.boot("one", "two")
     one.write(CONFIG, "backend: userspace\nhostsFile: /etc/hosts\n")
-    install(one, two, commit=RELEASE_4)
+    install(one, two, commit=release_4)
     form_mesh(one, two)
     one.run("useradd ada; smeg-cli service allow ada; cp -a /usr/lib/smegmesh /srv/old")
     with no_ping_lost(two, one):
@@ -159,6 +155,6 @@ def test_an_upgrade_from_release_4_loses_no_ping_and_can_be_undone(bed: Bed) -> 
     assert "wireguard-is-root" not in str(status(one))
 
     one.run("systemctl stop smeg-node")
-    install(one, commit=RELEASE_4)
+    install(one, commit=release_4)
     one.run("smeg-cli service restart")
     wait_until_all_reach_each_other(one, two)

@@ -15,6 +15,7 @@ from tests.machines.machine import Machine
 from tests.machines.user import mesh_name, wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost
 from tests.nodes import wait_for_value
+from tests.released.programs import commit_of
 
 NEWER = "9.0.0"
 # One build serves all kinds of faults: a file on the machine says what the daemon does when it starts.
@@ -56,12 +57,11 @@ def ssh_session_survives(laptop: Machine, server: Machine) -> Iterator[None]:
 
 
 def test_five_machines_are_upgraded_without_a_lost_ping_or_ssh_session(bed: Bed) -> None:
-    if not packages.has_commit(packages.RELEASE_4):
-        pytest.skip("this clone lacks the commit of release 4")
+    release_4 = commit_of(4)
     newer = packages.tar(NEWER, OBEYS_FAULT)
     laptop = boot_laptop(bed)
     old = boot_server(bed, laptop, "old", packages=(*packages.BUILD_PACKAGES, *WITH_SSH))
-    packages.make_install(old, packages.RELEASE_4)
+    packages.make_install(old, release_4)
     servers = [old, *(boot_server(bed, laptop, name) for name in ("db", "web"))]
     servers.append(boot_server(bed, laptop, "cloud", nat="cloud"))
     answer_to(laptop, f"sudo smeg-cli add {' '.join(f'admin@{server.public_address}' for server in servers)}")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 import sys
 import venv
@@ -12,23 +11,33 @@ from pathlib import Path
 import pytest
 
 from scenarios.real.installed import path
+from tests.left_out import need
 from tests.released.examples import EXAMPLES, NEEDS_DAEMON
 from tests.released.kept import COMMITS
 
 SOURCES = Path(__file__).parents[2]
 PROGRAMS = {"smeg-node": "actors.program", "smeg-cli": "smeg.cli.main"}
 Environment = Mapping[str, str]
+# The clone may belong to another user than the one who runs the tests.
+_GIT = ("git", "-c", "safe.directory=*")
+
+
+def commit_of(release: int, sources: Path = SOURCES) -> str:
+    """The commit of a release. Skips the test if the history of these sources does not have the commit."""
+    # Without this check, git would use any repository in which the folder lies.
+    if not (sources / ".git").exists():
+        pytest.skip("needs the code of a release, which a source archive lacks; `git clone` gets it")
+    need("git")
+    if subprocess.run([*_GIT, "cat-file", "-e", COMMITS[release]], cwd=sources, capture_output=True).returncode:
+        pytest.skip("needs the code of a release, which a shallow clone lacks; `git fetch --unshallow` gets it")
+    return COMMITS[release]
 
 
 def install(release: int, folder: Path) -> Environment:
     """Install the programs of a release into a new virtual environment. It shares the installed packages of this
     one. Returns the environment variables with which the programs are found."""
-    if shutil.which("git") is None:
-        pytest.skip("there is no git that could bring a release back")
-    command = ["git", "archive", COMMITS[release], "smeg", "actors", "scenarios"]
-    archive = subprocess.run(command, cwd=SOURCES, capture_output=True)
-    if archive.returncode != 0:
-        pytest.skip(f"release {release} is not in the history of this checkout: {archive.stderr.decode().strip()}")
+    command = [*_GIT, "archive", commit_of(release), "smeg", "actors", "scenarios"]
+    archive = subprocess.run(command, cwd=SOURCES, stdout=subprocess.PIPE, check=True)
     (folder / "source").mkdir()
     subprocess.run(["tar", "-x", "-C", folder / "source"], input=archive.stdout, check=True)
     venv.create(folder, symlinks=True)

@@ -11,6 +11,7 @@ from typing import Any
 import dns.message
 import dns.rdatatype
 
+from actors.accepting import with_accepted
 from actors.switches import with_switches
 from actors.virtual import WALL_START
 from scenarios.simulated.simulation import Host, World
@@ -19,6 +20,7 @@ from smeg.config.variables import with_variables
 from smeg.core import Message
 from smeg.documents.keys import node_key, x25519_public
 from smeg.edges.disk.store import Store
+from smeg.messages import NamesAccepted
 from smeg.names.dns_messages import Responder
 from smeg.names.zone import Zone
 from tests.released.folders import put_state
@@ -42,6 +44,7 @@ class Reopened(Host):
         self.zone = Zone((), self.runtime.wall)
         config = with_switches(with_variables(replace(defaults(name, True, {}), state_dir=folder), environ))
         self.configured_name = config.name
+        self.accepted_domains = with_accepted(config).accepted
         self._keys = {"routes": config.routes, "alias": config.alias, "services": config.services}
 
     def start(self, **settings: Any) -> None:
@@ -78,6 +81,9 @@ def reopened(
         host.runtime.wall_error = wall - WALL_START
     try:
         world.start()
+        for host in world.hosts:
+            # A simulated daemon serves no names, so it does not send this message itself.
+            host.on_message(NamesAccepted(host.accepted_domains))
         world.run(30)
         yield {host.name: host for host in world.hosts}
     finally:

@@ -1,4 +1,4 @@
-"""Releases 3 and 4 take the documents with which tokens are retired, and find the same members and tags."""
+"""Releases since the third take the documents with which tokens are retired, and find the same members and tags."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from smeg.documents.removes import ExpiredTokens, InviteEnd
 from tests.local.test_retiring_tokens import days_later, invite, ledger, newcomer, run_job
 from tests.local.worlds import formed_mesh
 from tests.released import programs
+from tests.released.kept import since
 
 pytestmark = pytest.mark.long
 READ = """
@@ -28,7 +29,7 @@ print(json.dumps([ledger.replica.digest.of().hex(), names, tags, ledger.refused]
 """
 
 
-@pytest.mark.parametrize("release", [3, 4])
+@pytest.mark.parametrize("release", since(3))
 def test_an_older_release_has_the_same_replica(release: int, tmp_path: Path) -> None:
     world = formed_mesh(2, repair_interval=20.0)
     admin, member = world.hosts

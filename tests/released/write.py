@@ -31,7 +31,7 @@ import smeg
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.config import defaults, parse
-from tests.released import fleet, office, reachable
+from tests.released import fleet, household, office, reachable
 from tests.released.describing import commands, modules, of_token, plain
 from tests.released.folders import get_state
 from tests.released.network import (
@@ -225,6 +225,34 @@ def record_jobs() -> dict[str, Any]:
         return jobs.play(Path(folder)) | {"states": {name: get_state(Path(folder, name)) for name in jobs.NAMES}}
 
 
+def record_household() -> dict[str, Any]:
+    """The files and answers of release 5 and later ones, for given names, accepted domains and changed devices."""
+    with World() as world:
+        nodes = household.make(world)
+        former_key, one = household.play(nodes), nodes["one"]
+        kept = {
+            "former_key": former_key,
+            "answers": answers([one], household.TOUR),
+            "settings": {name: household.settings(node) for name, node in nodes.items()},
+            "next_file": one.call("prepare-device", mesh="home", name="laptop", renew=True),
+            "names": {f"{name} {type_}": look_up(one, name, type_) for name, type_ in household.DNS},
+            "wall": int(time.time()),
+        }
+        side_by_side(*(node.stop for node in nodes.values()))
+        return kept | {"states": {name: state(node) for name, node in nodes.items()}}
+
+
+def record_installation() -> dict[str, Any]:
+    """The layout of an installation of release 5 and later ones, and a saved login. This needs whole machines."""
+    from tests.machines.bed import open_bed
+    from tests.machines.logins import boot_laptop
+    from tests.released import installation
+
+    with open_bed(12) as bed:
+        laptop = boot_laptop(bed)
+        return installation.describe(laptop, installation.add_server(bed, laptop))
+
+
 def record_variables(number: int) -> dict[str, Any]:
     """The variable of each key, and the configuration that each of `ENVIRONMENTS` gives."""
     from smeg.config.keys import KEYS
@@ -284,6 +312,7 @@ def later_parts(number: int) -> dict[str, Callable[[], Any]]:
     by_first_release = {
         3: {"office": record_office},
         4: {"fleet": record_fleet, "jobs": record_jobs, "variables": partial(record_variables, number)},
+        5: {"household": record_household, "installation": record_installation},
     }
     return {name: part for first, parts in by_first_release.items() if first <= number for name, part in parts.items()}
 

@@ -1,0 +1,45 @@
+"""Machines that a release has installed and added are upgraded with the login that it has saved, and can go back."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from smeg import __version__
+from tests.machines import packages
+from tests.machines.bed import Bed
+from tests.machines.logins import answer_to, boot_laptop
+from tests.machines.machine import Machine
+from tests.machines.user import wait_until_all_reach_each_other
+from tests.machines.watching import no_ping_lost
+from tests.released import installation
+from tests.released.kept import RELEASES, since
+from tests.released.programs import commit_of
+
+
+def version_and_user(machine: Machine) -> tuple[str, str]:
+    status = json.loads(machine.attempt("smeg-cli --json status").stdout)
+    return status["version"], status["rights"]["user"]
+
+
+@pytest.mark.parametrize("number", since(5))
+def test_an_upgrade_keeps_the_layout_the_user_and_the_accepted_domains(bed: Bed, number: int) -> None:
+    newer = packages.tar()
+    laptop = boot_laptop(bed, packages.tar(commit=commit_of(number)))
+    web = installation.add_server(bed, laptop)
+    wait_until_all_reach_each_other(laptop, web)
+    before = version_and_user(web)
+
+    packages.install_tar(laptop, newer)
+    assert [row["state"] for row in answer_to(laptop, "sudo smeg-cli upgrade web")["members"]] == ["upgraded"]
+    assert version_and_user(web) == (__version__, "smeg-node")
+    assert web.run("find /var/lib/smegmesh ! -user smeg-node") == ""
+    laptop.run("smeg-cli name add git.example.org laptop")
+    web.eventually("grep git.example.org /etc/hosts")
+    today, recorded = installation.layout(web), RELEASES[number]["installation"]["layout"]
+    assert [path for path in recorded if today.get(path) != recorded[path]] == [installation.PREFIX]
+
+    with no_ping_lost(laptop, web):
+        web.run(f"{installation.PREFIX}/install go-back")
+    assert version_and_user(web) == before
