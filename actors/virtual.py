@@ -120,6 +120,8 @@ class VirtualInbox:
             message = self._waiting.take()
             if self._host.runtime.tracing:
                 self._host.runtime._add_to_trace(self._host.name, self.actor.name, message)
+            if self._host.runtime.recorder is not None:
+                self._host.runtime.recorder(self._host.name, self.actor.name, message)
             self.actor.receive(message)
         if not self.alive:
             self._waiting.clear()
@@ -232,6 +234,8 @@ class VirtualRuntime:
         self.time = 0.0
         self.tracing = True
         """Whether every delivery is added to `trace`. Runs are faster without it."""
+        self.recorder: Callable[[str, str, Message], None] | None = None
+        """Is called with the host, the actor and the message of every delivery."""
         self.tolerant = False
         """Whether actors may fail. For runs that test supervision."""
         self.failures: list[tuple[str, Exception]] = []

@@ -1,0 +1,49 @@
+"""How many of the project's modules each program imports. Each module costs time at the start, and then memory."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
+
+from scenarios.real.hosts import World
+from tests.budgets.judging import check
+from tests.nodes import GENEROUS, ask_daemon, control_socket, wait_for
+
+HEADROOM = 0.01
+VERBOSE = {"PYTHONVERBOSE": "1"}
+"""Python then reports each import on standard error."""
+# The helper is a fork of the daemon, so it starts with the modules that are loaded at this call.
+UNTIL_THE_FORK = """
+import sys
+from smeg.edges.as_root import splitting
+from actors.program import main
+splitting.give_up_root = lambda *arguments: sys.exit("forked")
+main()
+"""
+
+
+def modules(report: str) -> Counter[str]:
+    return Counter(set(re.findall(r"import '((?:smeg|actors|scenarios)(?:\.\w+)*)' #", report)))
+
+
+def test_the_root_helper(tmp_path: Path) -> None:
+    command = [sys.executable, "-v", "-c", UNTIL_THE_FORK, "--clean-up", "--state-dir", tmp_path]
+    report = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=GENEROUS).stderr
+    assert "forked" in report.splitlines(), report
+    check({"modules-of-root-helper": modules(report)}, HEADROOM)
+
+
+def test_a_daemon_with_a_mesh_and_the_command_status(world: World) -> None:
+    host = world.host("one")
+    (host.folder / "node.yaml").write_text("stateDir: /run/home/state\nbackend: dry-run\n")
+    daemon = host.start(["smeg-node", "--config", "node.yaml"], env=VERBOSE)
+    wait_for("the daemon listens", control_socket(host).exists, 10)
+    ask_daemon(host, "new-mesh", name="home")
+    status = host.run(["smeg-cli", "--timeout", f"{GENEROUS:g}", "status"], env=VERBOSE, timeout=GENEROUS, check=False)
+    assert "home" in status.stdout, status.stderr
+    daemon.kill9()
+    log = (host.folder / "smeg-node.log").read_text(errors="replace")
+    check({"modules-of-daemon": modules(log), "modules-of-status": modules(status.stderr)}, HEADROOM)
