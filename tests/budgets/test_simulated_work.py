@@ -61,7 +61,7 @@ def idle_hour(world: World, hosts: list[Host]) -> dict[str, dict[str, Counter[st
 
 def deliveries(world: World, hosts: list[Host], event: Callable[[], object]) -> Counter[str]:
     """The messages that the actors of these hosts get after an event, by their kind. Timers and heartbeats do not
-    count, because they also come without an event."""
+    count, because they also come without an event. The smaller idle traffic, such as refreshes, does count."""
     names, counts = {host.name for host in hosts}, Counter()
 
     def count(host: str, actor: str, message: Message) -> None:

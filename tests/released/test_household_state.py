@@ -53,10 +53,8 @@ def test_names_lead_where_they_led(recorded: dict[str, Any], hosts: Hosts) -> No
 
 def test_a_renewal_keeps_the_options_and_the_spare_of_a_device(recorded: dict[str, Any], hosts: Hosts) -> None:
     today = hosts["one"].ask("prepare-device", mesh="home", name="laptop", renew=True)
-    assert (today["options"], today["spare_id"]) == (
-        recorded["next_file"]["options"],
-        recorded["next_file"]["spare_id"],
-    )
+    before = recorded["next_file"]
+    assert (today["options"], today["spare_id"]) == (before["options"], before["spare_id"])
 
 
 def test_a_replaced_key_stays_out_and_a_disabled_device_until_it_is_enabled(
