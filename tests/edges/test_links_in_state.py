@@ -1,14 +1,18 @@
-"""Root follows no link in a state folder, because the folder may once have belonged to the daemon's own user."""
+"""Root opens nothing through a link in a state folder: the folder may once have belonged to the daemon's own user."""
 
 from __future__ import annotations
 
 import os
+import re
+import shutil
+from itertools import filterfalse
 from pathlib import Path
 
 import pytest
 
 from smeg.edges.disk.volumes import state_folder
-from tests.edges.stores import ID, keep, load, mesh, refused
+from smeg.errors import LocalError
+from tests.edges.stores import ID, OTHER, keep, load, mesh, opened, refused
 
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 
@@ -29,6 +33,50 @@ def test_root_names_a_link_and_works_when_the_link_is_gone(state: Path, name: st
     link.unlink()
     target.rename(link)
     assert len(load(state).meshes) == 1
+
+
+def _files_in_manual() -> list[str]:
+    page = (Path(__file__).parents[2] / "docs/reference/state-folder.md").read_text()
+    of_node, of_mesh = (
+        re.findall(r"`(.+?)`", " ".join(re.findall(r"^\| (`.+?) \|", table, re.MULTILINE)))
+        for table in page.split("| File | What it contains |")[1:3]
+    )
+    return [*of_node, *(f"meshes/{ID}/{name}" for name in of_mesh[: of_mesh.index("backed-up")])]
+
+
+@as_root
+def test_root_refuses_a_link_without_a_target_at_each_file_that_it_would_open(state: Path) -> None:
+    never_followed = re.compile(r".*\.key|lock|api\.token|state\.db\.version-1|copy-1/")
+    for name in filterfalse(never_followed.fullmatch, _files_in_manual()):
+        copy = shutil.copytree(state, state.with_name(name.replace("/", "-")))
+        (link := copy / name).unlink(missing_ok=True)
+        link.symlink_to(state.with_name("made-by-root"))
+        assert f"{link} is a link" in refused(copy).problem.message
+
+
+@as_root
+@pytest.mark.parametrize("name", ["state.db", "meshes", f"meshes/{OTHER}", f"meshes/{OTHER}/mesh.json"])
+def test_an_unfinished_restore_brings_in_no_link(state: Path, name: str) -> None:
+    (link := state / ".restored" / name).parent.mkdir(parents=True)
+    link.symlink_to(state / "identity.key")
+    assert f"{link} is a link" in refused(state).problem.message
+
+
+@as_root
+def test_root_moves_no_keys_through_a_link(state: Path) -> None:
+    (target := state.with_name("of-root")).mkdir(mode=0o700)
+    (state / "copy-1").symlink_to(target)
+    with opened(state) as store, pytest.raises(LocalError, match="copy-1 is a link"):
+        store.set_aside()
+    assert list(target.iterdir()) == []
+
+
+@pytest.mark.parametrize("name", ["notes", "state.db.version-1", "meshes/home", f"meshes/{ID}/notes", "old/state.db"])
+def test_a_link_that_is_never_opened_is_left_alone(state: Path, name: str) -> None:
+    (link := state / name).parent.mkdir(exist_ok=True)
+    link.symlink_to(state / "meshes" / ID)
+    assert load(state).meshes == (mesh(),)
+    assert link.is_symlink()
 
 
 @as_root

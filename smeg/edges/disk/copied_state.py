@@ -9,6 +9,7 @@ from smeg.edges.disk.backup import MESHES
 from smeg.edges.disk.document_table import DATABASE
 from smeg.edges.disk.keyfiles import private_folder, system_calls
 from smeg.edges.disk.last_host import forget_host
+from smeg.edges.disk.links import refuse_link
 
 
 def set_aside(folder: Path) -> Path:
@@ -19,6 +20,7 @@ def set_aside(folder: Path) -> Path:
     """
     aside = next(path for number in count(1) if not ((path := folder / f"copy-{number}") / MESHES).exists())
     with system_calls(f"move the state to {aside}"):
+        refuse_link(aside)
         private_folder(aside)
         forget_host(folder)
         for path in (folder / MESHES, folder / "identity.key", folder / "curve.key", *folder.glob(f"{DATABASE}*")):

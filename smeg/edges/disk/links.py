@@ -1,29 +1,46 @@
 """Keeps root from following links in a state folder.
 
 The folder may once have belonged to the daemon's own user, who could make links to any file of the host. After
-`chown`, nothing shows who has made a link.
+`chown`, nothing shows who has made a link. A link that smegmesh never opens is harmless, and is left alone.
 """
 
 from __future__ import annotations
 
 import os
+from glob import iglob
 from pathlib import Path
 
 from smeg.edges.disk.keyfiles import system_calls
 from smeg.edges.disk.volumes import PRIVATE_PART
 from smeg.errors import LocalError
-from smeg.folders import config_files
+
+_MESH_ID = "[a-z2-7]" * 32
+_OPENED = (
+    *("state.db", "state.db-wal", "last-host", "stays-out.*", "ended.json", "renamed", "name", "accepted-names"),
+    *("exit.json", "exit.nft", "shares.json", "short-names.json", "short-names-dns.json", "sysctls.json"),
+    *("meshes", f"meshes/{_MESH_ID}", "meshes/*/mesh.json", "meshes/*/endpoints"),
+    *(".restoring", ".restored", ".restored/*", ".restored/meshes/*", ".restored/meshes/*/*"),
+)
+"""Patterns of the paths that smegmesh opens, each folder before its contents. Keys, the lock and the API's token are
+not listed, because they are never opened through a link."""
 
 
 def refuse_links(folder: Path) -> None:
-    """If this process is root, raises `LocalError` (`folder-exposed`) for a link in the state folder. The administrator
-    chooses the path of the folder and the configuration, so these may be links."""
+    """If this process is root, raises `LocalError` (`folder-exposed`) for a link that smegmesh would follow. The
+    administrator chooses the path of the state folder, so that path may be a link."""
     if os.geteuid() != 0:
         return
-    configurations = {folder / file.name for file in config_files(True, {})}
     with system_calls(f"read the state in {folder}"):
-        paths = (folder, *folder.rglob("*")) if folder.name == PRIVATE_PART else folder.rglob("*")
-        link = next((path for path in paths if path.is_symlink() and path not in configurations), None)
-    if link is not None:
-        hint = "remove the link; if you have made it yourself, put the file or folder in its place"
-        raise LocalError("folder-exposed", f"{link} is a link, and root follows no link in the state folder", hint)
+        if folder.name == PRIVATE_PART:
+            refuse_link(folder)
+        for pattern in _OPENED:
+            # `Path.glob` would leave out a link whose target is missing.
+            for name in iglob(pattern, root_dir=folder, include_hidden=True):
+                refuse_link(folder / name)
+
+
+def refuse_link(path: Path) -> None:
+    """The same for one path. Also raises `OSError`."""
+    if os.geteuid() == 0 and path.is_symlink():
+        hint = "remove the link; if you have made it yourself, move or mount the file or folder in its place"
+        raise LocalError("folder-exposed", f"{path} is a link, which root does not follow in the state folder", hint)
