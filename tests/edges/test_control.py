@@ -10,7 +10,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import orjson
@@ -267,3 +267,11 @@ def test_a_malformed_reply_is_a_remote_error(path: Path) -> None:
                 result.result()
     finally:
         context.destroy(linger=0)
+
+
+def test_a_server_that_closes_late_leaves_the_socket_of_its_successor(path: Path, server: ControlServer) -> None:
+    shutil.rmtree(path.parent)  # as systemd does when the service stops
+    with closing(ControlServer(path)):
+        server.close()
+        assert path.is_socket()
+    assert not path.exists()

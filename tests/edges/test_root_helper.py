@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
+import signal
 import socket
 import subprocess
 import sys
-from contextlib import closing
+from contextlib import closing, contextmanager
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -14,8 +15,10 @@ import pytest
 
 from smeg.edges.system import root_helper
 from smeg.edges.system import root_requests as r
+from smeg.edges.system.firewalls import Firewalls
 from smeg.edges.system.hosts_file import HostsFile
 from smeg.errors import LocalError
+from smeg.model.openings import Opening
 from smeg.replacing import replace
 from tests.nodes import wait_for
 
@@ -49,7 +52,7 @@ postUp: /bin/sh -c 'echo %i $SMEG_MESH $SMEG_ADDRESSES; exit 3'
     own_end, other_end = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with subprocess.Popen([sys.executable, "-c", HELPER, folder / "node.yaml"], stdin=other_end) as helper, own_end:
         other_end.close()
-        yield folder, own_end
+        yield folder, own_end, helper.pid
     assert helper.returncode == 0
 
 
@@ -59,6 +62,34 @@ def folder(running, monkeypatch) -> Path:
     monkeypatch.setattr(root_helper, "_connection", running[1])
     (running[0] / "hosts").write_text(OTHERS)
     return running[0]
+
+
+@pytest.fixture
+def stopped(running, folder):
+    """The helper is stopped inside `with stopped():`, and calls time out quickly."""
+
+    @contextmanager
+    def stop(answer_seconds: float = 0.01):
+        os.kill(running[2], signal.SIGSTOP)
+        os.waitpid(running[2], os.WUNTRACED)
+        try:
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr(root_helper, "ANSWER_SECONDS", answer_seconds)
+                yield
+        finally:
+            os.kill(running[2], signal.SIGCONT)
+        # The helper has started a thread for each old call before it answers this one.
+        wait_for("the helper takes calls", takes_calls, 10)
+        wait_for("the old calls have ended", lambda: len(os.listdir(f"/proc/{running[2]}/task")) == 1, 10)
+
+    return stop
+
+
+def takes_calls() -> bool:
+    try:
+        return root_helper.ask(r.ReadAcceptedNames(), object) == {}
+    except LocalError:
+        return False
 
 
 def test_the_names_of_members_come_and_go(folder: Path) -> None:
@@ -146,3 +177,41 @@ def test_a_reload_cannot_make_root_use_a_file_in_the_state_folder(folder: Path, 
     with pytest.raises(LocalError, match="is in the state folder"):
         root_helper.ask(r.ReadConfiguration(), object)
     (folder / "node.yaml").write_text(before)
+
+
+def test_a_call_that_times_out_is_not_carried_out_when_the_helper_goes_on(folder, stopped) -> None:
+    with stopped(), pytest.raises(LocalError, match="has not answered WriteHosts"):
+        HostsFile(str(folder / "hosts")).write([("web", "home", (ADDRESS,))], {})
+    assert (folder / "hosts").read_text() == OTHERS
+
+
+def test_a_request_that_does_not_fit_into_the_socket_times_out_too(folder, stopped) -> None:
+    names = [(f"web{number}", "home", (ADDRESS,)) for number in range(30_000)]
+    with stopped(), pytest.raises(LocalError, match="has not read WriteHosts"):
+        HostsFile(str(folder / "hosts")).write(names, {})
+
+
+def test_no_call_blocks_when_the_queue_of_the_helper_is_full(stopped) -> None:
+    with stopped(1e-6):
+        for _ in range(100_000):
+            with pytest.raises(LocalError) as caught:
+                root_helper.ask(r.ReadToken(), str)
+            if "has not answered" not in str(caught.value):
+                break
+    # An ordinary user may reach the limit on descriptors in transit first.
+    caught.match(r"too many calls|cannot reach")
+
+
+def test_a_hook_has_its_own_time_too_and_a_stopped_machine_uses_up_none(stopped) -> None:
+    with stopped(30.0):
+        hook = root_helper.CommandsInHelper(HOOK, limit=60.0)
+        woken = 86_400
+        assert not any(hook.poll(now) for now in (0, *range(woken, woken + 89)))
+        assert hook.poll(woken + 89)
+        assert "has not answered RunHook in 90 s" in hook.error
+
+
+def test_a_firewall_that_cannot_be_read_without_the_helper_is_not_called_open(stopped) -> None:
+    opening, firewalls = Opening("smeg-home", 6, between_members=True), Firewalls()
+    with stopped():
+        assert firewalls.ensure([opening], ["smeg-home"], manage=False)[opening].code == "helper-failed"

@@ -18,6 +18,7 @@ from msgspec import DecodeError, json
 from smeg.edges.as_root.duties import Caller, Duties
 from smeg.edges.system.root_helper import Answer, receive_byte, receive_line, send_line
 from smeg.edges.system.root_requests import Request
+from smeg.edges.system.sockets import is_readable
 from smeg.errors import LocalError
 from smeg.problems.daemon import HELPER_FAILED
 
@@ -61,8 +62,12 @@ def _serve_call(descriptor: int, decoder: json.Decoder[Request], duties: Duties)
         # Only a socket pair will do. Another socket could lead to a service that obeys what root sends.
         if connection.family != socket.AF_UNIX or connection.type != socket.SOCK_STREAM or connection.getpeername():
             return
+        line, _ = receive_line(connection)
+        if is_readable(connection, 0.0):
+            # The daemon has hung up already. Late work could undo what this daemon or the next one has done since.
+            return
         caller = Caller(connection, until_closed, [])
-        answer = _answer(receive_line(connection)[0], decoder, duties, caller)
+        answer = _answer(line, decoder, duties, caller)
         send_line(connection, answer, caller.descriptors)
         connection.recv(1)
 

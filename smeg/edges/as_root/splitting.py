@@ -13,6 +13,7 @@ from pathlib import Path
 
 from smeg.config.configuration import Config
 from smeg.edges.as_root.duties import Duties
+from smeg.edges.as_root.leftover_helpers import end_leftover_helpers
 from smeg.edges.as_root.obstacles import exposed_files, missing_access, refuse_exposed_files
 from smeg.edges.as_root.serving import serve
 from smeg.edges.disk.keyfiles import PRIVATE_FOLDER, private_folder, system_calls
@@ -50,6 +51,7 @@ def give_up_root(source: ConfigSource, clean_up: bool) -> str:
     else:
         _hand_over(folder, user)
     _make_memory_folder(user)
+    end_leftover_helpers(user)
     _fork_helper(source, config, user)
     try:
         become(user)

@@ -49,16 +49,17 @@ def bound_control_socket(
     groups = _prepare_folder(path.parent, group, viewers)
     # The lock comes first, because `_bind` would take the path away from a running daemon.
     with closing(StateLock(path.parent)), socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as bound:
+        own_file = _bind(bound, path)
         try:
-            _bind(bound, path)
             if groups.full_access is not None:
                 give_to_group(path, groups.full_access)
             if groups.viewers is not None:
                 let_group_connect(path, groups.viewers)
             yield bound, groups
         finally:
+            # systemd removes the folder with its lock when the service stops. So another daemon may have the path now.
             with suppress(OSError):
-                if stat.S_ISSOCK(path.lstat().st_mode):
+                if os.path.samestat(path.lstat(), own_file):
                     path.unlink()
 
 
@@ -80,7 +81,8 @@ def _prepare_folder(folder: Path, group: str, viewers: str) -> ControlGroups:
     return ControlGroups(full_access, read_only if may_enter else None)
 
 
-def _bind(unbound: socket.socket, path: Path) -> None:
+def _bind(unbound: socket.socket, path: Path) -> os.stat_result:
+    """Returns the status of the new file."""
     try:
         with suppress(FileNotFoundError):
             if not stat.S_ISSOCK(path.lstat().st_mode):
@@ -89,6 +91,7 @@ def _bind(unbound: socket.socket, path: Path) -> None:
             path.unlink()
         unbound.bind(os.fsencode(path))
         path.chmod(PRIVATE_FILE)
+        return path.lstat()
     except OSError as error:
         message = f"cannot listen on {path}: {error.strerror}"
         raise LocalError("socket-path-unusable", message, "choose another runtimeDir") from error

@@ -29,6 +29,8 @@ _CREATE = (
 RELOAD = "--reload"
 _TIMEOUT = 20.0
 """Seconds for a command. firewalld answers none while it reloads."""
+_POLICY_SECONDS = 6 * _TIMEOUT
+"""The time that the root helper has for all commands of one `Policy.ensure`."""
 _MAX_RULES = 256
 """firewalld becomes slow with many rules. Further ones are left to the user."""
 Network = IPv4Network | IPv6Network
@@ -97,7 +99,7 @@ class PolicyInHelper:
     def ensure(self, openings: Collection[Opening], manage: bool, is_alone: bool) -> str:
         """Raises `LocalError` (`helper-failed`)."""
         request = EnsurePolicy([_for_helper(opening) for opening in openings], manage, is_alone)
-        error, commands = root_helper.ask(request, tuple[str, list[list[str]]])
+        error, commands = root_helper.ask(request, tuple[str, list[list[str]]], _POLICY_SECONDS)
         self._commands = dict(zip(openings, commands, strict=True))
         return error
 

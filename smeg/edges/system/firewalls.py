@@ -16,7 +16,7 @@ from collections.abc import Collection, Iterator
 from msgspec import Struct
 
 from smeg.edges.system import firewalld, root_helper
-from smeg.edges.system.commands import run
+from smeg.edges.system.commands import TIMEOUT, run
 from smeg.edges.system.firewall_chains import FilterChain, has_legacy, read_filters
 from smeg.edges.system.firewall_rules import (
     AcceptRule,
@@ -68,6 +68,8 @@ class Firewalls:
         self._settled: _Request | None = None
         """The request for which `_chains` need no change, and for which `_closed` is the result."""
         self._closed: dict[Opening, Problem] = {}
+        self._open: set[Opening] = set()
+        """The openings that were open when the firewalls were last read."""
         self._errors: dict[tuple[str, str], str] = {}
         """Why a chain could not be changed, by its program and name."""
         self._retry_at: float | None = None
@@ -85,8 +87,14 @@ class Firewalls:
         request = _Request(tuple(ordered), answered_for, manage, existing)
         if self._retry_at is not None and time.monotonic() >= self._retry_at:
             self._settled = self._fingerprint = None
-        if request != self._settled or (not request.is_empty and self._read()):
-            self._settle(request)
+        try:
+            if request != self._settled or (not request.is_empty and self._read()):
+                self._settle(request)
+        except LocalError as error:
+            # The root helper has failed. That closes nothing that was open.
+            self._settled = self._fingerprint = None
+            self._unreadable = [error.problem.message]
+            return {each: self._closed.get(each, error.problem) for each in openings if each not in self._open}
         return dict(self._closed)
 
     @property
@@ -120,6 +128,7 @@ class Firewalls:
                 self._settled = request
                 break
         self._closed = {each: problem for each in request.openings if (problem := self._problem(each))}
+        self._open = set(request.openings) - self._closed.keys()
         has_failed = self._errors or (self._unreadable and not request.is_empty)
         self._retry_at = time.monotonic() + RETRY_SECONDS if has_failed else None
 
@@ -177,7 +186,7 @@ def _change_rule(command: list[str]) -> str:
         case [program, "-w", _, action, chain, *words] if root_helper.is_connected():
             options = [" ".join(words[at : at + 2]) for at in range(0, len(words), 2)]
             try:
-                return root_helper.ask(ChangeIptables(program, action, chain, options), str)
+                return root_helper.ask(ChangeIptables(program, action, chain, options), str, TIMEOUT)
             except LocalError as error:
                 return error.problem.message
     return run(command).error

@@ -37,9 +37,9 @@ class HookRun(CommandSequence):
 class HookInHelper(root_helper.CommandsInHelper):
     """Like `HookRun`. The root helper takes the commands from the configuration itself."""
 
-    def __init__(self, request: RunHook) -> None:
+    def __init__(self, request: RunHook, limit: float) -> None:
         self.hook = request.hook
-        super().__init__(request)
+        super().__init__(request, limit)
 
     @property
     def problem(self) -> Problem | None:
@@ -57,12 +57,16 @@ def start_hook(
     if not root_helper.is_connected():
         return run_hook(hooks, hook, interface, addresses, now)
     mesh, mesh_name, node_name = (hooks.variables[name] for name in NAME_VARIABLES)
-    return HookInHelper(RunHook(hook, mesh, mesh_name, node_name, interface, addresses))
+    return HookInHelper(RunHook(hook, mesh, mesh_name, node_name, interface, addresses), _limit(hooks, hook))
 
 
 def run_hook(hooks: Hooks, hook: Hook, interface: str, addresses: tuple[str, ...], now: float) -> HookRun:
-    limit = hooks.limit if hook in (Hook.PRE_UP, Hook.POST_UP) else min(hooks.limit, DOWN_LIMIT)
-    return HookRun(hook, hooks.of(hook, interface), hooks.environment(hook, interface, addresses), limit, now)
+    environment = hooks.environment(hook, interface, addresses)
+    return HookRun(hook, hooks.of(hook, interface), environment, _limit(hooks, hook), now)
+
+
+def _limit(hooks: Hooks, hook: Hook) -> float:
+    return hooks.limit if hook in (Hook.PRE_UP, Hook.POST_UP) else min(hooks.limit, DOWN_LIMIT)
 
 
 def check_trusted(path: Path) -> None:

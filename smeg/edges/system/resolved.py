@@ -174,7 +174,7 @@ def _start_registration(
     interface: str, server: str, domains: tuple[str, ...], now: float
 ) -> CommandSequence | root_helper.CommandsInHelper:
     if root_helper.is_connected():
-        return root_helper.CommandsInHelper(RegisterAtResolved(interface, server, domains))
+        return root_helper.CommandsInHelper(RegisterAtResolved(interface, server, domains), TIMEOUT)
     return run_registration(interface, server, domains, now)
 
 

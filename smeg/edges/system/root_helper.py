@@ -1,15 +1,18 @@
 """The daemon's end of the connection to its root helper (`smeg/edges/as_root/`).
 
 For each call, the daemon passes a new socket to the helper. That socket carries one request and one answer, each a line
-of JSON. So every thread can call, and a slow hook delays no other call.
+of JSON. So every thread can call, and a slow hook delays no other call. Each call has a time limit.
 """
 
 from __future__ import annotations
 
 import os
 import socket
+import time
+from array import array
 from collections.abc import Sequence
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
+from math import inf
 from typing import TypeVar
 
 from msgspec import Struct, convert, json
@@ -20,6 +23,9 @@ from smeg.errors import LocalError, Problem
 from smeg.problems.daemon import HELPER_FAILED
 
 MAX_LINE_BYTES = 16 * 1024 * 1024
+ANSWER_SECONDS = 30.0
+"""The time that the helper has for an answer, beyond the time limits of the programs that it runs."""
+_POLL_SECONDS = 1.0
 _VARIABLE = "SMEGMESH_HELPER_SOCKET"
 _CLOSE_SECONDS = 3.0
 T = TypeVar("T")
@@ -89,27 +95,53 @@ def receive_byte(connection: socket.socket, max_descriptors: int) -> tuple[bytes
 class Call:
     """The constructor sends the request. Raises `LocalError` (`helper-failed`)."""
 
-    def __init__(self, request: Request) -> None:
+    def __init__(self, request: Request, work_seconds: float = 0.0) -> None:
+        """`work_seconds` is the time limit of the programs that the helper runs for this request."""
         assert _connection is not None, "only a daemon with a helper calls"
         self.descriptors: list[int] = []
         """The descriptors that came with the answer. The caller has to close them."""
+        self._name = type(request).__name__
+        self._limit = ANSWER_SECONDS + work_seconds
+        self._waited = 0.0
+        self._polled_at = inf
         try:
-            self._socket, other_end = socket.socketpair()
-            with other_end:
-                socket.send_fds(_connection, [b"."], [other_end.fileno()])
-            send_line(self._socket, request)
+            with ExitStack() as on_failure:
+                self._socket, other_end = socket.socketpair()
+                on_failure.enter_context(self._socket)
+                with other_end:
+                    # `socket.send_fds` ignores its flags, and would block when the helper's queue is full.
+                    rights = socket.SOL_SOCKET, socket.SCM_RIGHTS, array("i", [other_end.fileno()])
+                    _connection.sendmsg([b"."], [rights], socket.MSG_DONTWAIT)
+                self._socket.settimeout(ANSWER_SECONDS)
+                send_line(self._socket, request)
+                on_failure.pop_all()
+        except BlockingIOError:
+            raise HELPER_FAILED.error("too many calls are waiting for the root helper") from None
+        except TimeoutError:
+            raise HELPER_FAILED.error(f"the root helper has not read {self._name} in {ANSWER_SECONDS:g} s") from None
         except OSError as error:
             raise HELPER_FAILED.error(f"cannot reach the root helper: {error.strerror}") from error
 
-    @property
-    def is_answered(self) -> bool:
-        return is_readable(self._socket, 0.0)
+    def poll(self, now: float) -> bool:
+        """Whether the answer has come, or the time for it is over. `now` is in monotonic seconds."""
+        # During a longer gap the whole machine may have been stopped, and the helper with it.
+        self._waited += min(max(0.0, now - self._polled_at), _POLL_SECONDS)
+        self._polled_at = now
+        return self._waited >= self._limit or is_readable(self._socket, 0.0)
 
     def answer(self, result: type[T]) -> T:
-        """Wait for the answer. Raises the `LocalError` or `OSError` that occurred in the helper."""
-        line = b""
-        with suppress(ConnectionError):
+        """Wait for the answer. Raises the `LocalError` or `OSError` that occurred in the helper, and `LocalError` if
+        the time is over."""
+        while not self.poll(time.monotonic()):
+            is_readable(self._socket, min(_POLL_SECONDS, self._limit - self._waited))
+        if not is_readable(self._socket, 0.0):
+            raise self._give_up()
+        try:
             line, self.descriptors = receive_line(self._socket, max_descriptors=2)
+        except ConnectionError:
+            line = b""
+        except TimeoutError:
+            raise self._give_up() from None
         if not line.endswith(b"\n"):
             raise HELPER_FAILED.error("the root helper has hung up without an answer")
         answer = json.decode(line, type=Answer)
@@ -119,6 +151,11 @@ class Call:
             raise OSError(answer.errno, os.strerror(answer.errno))
         return convert(answer.value, result)
 
+    def _give_up(self) -> LocalError:
+        """Hang up, so that the helper does not begin this work later."""
+        self._socket.close()
+        return HELPER_FAILED.error(f"the root helper has not answered {self._name} in {self._limit:g} s")
+
     def close(self) -> None:
         """Hang up, and wait until the helper has ended the work of this call. May be called again."""
         if self._socket.fileno() >= 0:
@@ -127,9 +164,9 @@ class Call:
                 is_readable(self._socket, _CLOSE_SECONDS)
 
 
-def ask(request: Request, result: type[T]) -> T:
-    """Make a call, and wait for its answer. Raises `LocalError` and `OSError`."""
-    with closing(Call(request)) as call:
+def ask(request: Request, result: type[T], work_seconds: float = 0.0) -> T:
+    """Make a `Call`, and wait for its answer. Raises `LocalError` and `OSError`."""
+    with closing(Call(request, work_seconds)) as call:
         return call.answer(result)
 
 
@@ -142,12 +179,13 @@ def ask_for_descriptors(request: Request) -> list[int]:
 class CommandsInHelper:
     """Like a `CommandSequence`, for a request for which the helper runs commands."""
 
-    def __init__(self, request: Request) -> None:
+    def __init__(self, request: Request, limit: float) -> None:
+        """`limit` is in seconds, for all commands together."""
         self.error = ""
-        self._call = Call(request)
+        self._call = Call(request, limit)
 
     def poll(self, now: float) -> bool:
-        if not self._call.is_answered:
+        if not self._call.poll(now):
             return False
         with closing(self._call):
             try:

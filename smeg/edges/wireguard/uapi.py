@@ -25,7 +25,7 @@ from smeg.edges.system.listeners import connect_to, listener_of
 from smeg.edges.system.root_requests import ConnectToWireGuard, RemoveWireGuardSocket
 from smeg.edges.wireguard.netlink_errors import device_gone, failure
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
-from smeg.edges.wireguard.programs import socket_path
+from smeg.edges.wireguard.programs import STOP_SECONDS, socket_path
 from smeg.errors import LocalError
 from smeg.model import ipv4
 from smeg.model.interface import PeerStats, RemovePeer, SetPeer, WgPeer
@@ -185,7 +185,7 @@ class UapiSocket:
     def remove(self) -> None:
         """Remove the socket file. A process that listens there ends."""
         if root_helper.is_connected():
-            root_helper.ask(RemoveWireGuardSocket(self._name), object)
+            root_helper.ask(RemoveWireGuardSocket(self._name), object, 2 * STOP_SECONDS)
         else:
             self.path.unlink(missing_ok=True)
 
