@@ -135,3 +135,13 @@ def test_a_root_daemon_follows_no_link_that_the_former_user_has_left(one: Machin
         one.run("test ! -e /run/made-by-root")
         one.eventually(f"journalctl -u smeg-node | grep '{STATE}/state.db is a link'")
         one.run(f"cd {STATE}; mv kept state.db; systemctl restart smeg-node; smeg-cli members")
+
+
+@pytest.mark.parametrize("unit", ["smeg-exit", "nftables"])
+def test_a_table_that_is_larger_than_an_argument_may_be_is_loaded_whole(one: Machine, unit: str) -> None:
+    """Linux allows 128 KiB for one argument."""
+    addresses = [f"2001:db8:1111:2222:3333:4444:5555:{number:x}" for number in range(5000)]
+    table = f"table inet large {{\nset many {{ type ipv6_addr; elements = {{ {', '.join(addresses)} }}; }}\n}}\n"
+    one.run(f"{AS_DAEMON} tee {STATE}/exit.nft >/dev/null", stdin=table.encode())
+    one.run(f"nft flush ruleset; systemctl restart {unit}; rm {STATE}/exit.nft")
+    assert one.run("nft list table inet large").count("2001:db8:") == len(addresses)
