@@ -2,17 +2,26 @@
 # device /dev/net/tun; see docs/reference/image.md. BASE is any Debian 12 with python3 (3.11 or later) and its venv module.
 ARG BASE=python:3.11-slim-bookworm
 ARG GO=golang:1-bookworm
-ARG WIREGUARD=latest
+# A version of wireguard-go to use instead of the locked version.
+ARG WIREGUARD=
 
 FROM ${BASE} AS build
 WORKDIR /source
+ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1
+COPY smeg/edges/packaging/locks /locks
+RUN python3 -m venv /opt/smegmesh \
+ && /opt/smegmesh/bin/pip install --require-hashes --only-binary=:all: -r /locks/requirements.txt \
+ && /opt/smegmesh/bin/pip install --require-hashes --only-binary=:all: -r /locks/build-requirements.txt --target /tools
 COPY . .
-RUN python3 -m venv /opt/smegmesh && /opt/smegmesh/bin/pip install --no-cache-dir --disable-pip-version-check '.[api]'
+RUN PYTHONPATH=/tools /opt/smegmesh/bin/pip install --no-index --no-build-isolation '.[api]'
 
 # Debian 12's wireguard-go carries a fifth of what a newer one does.
 FROM ${GO} AS wireguard
 ARG WIREGUARD
-RUN CGO_ENABLED=0 GOBIN=/ go install golang.zx2c4.com/wireguard@${WIREGUARD}
+WORKDIR /locks
+COPY smeg/edges/packaging/locks/go.* ./
+RUN if [ -n "${WIREGUARD}" ]; then go get "golang.zx2c4.com/wireguard@${WIREGUARD}"; fi \
+ && CGO_ENABLED=0 go build -trimpath -o /wireguard golang.zx2c4.com/wireguard
 
 FROM ${BASE}
 RUN apt-get update \

@@ -13,6 +13,7 @@ import os
 import re
 from pathlib import Path
 
+from smeg.edges.packaging.running import LOCKS
 from tests.cache import build_step, cached
 from tests.machines import packages, trees
 from tests.machines.machine import Machine
@@ -59,6 +60,8 @@ pack
 """
 
 _GO = f"""{_DEBIAN}
+go_mod=$1 go_sum=$2
+shift 2
 debian --variant=extract --include=golang-go,dash
 [ -e "$tree/bin" ] || ln -s usr/bin "$tree/bin"
 [ -e "$tree/lib" ] || ln -s usr/lib "$tree/lib"
@@ -67,11 +70,14 @@ rm -rf "$tree"/usr/share/go-*/test "$tree"/usr/share/go-*/api "$tree"/usr/share/
 mkdir -p "$tree/proc" "$tree/tmp" "$tree/dev" "$tree/etc" "$tree/root"
 cp /etc/resolv.conf /etc/hosts "$tree/etc/"
 cp "${{SSL_CERT_FILE:-/etc/ssl/certs/ca-certificates.crt}}" "$tree/tmp/certificates"
+mkdir "$tree/tmp/locks"
+echo "$go_mod" >"$tree/tmp/locks/go.mod"
+echo "$go_sum" >"$tree/tmp/locks/go.sum"
 mount -t proc proc "$tree/proc"
 mount -t tmpfs tmpfs "$tree/dev"
 mknod -m 666 "$tree/dev/null" c 1 3
 env -i "$@" HOME=/root SSL_CERT_FILE=/tmp/certificates CGO_ENABLED=0 GOBIN=/tmp GOTOOLCHAIN=local \
-  "$(command -v chroot)" "$tree" /usr/bin/go install {_WIREGUARD}@latest
+  "$(command -v chroot)" "$tree" /usr/bin/go -C /tmp/locks install -trimpath {_WIREGUARD}
 umount "$tree/proc" "$tree/dev"
 rm -rf "$tree"/tmp/* "$tree/etc/resolv.conf" "$tree/etc/hosts"
 pack
@@ -89,12 +95,13 @@ def import_base_images(machine: Machine) -> None:
 def _python() -> Path:
     dockerfile = (packages.TOP / "Dockerfile").read_text().replace("\\\n", " ")
     (wanted,) = re.findall(r"--no-install-recommends +([^&]*)", dockerfile)
-    return _image("python", _PYTHON, 12, [str(packages.wheels(12)), " ".join(wanted.split())])
+    return _image("python", _PYTHON, 12, [str(packages.locked_wheels(12)), " ".join(wanted.split())])
 
 
 def _go() -> Path:
     names = [name for name in os.environ if name in ("GOPROXY", "GOSUMDB") or name.lower().endswith("_proxy")]
-    return _image("go", _GO, 13, [f"{name}={os.environ[name]}" for name in sorted(names)])
+    locks = [(packages.TOP / LOCKS / name).read_text() for name in ("go.mod", "go.sum")]
+    return _image("go", _GO, 13, [*locks, *(f"{name}={os.environ[name]}" for name in sorted(names))])
 
 
 def _image(name: str, script: str, release: int, more: list[str]) -> Path:

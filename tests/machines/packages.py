@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from smeg.edges.packaging.running import LOCKS
 from tests.cache import CACHE, build_step, cached, forget_unused
 from tests.machines.machine import Machine
 from tests.machines.trees import layers
@@ -124,7 +125,16 @@ def wheels(release: int, commit: str | None = COMMIT) -> Path:
         metadata = configparser.ConfigParser()
         metadata.read_string(tar.extractfile("setup.cfg").read().decode())
     needed = ["setuptools", "wheel", metadata["options"]["install_requires"], metadata["options.extras_require"]["api"]]
-    requirements, tree = "\n".join(needed), layers(release, BUILD_PACKAGES)
+    return _wheels(release, "\n".join(needed))
+
+
+def locked_wheels(release: int) -> Path:
+    """The same for the packages that the Dockerfile installs."""
+    return _wheels(release, "".join(lock.read_text() for lock in sorted((TOP / LOCKS).glob("*requirements.txt"))))
+
+
+def _wheels(release: int, requirements: str) -> Path:
+    tree = layers(release, BUILD_PACKAGES)
 
     def download(folder: Path) -> None:
         build_step(_WHEELS, [folder, tree, requirements, *_pip_of_host()])

@@ -9,6 +9,7 @@ from itertools import permutations
 
 import pytest
 
+from smeg.edges.packaging.running import LOCKS
 from tests.machines import packages
 from tests.machines.bed import open_bed
 from tests.machines.images import DOCKER, import_base_images
@@ -54,3 +55,16 @@ def test_the_containers_of_an_example_ping_each_other(machine: Machine, file: st
         # pytest shows this if the test has failed.
         print(machine.attempt(f"{compose} logs --tail 40").stdout)
         machine.run(f"{compose} down --volumes")
+
+
+@pytest.mark.parametrize(
+    ("lock", "said"), [("requirements.txt", "DO NOT MATCH THE HASHES"), ("go.sum", "checksum mismatch")]
+)
+def test_no_image_is_built_from_files_that_differ_from_the_locks(machine: Machine, lock: str, said: str) -> None:
+    other_hashes = "s/(sha256:|h1:).{8}/\\100000000/"
+    machine.run(
+        f"rm -rf /root/other; cp -a /root/smegmesh /root/other; sed -Ei '{other_hashes}' /root/other/{LOCKS}/{lock}"
+    )
+    done = machine.attempt("docker build /root/other", seconds=900)
+    assert done.returncode
+    assert said in done.stdout

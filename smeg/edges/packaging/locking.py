@@ -21,6 +21,12 @@ from smeg.edges.packaging.tools import (
 )
 
 _HEADER = "# Written by `make renew-locks`.\n"
+_BUILD_REQUIREMENTS = LOCKS / "build-requirements.txt"
+"""The packages with which the Dockerfile builds smegmesh."""
+_OLDEST_PYTHON = "3.11"
+"""The image, and the program that builds a release, install the locked packages for other versions of Python too."""
+_OLDEST_GO = "1.24.0"
+"""The first version that knows `tool` in go.mod. The image and `make wireguard-go` do not use the locked Go."""
 _WITHOUT_ICU = "pinned_packages: [icu<0]"
 """Some builds of SQLite need the large library ICU. This setting chooses a build that does not."""
 
@@ -30,7 +36,8 @@ def renew_locks(cache: Path) -> None:
     for processor in PROCESSORS.values():
         _lock_conda(processor.lock, processor, "libgcc", "libstdcxx")
     tools = Tools(cache)
-    _lock_python_packages(tools)
+    _lock_python_packages(tools, REQUIREMENTS, required_packages())
+    _lock_python_packages(tools, _BUILD_REQUIREMENTS, ["setuptools"])
     _lock_wireguard(tools)
 
 
@@ -52,18 +59,19 @@ def _lock_conda(lock: Path, processor: Processor, *packages: str) -> None:
     lock.write_text(_HEADER + "".join(sorted(lines)))
 
 
-def _lock_python_packages(tools: Tools) -> None:
+def _lock_python_packages(tools: Tools, lock: Path, packages: list[str]) -> None:
     with TemporaryDirectory() as work:
         wanted = Path(work, "requirements.in")
-        wanted.write_text("\n".join(required_packages()))
+        wanted.write_text("\n".join(packages))
         locked = Path(work, "requirements.txt")
         options = ["--generate-hashes", "--no-header", "--no-annotate", *wheels_for(BUILDER)]
-        tools.pip("compile", wanted, *options, "--output-file", locked)
-        REQUIREMENTS.write_text(_HEADER + locked.read_text())
+        tools.pip("compile", wanted, *options, f"--python-version={_OLDEST_PYTHON}", "--output-file", locked)
+        lock.write_text(_HEADER + locked.read_text())
 
 
 def _lock_wireguard(tools: Tools) -> None:
     for name in ("go.mod", "go.sum"):
         (LOCKS / name).unlink(missing_ok=True)
     tools.go("mod", "init", "smegmesh/locks")
+    tools.go("mod", "edit", f"-go={_OLDEST_GO}")
     tools.go("get", "-tool", f"{WIREGUARD}@latest")

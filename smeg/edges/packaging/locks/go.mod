@@ -1,6 +1,6 @@
 module smegmesh/locks
 
-go 1.26.3
+go 1.24.0
 
 tool golang.zx2c4.com/wireguard
 
