@@ -25,7 +25,7 @@
 # make docs            the manual as a site with search, in build/site; a broken link fails
 # make manual          the manual page, build/smeg-cli.1
 # make image           the container image
-# make wireguard-go    the newest wireguard-go, for hosts whose kernel has no WireGuard; needs Go 1.23. A later
+# make wireguard-go    the locked wireguard-go, for hosts whose kernel has no WireGuard; needs Go 1.24. A later
 #                      `make install` or `make deb` includes it
 # make clean           remove everything that these targets have built
 #
@@ -50,7 +50,7 @@ unexport PYTHONDONTWRITEBYTECODE
 export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
 
 packaging := smeg/edges/packaging
-releasing = $(bin)/python -m smeg.edges.packaging.release --cache '$(BUILD)/cache'
+releasing = -m smeg.edges.packaging.release --cache '$(BUILD)/cache'
 # $(call need,COMMAND:PACKAGE ...): install the packages of the commands that are missing, or say which they are.
 need = sh $(packaging)/needs.sh programs $(1) || exit
 need_python = sh $(packaging)/needs.sh python $(PYTHON)
@@ -158,12 +158,18 @@ uninstall:
 deb:
 	@sh $(packaging)/from-source.sh deb '$(BUILD)'
 
-release: .venv/installed
+# The signing key is within reach of this program, so its environment has only locked packages.
+release:
+	@$(need_python)
+	@$(PYTHON) -m venv --clear '$(BUILD)/releasing'
+	@'$(BUILD)/releasing/bin/python' -m pip install --quiet --disable-pip-version-check \
+	  --require-hashes --only-binary=:all: -r $(packaging)/locks/requirements.txt
 	@$(call need,$(if $(KEY),gpg:gpg gpg-agent:gpg-agent apt-ftparchive:apt-utils))
-	@$(releasing) build '$(BUILD)' $(addprefix --processor=,$(PROCESSOR)) $(if $(KEY),--key '$(KEY)')
+	@'$(BUILD)/releasing/bin/python' $(releasing) build '$(BUILD)' \
+	  $(addprefix --processor=,$(PROCESSOR)) $(if $(KEY),--key '$(KEY)')
 
 renew-locks: .venv/installed
-	@$(releasing) renew-locks
+	@$(bin)/python $(releasing) renew-locks
 
 docs: .venv/installed-docs
 	$(bin)/zensical build --config-file .mkdocs.yml --clean --strict
@@ -176,9 +182,9 @@ build/smeg-cli.1: $(wildcard smeg/cli/*.py) | .venv/installed
 	$(bin)/smeg-cli manual > $@
 
 wireguard-go: .venv/installed
-	@command -v go >/dev/null || { echo 'Go 1.23 or later is missing: https://go.dev/dl' >&2; exit 1; }
-	CGO_ENABLED=0 GOBIN='$(abspath $(bin))' go install golang.zx2c4.com/wireguard@latest
-	@mv $(bin)/wireguard $(bin)/wireguard-go && $(bin)/wireguard-go --version | head -n 1
+	@command -v go >/dev/null || { echo 'Go 1.24 or later is missing: https://go.dev/dl' >&2; exit 1; }
+	CGO_ENABLED=0 go -C $(packaging)/locks build -trimpath -o "$$PWD/$(bin)/wireguard-go" golang.zx2c4.com/wireguard
+	@$(bin)/wireguard-go --version | head -n 1
 
 image:
 	$(DOCKER) build --tag $(IMAGE) .

@@ -20,12 +20,14 @@ jobs:
       options: --privileged --init
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git make
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           # Some tests run the code of earlier releases.
           fetch-depth: 0
           persist-credentials: false
       - run: git config --system --add safe.directory "$PWD"
+      # Without REAL=1, the demo would pass even if it could not make tunnels.
+      - run: make demo REAL=1
       - run: make test test-slow
 
   release:
@@ -36,13 +38,14 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
           persist-credentials: false
       - name: Check that the tag names the version
         run: grep -xF "__version__ = \"${GITHUB_REF_NAME#v}\"" smeg/__init__.py
-      - uses: mamba-org/setup-micromamba@v2
-      - run: make .venv/installed
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          micromamba-version: 2.9.0-0
       - name: Build, and sign if there is a key
         env:
           SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
