@@ -158,12 +158,15 @@ uninstall:
 deb:
 	@sh $(packaging)/from-source.sh deb '$(BUILD)'
 
-# The signing key is within reach of this program, so its environment has only locked packages.
+# The signing key is within reach of this program, so its environment has only locked packages. A package without
+# a wheel for this Python is compiled by the locked setuptools, because build isolation would fetch the newest.
 release:
 	@$(need_python)
 	@$(PYTHON) -m venv --clear '$(BUILD)/releasing'
-	@'$(BUILD)/releasing/bin/python' -m pip install --quiet --disable-pip-version-check \
-	  --require-hashes --only-binary=:all: -r $(packaging)/locks/requirements.txt
+	@for lock in build-requirements.txt requirements.txt; do \
+	  '$(BUILD)/releasing/bin/python' -m pip install --quiet --disable-pip-version-check \
+	    --require-hashes --no-build-isolation -r $(packaging)/locks/$$lock || exit; \
+	done
 	@$(call need,$(if $(KEY),gpg:gpg gpg-agent:gpg-agent apt-ftparchive:apt-utils))
 	@'$(BUILD)/releasing/bin/python' $(releasing) build '$(BUILD)' \
 	  $(addprefix --processor=,$(PROCESSOR)) $(if $(KEY),--key '$(KEY)')

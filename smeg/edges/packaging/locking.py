@@ -22,7 +22,7 @@ from smeg.edges.packaging.tools import (
 
 _HEADER = "# Written by `make renew-locks`.\n"
 _BUILD_REQUIREMENTS = LOCKS / "build-requirements.txt"
-"""The packages with which the Dockerfile builds smegmesh."""
+"""The packages with which the Dockerfile and `make release` build Python packages from source."""
 _OLDEST_PYTHON = "3.11"
 """The image, and the program that builds a release, install the locked packages for other versions of Python too."""
 _OLDEST_GO = "1.24.0"
