@@ -1,14 +1,17 @@
 """The demonstration: three nodes on one machine become a mesh. One of them is killed, and comes back.
 
 Each node is the real daemon, on a host in a private network (`scenarios.real.hosts`). Each step is shown as the command
-that a person would type on that host. The demonstration changes nothing on this machine and leaves nothing behind. With
-KEEP=1 in the environment, it ends in a shell on the first host.
+that a person would type on that host. The demonstration changes nothing on this machine and leaves nothing behind.
+
+If this machine cannot have tunnels, the daemons run on loopback without them (`scenarios.real.loopback`). With REAL=1
+in the environment, the demonstration fails instead. With KEEP=1, it ends in a shell on the first host.
 """
 
 from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import time
@@ -17,7 +20,9 @@ from functools import partial
 from itertools import permutations
 
 from scenarios.real.hosts import Host, Process, World
-from smeg.errors import LocalError
+from scenarios.real.installed import path
+from scenarios.real.loopback import LoopbackHost, LoopbackProcess, LoopbackWorld
+from smeg.errors import LocalError, Problem
 
 NAMES = ("alice", "bob", "carol")
 MESH = "demo"
@@ -32,13 +37,22 @@ publicEndpoint: {endpoint}
 heartBeatInterval: 1
 backend: {backend}
 """
+LOOPBACK_CONFIG = """\
+gossipAddress: 127.0.0.1
+gossipPort: 0
+publicEndpoint: 127.0.0.1
+heartBeatInterval: 1
+backend: dry-run
+"""
 WIREGUARD = {"kernel": "the kernel's WireGuard", "userspace": "wireguard-go (the kernel here has no WireGuard)"}
+
+AnyHost = Host | LoopbackHost
 
 
 class Failed(Exception):
     """A step of the demonstration failed on a host."""
 
-    def __init__(self, host: Host, what: str) -> None:
+    def __init__(self, host: AnyHost, what: str) -> None:
         super().__init__(f"{host.name}: {what}")
         self.host = host
 
@@ -46,8 +60,15 @@ class Failed(Exception):
 def main() -> int:
     """Returns the exit status: 0 if everything held, 1 if not, 130 after Ctrl-C."""
     try:
-        with World() as world:
-            demonstrate(world)
+        obstacle = why_no_tunnels()
+        if obstacle is None:
+            with World() as world:
+                demonstrate(world)
+            print("The hosts are gone, and all that ran in them: nothing is left behind.")
+        elif os.environ.get("REAL") == "1":
+            raise LocalError(obstacle.code, obstacle.message, obstacle.hint)
+        else:
+            demonstrate_without_tunnels(obstacle)
     except LocalError as error:
         print(f"\n{error.problem.message}\n{error.problem.hint}", file=sys.stderr)
         return 1
@@ -57,37 +78,67 @@ def main() -> int:
     except KeyboardInterrupt:
         print("\nstopped", file=sys.stderr)
         return 130
-    print("The hosts are gone, and all that ran in them: nothing is left behind.")
     return 0
 
 
-def demonstrate(world: World) -> None:
-    started = time.monotonic()
+def why_no_tunnels() -> Problem | None:
+    """Why this machine cannot play the demonstration with tunnels, or None if it can."""
     try:
-        backend = world.wireguard()
-        heading(f"Three hosts on a private network, with {WIREGUARD[backend]}")
+        with World() as world:
+            world.host("probe")
+            world.wireguard()
+    except LocalError as error:
+        return error.problem
+    if shutil.which("ping", path=path()) is None:
+        return Problem("tool-missing", "there is no `ping` here", "install iputils-ping")
+    return None
+
+
+def demonstrate(world: World) -> None:
+    backend = world.wireguard()
+    heading(f"Three hosts on a private network, with {WIREGUARD[backend]}")
+    hosts = [world.host(name) for name in NAMES]
+    for host in hosts:
+        (host.folder / "node.yaml").write_text(CONFIG.format(endpoint=host.address(4), backend=backend))
+    play(hosts)
+
+
+def demonstrate_without_tunnels(obstacle: Problem) -> None:
+    remedy = f"To get the real demo, {obstacle.hint}"
+    print(f"No packet is sent through a tunnel in this demo, because {obstacle.message}. {remedy}")
+    with LoopbackWorld() as world:
+        heading("Three real daemons on loopback, without tunnels")
         hosts = [world.host(name) for name in NAMES]
         for host in hosts:
-            text = CONFIG.format(endpoint=host.address(4), backend=backend)
-            (host.folder / "node.yaml").write_text(text)
+            (host.folder / "node.yaml").write_text(LOOPBACK_CONFIG)
+        play(hosts)
+    print(f"The daemons are gone, and nothing is left behind.\nNo packet was sent through a tunnel. {remedy}")
+
+
+def play(hosts: Sequence[AnyHost]) -> None:
+    """Play the story on three hosts that have their configuration. Only hosts that can have tunnels send pings."""
+    started = time.monotonic()
+    alice, bob, carol = hosts
+    has_tunnels = isinstance(alice, Host)
+    try:
         daemons = {host.name: start_node(host) for host in hosts}
 
         heading("A mesh, and an invitation to it")
         make_mesh(hosts)
+        addresses = members(alice, "address")
+        if has_tunnels:
+            heading("Every pair talks over the mesh")
+            ping_all(hosts, addresses)
 
-        heading("Every pair talks over the mesh")
-        addresses = members(hosts[0], "address")
-        ping_all(hosts, addresses)
-
-        alice, bob, carol = hosts
         heading("A daemon is killed: its host refuses connections, and the others know at once")
         show(bob, f"kill -9 {daemons[bob.name].inside_pid}")
         daemons[bob.name].kill9()
         for host in (alice, carol):
             wait(host, f"{host.name} knows that bob's daemon is down", partial(sees, host, bob, "daemon-down"))
         print(type_in(alice, ["smeg-cli", "members", MESH]), end="")
-        print("  its tunnels run on: bob has time to come back")
-        ping_all([alice, bob], addresses)
+        if has_tunnels:
+            print("  its tunnels run on: bob has time to come back")
+            ping_all([alice, bob], addresses)
 
         heading("It starts again, as the same member")
         start_node(bob)
@@ -97,7 +148,8 @@ def demonstrate(world: World) -> None:
         if again != addresses:
             raise Failed(bob, f"came back with the address {again[bob.name]}, and had {addresses[bob.name]}")
         print(f"  bob still has {again[bob.name]}")
-        ping_all(hosts, addresses)
+        if has_tunnels:
+            ping_all(hosts, addresses)
         heading(f"All of it held, in {time.monotonic() - started:.0f} seconds.")
     except Failed as failure:
         # Print the log now, because it is deleted with the world.
@@ -108,7 +160,7 @@ def demonstrate(world: World) -> None:
         alice.spawn_shell()
 
 
-def start_node(host: Host) -> Process:
+def start_node(host: AnyHost) -> Process | LoopbackProcess:
     """Start the daemon of a host, and wait until it answers."""
     argv = ["smeg-node", "--config", "node.yaml"]
     show(host, f"{' '.join(argv)} &")
@@ -123,7 +175,7 @@ def start_node(host: Host) -> Process:
     return daemon
 
 
-def make_mesh(hosts: Sequence[Host]) -> None:
+def make_mesh(hosts: Sequence[AnyHost]) -> None:
     first, *others = hosts
     type_in(first, ["smeg-cli", "new-mesh", MESH])
     invite = ["smeg-cli", "invite", MESH, "--uses", str(len(others)), "--expires", "1h", "--role", "peer"]
@@ -135,32 +187,32 @@ def make_mesh(hosts: Sequence[Host]) -> None:
     print(type_in(first, ["smeg-cli", "members", MESH]), end="")
 
 
-def ping_all(hosts: Sequence[Host], addresses: dict[str, str]) -> None:
+def ping_all(hosts: Sequence[AnyHost], addresses: dict[str, str]) -> None:
     for one, other in permutations(hosts, 2):
         argv = ["ping", "-c1", "-W1", addresses[other.name]]
         show(one, " ".join(argv))
         wait(one, f"{other.name} answers", partial(succeeds, one, argv))
 
 
-def members(host: Host, field: str) -> dict[str, str]:
+def members(host: AnyHost, field: str) -> dict[str, str]:
     """One field of each member that `host` knows, by name. Empty while its daemon does not answer."""
     done = host.run(["smeg-cli", "--json", "members", MESH], check=False)
     return {row["name"]: row[field] for row in json.loads(done.stdout).get("members", ())}
 
 
-def knows_all(host: Host) -> bool:
+def knows_all(host: AnyHost) -> bool:
     return members(host, "state") == dict.fromkeys(NAMES, "alive")
 
 
-def sees(host: Host, other: Host, state: str) -> bool:
+def sees(host: AnyHost, other: AnyHost, state: str) -> bool:
     return members(host, "state").get(other.name) == state
 
 
-def succeeds(host: Host, argv: Sequence[str]) -> bool:
+def succeeds(host: AnyHost, argv: Sequence[str]) -> bool:
     return host.run(argv, check=False).returncode == 0
 
 
-def type_in(host: Host, argv: Sequence[str], stdin: str | None = None, redirect: str = "") -> str:
+def type_in(host: AnyHost, argv: Sequence[str], stdin: str | None = None, redirect: str = "") -> str:
     """Show a command, run it, and return its output. `redirect` is only shown. Raises `Failed`."""
     show(host, " ".join(argv) + redirect)
     try:
@@ -171,7 +223,7 @@ def type_in(host: Host, argv: Sequence[str], stdin: str | None = None, redirect:
         raise Failed(host, f"`{' '.join(argv)}` did not end within {error.timeout:.0f} s") from None
 
 
-def wait(host: Host, what: str, condition: Callable[[], bool]) -> None:
+def wait(host: AnyHost, what: str, condition: Callable[[], bool]) -> None:
     """Check a condition until it holds, and show the progress. Raises `Failed` after `STEP_TIMEOUT`."""
     started = time.monotonic()
     print(f"  {what} ", end="", flush=True)
@@ -188,11 +240,11 @@ def heading(what: str) -> None:
     print(f"\n{what}", flush=True)
 
 
-def show(host: Host, command: str) -> None:
+def show(host: AnyHost, command: str) -> None:
     print(f"{host.name}$ {command}", flush=True)
 
 
-def print_log(host: Host) -> None:
+def print_log(host: AnyHost) -> None:
     log = host.folder / "smeg-node.log"
     lines = log.read_text(errors="replace").splitlines() if log.exists() else []
     if lines:

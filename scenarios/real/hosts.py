@@ -214,11 +214,11 @@ class World:
                 "the kernel has no WireGuard, and there is no `wireguard-go`",
                 "install wireguard-go, or a kernel with the wireguard module",
             )
-        if self.run(["sh", "-c", f": <>{TUN}"]).returncode != 0:
+        if self.run(["sh", "-c", f"test -c {TUN} && : <>{TUN}"]).returncode != 0:
             raise LocalError(
                 "no-backend",
                 f"the kernel has no WireGuard, and wireguard-go cannot open {TUN}",
-                f"as root: modprobe tun && chmod 666 {TUN}; or run this as root",
+                _remedy_for_tun(),
             )
         return "userspace"
 
@@ -247,6 +247,12 @@ def address(number: int, family: Literal[4, 6]) -> IPv4Address | IPv6Address:
     """The address of host `number` on the underlay: 10.77.x.y or fd77::x:y, where x.y is the number in base 256."""
     high, low = divmod(number, 256)
     return UNDERLAY_4[number] if family == 4 else UNDERLAY_6[high << 16 | low]
+
+
+def _remedy_for_tun() -> str:
+    if Path(TUN).exists() and os.geteuid() != 0:
+        return f"run this as root, or let users open the device: sudo chmod 666 {TUN}"
+    return f"run `modprobe tun` as root, or start the container with --device {TUN}"
 
 
 def _shell(script: str) -> list[str]:

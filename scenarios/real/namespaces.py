@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import select
 import signal
 import subprocess
@@ -128,17 +129,17 @@ class Namespaces:
 def _refused(complaint: str) -> LocalError:
     reason = next((f"{path} is {bad}" for path, bad in _FORBIDDEN.items() if read_proc(path) == bad), "")
     if os.geteuid() == 0:
-        hint = "in a container: run it with --privileged"
+        hint = "start the container with --privileged, if this is a container"
     elif reason:
-        hint = f"{reason}, which keeps users from making namespaces: ask root to change it, or run this as root"
+        hint = f"run this as root, or ask root to allow user namespaces: {reason}"
     else:
         hint = "run this as root, or where users may make user namespaces"
     return LocalError("no-namespaces", f"private network namespaces cannot be made here: {complaint}", hint)
 
 
 def environment(extra: Mapping[str, str] | None) -> dict[str, str]:
-    """The caller's environment, but with another home, and without the folders of a session on the machine."""
-    own = {name: value for name, value in os.environ.items() if not name.startswith("XDG_")}
+    """The caller's environment, but with another home, and without the machine's proxies and folders of a session."""
+    own = {name: value for name, value in os.environ.items() if not re.fullmatch(r"XDG_.*|(?i:.*_proxy)", name)}
     # Programs that are started often should be compiled only once.
     own.pop("PYTHONDONTWRITEBYTECODE", None)
     return own | {"PATH": path(), "HOME": HOME} | dict(extra or {})
