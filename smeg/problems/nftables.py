@@ -13,11 +13,14 @@ NFT_REMEDIES = {
     "kernel: see `nft --version` and `ls /lib/modules/$(uname -r)`",
     "nft_crashes": "use the same version of nftables on the host and in its containers: before 1.1.2, nft can crash on "
     "sets that a later version has made",
+    "nft_too_long": "in an unprivileged container, nft cannot enlarge its buffer for a large table: on the container's "
+    "host, run `sudo sysctl net.core.wmem_default=4194304`",
 }
 _SIGNS = {
     "is not installed": "nft_missing",
     "did not finish": "nft_slow",
     "Segmentation fault": "nft_crashes",
+    "Message too long": "nft_too_long",
     "syntax error": "nft_refuses",
     "not supported": "nft_refuses",
     "No such file or directory": "nft_refuses",

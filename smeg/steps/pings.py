@@ -8,6 +8,7 @@ import subprocess
 from typing import TypedDict
 
 from smeg.commands.routes import Trace
+from smeg.edges.system.commands import untranslated
 from smeg.errors import LocalError
 
 _SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) received")
@@ -29,7 +30,7 @@ class Pinged(Trace, PingSummary):
 def ping_along(path: Trace, count: int) -> Pinged:
     """The answer of `why`, and the result of pinging its destination `count` times. Raises `LocalError`: `no-ping`,
     `not-reached`."""
-    done = subprocess.run(ping_command(path, count), capture_output=True, check=False)
+    done = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=untranslated())
     return {**path, **parse_ping_summary(done.stdout.decode(errors="replace"))}
 
 

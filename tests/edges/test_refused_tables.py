@@ -11,6 +11,7 @@ from scenarios.real.hosts import HOME, Host, World
 from smeg.edges.system.commands import find_program
 from tests.edges.test_every_table import PATIENT
 from tests.left_out import need
+from tests.nodes import need_rewriting
 
 NFT = find_program("nft")
 pytestmark = pytest.mark.skipif(NFT is None, reason="nft is not installed")
@@ -86,5 +87,6 @@ def test_a_host_knows_whom_it_lets_in_after_its_rules_were_refused(world: World)
 def test_an_older_nftables_relays_and_the_reason_of_a_refusal_is_kept(world: World) -> None:
     need("ethtool")
     relay = world.host("relay")
+    need_rewriting(relay)
     relay.run(["ethtool", "-K", "eth0", "rx-gro-list", "on"])
     run_with_refusing_nft(relay, RELAY)

@@ -1,4 +1,4 @@
-"""A program that is too slow is reported as slow."""
+"""The failure of a program gets the remedy that fits it."""
 
 from smeg.edges.system.commands import run
 from smeg.problems.nftables import nft_remedy
@@ -12,3 +12,9 @@ def test_a_timeout_is_not_blamed_on_the_version_of_nftables():
 
 def test_a_crash_is_told_from_a_refusal():
     assert nft_remedy(run(["sh", "-c", "ulimit -c 0; kill -SEGV $$"]).error) == "nft_crashes"
+
+
+def test_an_error_is_understood_in_any_language(monkeypatch):
+    monkeypatch.setenv("LC_ALL", "de_DE.UTF-8")
+    monkeypatch.setenv("LANGUAGE", "de")
+    assert nft_remedy(run(["cat", "/nowhere"]).error) == "nft_refuses"

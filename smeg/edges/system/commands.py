@@ -33,6 +33,11 @@ def find_program(program: str) -> str | None:
     return shutil.which(program, path=os.environ.get("PATH", "") + SBIN)
 
 
+def untranslated() -> dict[str, str]:
+    """The environment for a program whose output is parsed, and so has to be in English."""
+    return {**os.environ, "LC_ALL": "C", "LANGUAGE": "C"}
+
+
 def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> CommandResult:
     """Run a program to its end. `timeout` is in seconds."""
     path = find_program(command[0])
@@ -40,7 +45,12 @@ def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Co
         return CommandResult("", f"{command[0]} is not installed")
     try:
         done = subprocess.run(
-            [path, *command[1:]], input=stdin.encode(), capture_output=True, timeout=timeout, check=False
+            [path, *command[1:]],
+            input=stdin.encode(),
+            capture_output=True,
+            timeout=timeout,
+            check=False,
+            env=untranslated(),
         )
     except subprocess.TimeoutExpired:
         return CommandResult("", f"{command[0]} did not finish within {timeout:g} s")
