@@ -1,5 +1,7 @@
-# make demo [KEEP=1]   three nodes on this machine: they form a mesh, and recover from a failure
+# make demo [KEEP=1]   three nodes on this machine: they form a mesh, and recover from a failure. If the machine
+#                      cannot have tunnels, the nodes run without them; with REAL=1 the demo then fails
 # make test            style, types, and the tests that take seconds; its last lines say what this machine has left out
+# make test-left-out   the tests that `make test` has left out, for example as root. LIST=... names another copy's list
 # make test-slow       the slower tests of whole programs, which CI runs after `make test`
 # make test-long       the further variations, and tests that take minutes
 # make test-hosts      200 random hosts against a model of who reaches what; SEED=2 draws others, COUNT=20 fewer
@@ -39,8 +41,10 @@ BUILD ?= build
 # Tests of daemons wait for most of their time, so there are more workers than processors.
 WORKERS ?= $(shell echo $$(($$(nproc) < 6 ? 2 * $$(nproc) + 1 : 12)))
 PYTEST_FLAGS ?= -n $(WORKERS) --dist loadfile --no-loadscope-reorder
+LIST ?= $(BUILD)/left-out
 
 bin := .venv/bin
+quick_tests = $(bin)/python -m pytest -m '(not slow or also_quick) and not long and not kernel' $(PYTEST_FLAGS)
 metadata := setup.cfg setup.py pyproject.toml
 
 # The tests start the programs hundreds of times, so Python has to keep their compiled code.
@@ -56,14 +60,17 @@ need = sh $(packaging)/needs.sh programs $(1) || exit
 need_python = sh $(packaging)/needs.sh python $(PYTHON)
 kernel_wireguard = sh $(packaging)/needs.sh kernel-wireguard
 
-.PHONY: docs demo test test-slow test-long test-hosts test-kernel kernel-packages test-machines test-versions soak soak-day fuzz check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go python-packages demo-packages test-packages
+.PHONY: docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines test-versions soak soak-day fuzz check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go python-packages demo-packages test-packages
 
 demo: .venv/installed | demo-packages
-	@KEEP='$(KEEP)' $(bin)/python -m scenarios.demo
+	@KEEP='$(KEEP)' REAL='$(REAL)' $(bin)/python -m scenarios.demo
 
 test: .venv/installed-dev | test-packages
 	@$(MAKE) --no-print-directory --jobs=2 lint compiled-tests
-	$(bin)/python -m pytest -m 'not slow and not long and not kernel' $(PYTEST_FLAGS) --ignore tests/machines
+	$(quick_tests) --ignore tests/machines --list-left-out='$(LIST)'
+
+test-left-out: .venv/installed-dev | test-packages
+	$(if $(file <$(LIST)),$(quick_tests) '@$(LIST)',@echo 'No test was left out.' <'$(LIST)')
 
 test-slow: .venv/installed-dev | test-packages
 	$(bin)/python -m pytest -m 'slow and not long and not kernel' $(PYTEST_FLAGS) --ignore tests/machines
@@ -201,9 +208,9 @@ clean:
 	$(bin)/pip install --quiet --disable-pip-version-check --editable .
 	@touch $@
 
-.venv/installed-dev: .venv/installed
+.venv/installed-dev: $(metadata) | .venv/bin/pip
 	$(bin)/pip install --quiet --disable-pip-version-check --editable '.[dev]'
-	@touch $@
+	@touch .venv/installed $@
 
 .venv/installed-docs: .venv/installed
 	$(bin)/pip install --quiet --disable-pip-version-check --editable '.[docs]'
@@ -219,10 +226,11 @@ clean:
 python-packages:
 	@[ -x .venv/bin/pip ] || $(need_python)
 
+# If one of these programs is missing, the demo runs without tunnels, and says so.
 demo-packages: | python-packages
-	@$(call need,ip:iproute2 ping:iputils-ping unshare:util-linux mount:mount hostname:hostname)
+	@($(call need,ip:iproute2 ping:iputils-ping unshare:util-linux mount:mount hostname:hostname)) || true
 	@$(kernel_wireguard) || \
-	{ $(call need,wireguard-go:wireguard-go $$([ "$$(id -u)" != 0 ] || echo wg:wireguard-tools)); }
+	($(call need,wireguard-go:wireguard-go $$([ "$$(id -u)" != 0 ] || echo wg:wireguard-tools))) || true
 
 # Tests whose programs are missing are left out, and the run says so.
 test-packages: | python-packages

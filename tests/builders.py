@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from functools import cached_property
 from hashlib import blake2b
 from ipaddress import IPv6Network
 
@@ -146,7 +147,7 @@ class MadeMesh:
             self.root, node_key(self.admin_seed), 1, Grant(Role.PEER, EVERYWHERE, True, WALL + 3000 * DAY)
         )
 
-    @property
+    @cached_property
     def id(self) -> str:
         return mesh_id(node_key(self.root))
 

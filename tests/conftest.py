@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 import shutil
 import signal
 from collections.abc import Iterator
@@ -11,12 +12,16 @@ from typing import TYPE_CHECKING
 import pytest
 from hypothesis import HealthCheck, settings
 
+from scenarios.real.installed import path
+
 if TYPE_CHECKING:
     from playwright.sync_api import Browser
 
     from scenarios.real.hosts import World
 
-pytest_plugins = ("tests.alone", "tests.left_out", "tests.seeds", "tests.evidence", "tests.kernel.interfaces")
+pytest_plugins = (
+    "tests.alone", "tests.left_out", "tests.seeds", "tests.evidence", "tests.kernel.interfaces", "tests.variations",
+)  # fmt: skip
 
 LONGEST = (
     "all_versions", "random_networks", "random_hosts", "mixed_versions", "restart", "bad_links", "backends",
@@ -33,6 +38,11 @@ CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser") or shuti
 # Programs that a shell starts in the background ignore SIGINT, and their children inherit that. Some tests interrupt
 # programs that they have started.
 signal.signal(signal.SIGINT, signal.default_int_handler)
+
+# Tests use the programs that a host of theirs would find, and ask their own servers without a proxy.
+os.environ["PATH"] = path()
+for variable in ("no_proxy", "NO_PROXY"):
+    os.environ[variable] = ",".join(filter(None, [os.environ.get(variable), "localhost,127.0.0.1,::1"]))
 
 # With Python's threshold of 700, the garbage collector scans the collected tests and their modules again and again.
 gc.set_threshold(20_000)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections import Counter, defaultdict
+from pathlib import Path
 
 import pytest
 
@@ -18,11 +19,21 @@ def need(*programs: str) -> None:
         pytest.skip(f"not installed: {', '.join(missing)}")
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--list-left-out", type=Path, metavar="FILE", help="List the skipped tests there. `pytest @FILE` runs them."
+    )
+
+
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter):
     result = yield
     files: defaultdict[str, Counter[str]] = defaultdict(Counter)
-    for report in terminalreporter.stats.get("skipped", ()):
+    skipped = terminalreporter.stats.get("skipped", ())
+    if listing := terminalreporter.config.getoption("--list-left-out"):
+        listing.parent.mkdir(parents=True, exist_ok=True)
+        listing.write_text("".join(f"{report.nodeid}\n" for report in skipped))
+    for report in skipped:
         _, _, reason = report.longrepr
         files[reason.removeprefix("Skipped: ").partition("\n")[0]][report.nodeid.partition("::")[0]] += 1
     if files:

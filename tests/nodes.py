@@ -110,6 +110,14 @@ def make_world() -> World:
     return _WorldOfTests()
 
 
+def need_rewriting(host: Host) -> None:
+    """Skip the test if nftables may not change the addresses of packets on this host."""
+    need("nft")
+    rule = "table ip probe { chain probe { ip daddr set 192.0.2.1; }; }"
+    if "Operation not" in host.run(["nft", "--check", rule], check=False, timeout=GENEROUS).stderr:
+        pytest.skip("this kernel lets only root rewrite packets")
+
+
 def control_socket(host: Host) -> Path:
     return host.folder.parent / "smegmesh/control.sock"
 
@@ -296,8 +304,13 @@ def left_over(node: Node) -> list[str]:
     found += [f"lock {path}" for path in (node.host.folder / "state").glob("lock")]
     # All hosts share one list of processes, so only those in this host's network namespace count. Zombies do not count:
     # their parent has to reap them.
-    processes = node.host.run(["ps", "-eo", "netns,stat,args"]).stdout
+    processes = node.host.run(["ps", "-ewwo", "netns,stat,args"]).stdout
     own = node.host.run(["readlink", "/proc/self/ns/net"]).stdout.strip("net:[]\n")
     lines = [line.split(None, 2) for line in processes.splitlines()]
-    found += [f"process {line[2]}" for line in lines if line[0] == own and "Z" not in line[1] and "smeg" in line[2]]
-    return found
+    running = [command for namespace, state, command in lines if namespace == own and "Z" not in state]
+    return found + [f"process {command}" for command in running if is_of_daemon(command)]
+
+
+def is_of_daemon(command: str) -> bool:
+    """Whether a daemon may have started this command line. The folder of the sources may have "smeg" in its path."""
+    return re.search(r"\bsmeg(-[^/ ]+|\.[a-z_.]+)( |$)", command) is not None

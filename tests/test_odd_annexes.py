@@ -74,6 +74,7 @@ def test_an_unknown_field_is_ignored_however_deep_it_is(mesh: MeshWithLiar) -> N
             assert read(valid.replace(b"{", b'{"later":%b,' % DEEP[0], 1)) == read(valid), declared
 
 
+@pytest.mark.slow
 def test_a_deep_list_in_any_place_of_any_annex_harms_nobody(mesh: MeshWithLiar) -> None:
     for label, valid in mesh.examples.items():
         for body in variants(orjson.loads(valid), DEEP[:1]) if valid.startswith((b"[", b"{")) else DEEP[:1]:

@@ -126,6 +126,7 @@ def test_a_daemon_that_was_ended_comes_back_as_the_same_member() -> None:
     assert host.dashboard.list_meshes()["meshes"][0]["address"] == address
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(("kinds", "limit"), STAGES)
 def test_each_stage_ends_within_its_limit_although_an_actor_never_does(
     world: World, kinds: tuple[ActorKind, ...], limit: float

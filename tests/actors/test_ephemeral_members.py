@@ -100,6 +100,7 @@ def test_a_dead_job_is_hidden_after_its_time_and_back_when_it_answers(role: str)
     assert world.run(15, lambda: admin.members("ci") == other.members("ci") == alive(*world.hosts))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("role", ["peer", pytest.param("client", marks=pytest.mark.long)])
 def test_a_newcomer_and_a_restarted_node_hide_the_long_dead_at_once(role: str) -> None:
     world, token = fleet(6, spare=1)
@@ -118,6 +119,7 @@ def test_a_newcomer_and_a_restarted_node_hide_the_long_dead_at_once(role: str) -
     assert world.run(2, lambda: newcomer.members("ci") == alive(admin, newcomer))
 
 
+@pytest.mark.slow
 def test_hidden_members_outlast_the_end_of_their_token_and_can_be_evicted() -> None:
     world, _ = fleet(3)
     admin, returning, evicted, _ = world.hosts

@@ -58,6 +58,7 @@ def peers_of_device(host: Host, mesh: str) -> int:
     return len(interface.backend.read().peers)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("kind", MESH_ACTORS)
 def test_an_actor_that_fails_is_started_again_with_its_mesh_and_no_other_mesh_is_touched(
     world: World, kind: ActorKind
@@ -104,6 +105,7 @@ def test_the_mesh_of_the_founder_invites_again_after_a_restart(world: World) -> 
     assert host.ask("invite", mesh="one")["token"]
 
 
+@pytest.mark.slow
 def test_each_failure_waits_longer_than_the_one_before(world: World) -> None:
     host = world.hosts[1]
     waits: list[float] = []
@@ -157,6 +159,7 @@ def test_a_mesh_that_is_loaded_twice_is_started_once(world: World) -> None:
     assert actors(host) == before
 
 
+@pytest.mark.slow
 def test_the_others_do_not_see_a_member_restart_its_actors(world: World) -> None:
     """The member's answers are missing for less than three epochs, so nobody prunes it."""
     fail(actor_of(world.hosts[1], ActorKind.HEARTBEAT, "one"))
@@ -181,6 +184,7 @@ def test_a_problem_is_shown_until_it_expires_or_is_cleared() -> None:
     assert problems.all() == ()
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("kind", [ActorKind.ROUTING, ActorKind.STORE, ActorKind.GOSSIP, ActorKind.CONTROL])
 def test_an_actor_of_the_daemon_is_replaced_alone_and_everything_goes_on(world: World, kind: ActorKind) -> None:
     host = world.hosts[0]
@@ -311,6 +315,7 @@ def test_a_failure_while_leaving_neither_stops_the_leave_nor_restarts_the_mesh(w
     assert "actor-down" not in codes(host)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("command", ["leave-mesh", "invite", "evict"])
 def test_a_request_that_a_failing_mesh_lost_is_answered_and_can_be_made_again(world: World, command: str) -> None:
     host = world.hosts[0]

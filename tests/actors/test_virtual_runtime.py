@@ -89,6 +89,7 @@ def trace(seed: int, hash_seed: str) -> str:
     return subprocess.check_output(command, cwd=ROOT, env=environment, text=True, timeout=60)
 
 
+@pytest.mark.slow
 def test_equal_seeds_give_equal_traces_in_two_processes() -> None:
     one = trace(1, "1")
     assert len(one.split()[0]) == 32

@@ -80,6 +80,7 @@ def test_a_mesh_of_one_member_has_converged() -> None:
     assert (answer["converged"], answer["alive"], answer["heard"]) == (True, 0, 0)
 
 
+@pytest.mark.slow
 def test_a_large_mesh_is_reported_as_only_partly_checked() -> None:
     answer = converge(formed(3, 12).hosts[0])
     assert answer["heard"] < answer["alive"] == 11

@@ -98,6 +98,7 @@ def test_names_keep_to_the_conventions() -> None:
 # The values.
 
 
+@pytest.mark.slow
 def test_a_death_shows_in_members_latency_and_the_change_of_leader() -> None:
     world = World(7, 5, heartbeat_interval=1.0)
     world.runtime.tracing = False

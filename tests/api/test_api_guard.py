@@ -221,6 +221,7 @@ def test_idle_connections_keep_nobody_out(api: Service) -> None:
             assert api.get(PATH) == {"meshes": []}
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can become somebody else")
 def test_it_runs_as_a_user_who_has_nothing_but_the_control_group(daemon: CannedDaemon) -> None:
     group = grp.getgrnam("games")

@@ -45,6 +45,7 @@ def test_the_token_is_made_once_in_a_private_file_and_not_taken_from_an_open_one
         read_or_make_token(file)
 
 
+@pytest.mark.slow
 def test_it_listens_only_where_the_token_is_safe(tmp_path: Path) -> None:
     command = [PROGRAMS / "smeg-api", "--token-file", tmp_path / "token", "--listen", "0.0.0.0"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)

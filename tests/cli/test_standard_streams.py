@@ -18,6 +18,7 @@ def run(script: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(
     ("script", "status", "message"),
     [

@@ -97,6 +97,7 @@ values: dict[str, st.SearchStrategy[Any]] = {
 }
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(st.fixed_dictionaries({}, optional=values))
 def test_every_value_is_written_as_it_is_read(changes: dict[str, Any]) -> None:

@@ -159,6 +159,7 @@ def final_routes(policies: list[RoutePolicy]) -> tuple[object, ...]:
     return advertisements, [daemon.vias(mesh, own) for daemon in daemons for mesh in meshes for own in (False, True)]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("policy", POLICIES)
 def test_a_reloaded_policy_gives_the_same_routes_as_after_a_start(policy: RoutePolicy) -> None:
     after_start = final_routes([policy])

@@ -8,7 +8,8 @@ _FRESH = """
 for folder in etc var/lib var/log; do
   mkdir -p "/run/fresh/$folder"
 done
-cp -a /etc/. /run/fresh/etc
+# An ordinary user can neither read all files nor keep their owners.
+tar --directory=/etc --ignore-failed-read --create . | tar --directory=/run/fresh/etc --no-same-owner --extract
 rm -rf /run/fresh/etc/smegmesh
 for folder in etc var/lib var/log; do
   mount --bind "/run/fresh/$folder" "/$folder"

@@ -69,6 +69,7 @@ def token(founder: Node) -> str:
     return str(founder.call("invite", mesh="paris")["token"])
 
 
+@pytest.mark.slow
 def test_a_daemon_that_may_not_make_interfaces(node: Node, token: str) -> None:
     node.start(*NO_RIGHTS)
     for argv, input in ((("new-mesh", "mine"), None), (("join-mesh", "-"), token)):

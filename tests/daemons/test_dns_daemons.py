@@ -15,6 +15,8 @@ from smeg.cli.main import main
 from tests.loopback import Daemon, daemon_factory, form_mesh, fresh_address
 from tests.nodes import all_at_once, wait_for
 
+pytestmark = pytest.mark.slow
+
 MESH = "home"
 DNS_PORT = 21753
 """Below the ports that the kernel gives to sockets of its own accord."""

@@ -24,6 +24,8 @@ from tests.daemons.test_default_route import WEB, ip, pings
 from tests.left_out import need
 from tests.nodes import Node, left_over, start_mesh, wait_for, wait_for_value
 
+pytestmark = pytest.mark.slow
+
 MESH = "oslo"
 OWN, GATE = "2001:db8:a::2", "2001:db8:a::1"
 LINK, NEIGHBOUR = "2001:db8:b::1", "2001:db8:b::99"
@@ -125,7 +127,7 @@ def hosts(world: World) -> Hosts:
     gate.run(["nft", "-f", "-"], input=COUNTS)
     names = "echo nameserver 127.0.0.1 >resolv.conf; mount --bind resolv.conf /etc/resolv.conf"
     exit_node.host.run(["sh", "-ec", names])
-    serve = "--keep-in-foreground --user=root --pid-file= --no-resolv --no-hosts --listen-address=127.0.0.1"
+    serve = "--no-daemon --user=root --pid-file= --no-resolv --no-hosts --listen-address=127.0.0.1"
     exit_node.host.start(["dnsmasq", *serve.split(), "--bind-interfaces", "--address=/who.test/10.9.9.1"])
     for program in ("iptables", "ip6tables"):
         # As Docker does.
@@ -135,6 +137,7 @@ def hosts(world: World) -> Hosts:
     return Hosts(near, exit_node, gate, web)
 
 
+@pytest.mark.also_quick
 def test_one_command_each_makes_an_exit_and_uses_it(hosts: Hosts) -> None:
     near, exit_node = hosts.near, hosts.exit_node
     assert "smeg-cli exit offer" in near.cli("exit", "use", check=False).stderr

@@ -10,6 +10,8 @@ from scenarios.real.hosts import World
 from smeg.host.packet_path import KEEPING_IN
 from tests.nodes import Node, all_at_once, start_mesh
 
+pytestmark = pytest.mark.slow
+
 
 def tables(node: Node) -> str:
     return str(node.host.run(["nft", "list", "ruleset"]).stdout)

@@ -29,7 +29,7 @@ table inet watch {{
   }}
 }}
 """
-DNSMASQ = "dnsmasq --keep-in-foreground --conf-file=/dev/null --user=root --pid-file= --no-resolv --no-hosts"
+DNSMASQ = "dnsmasq --no-daemon --conf-file=/dev/null --user=root --pid-file= --no-resolv --no-hosts"
 
 
 @dataclass

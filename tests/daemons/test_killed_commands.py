@@ -24,6 +24,8 @@ from smeg.errors import LocalError
 from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import PATIENCE, all_at_once, wait_for
 
+pytestmark = pytest.mark.slow
+
 MESH = "paris"
 COMMANDS = 7
 ROUNDS = ceil(int(os.environ.get("SMEG_KILLS", "7")) / COMMANDS)

@@ -72,6 +72,7 @@ def test_an_evicted_node_comes_back_with_each_new_token_although_its_clock_is_se
         assert evicted.name in admin.members("demo")
 
 
+@pytest.mark.slow
 def test_a_leave_is_known_although_all_neighbours_die_at_that_moment() -> None:
     made = StandingMesh(24, heartbeat_interval=HB, repair_interval=2.0)
     made.start()

@@ -30,6 +30,7 @@ def test_the_oracle_finds_missing_routes(monkeypatch: pytest.MonkeyPatch) -> Non
     assert try_topology(topology, 1, events=0).wrong
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("meshes", "each", "bridges"), [(3, 3, 3), *long_cases((5, 4, 6))])
 def test_meshes_that_bridges_join_are_one_network(meshes: int, each: int, bridges: int) -> None:
     world = BridgedWorld(3, joined(3, meshes, each, bridges))

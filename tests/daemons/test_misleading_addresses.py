@@ -9,6 +9,8 @@ import pytest
 
 from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
 
+pytestmark = pytest.mark.slow
+
 MESH = "home"
 BRIDGE = {4: "172.17.0.1/16", 6: "fd17::1/64"}
 NOWHERE = {4: "198.51.100.11", 6: "2001:db8::11"}

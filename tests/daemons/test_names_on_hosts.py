@@ -23,7 +23,7 @@ MESH = "home"
 PAGE = (Path(__file__).parents[2] / "docs" / "reference/dns.md").read_text()
 EXAMPLE = "e.2.4.9.9.a.9.d.a.2.b.b.1.5.d.f.ip6.arpa"
 """The reverse zone in the examples on the page."""
-DNSMASQ = ("--keep-in-foreground", "--conf-file=dnsmasq.conf", "--log-facility=-")
+DNSMASQ = ("--no-daemon", "--conf-file=dnsmasq.conf", "--log-facility=-")
 RESOLVED = shutil.which("systemd-resolved", path=f"{os.environ['PATH']}:/usr/lib/systemd:/lib/systemd")
 BUS = """<busconfig><type>system</type><listen>unix:path=/run/dbus/system_bus_socket</listen><auth>EXTERNAL</auth>
 <policy context="default"><allow user="*"/><allow own="*"/><allow send_destination="*"/><allow send_type="signal"/>
@@ -221,6 +221,7 @@ def test_up_leaves_the_hosts_file_alone_where_resolved_is_asked(world: World) ->
     assert host.run(["cat", "/etc/hosts"]).stdout == before
 
 
+@pytest.mark.slow
 def test_a_server_on_a_mesh_address_answers_members_and_nobody_else(world: World, nodes: list[Node]) -> None:
     node, member = nodes[2], nodes[0]
     address = node.address(MESH)

@@ -59,7 +59,7 @@ class Translator:
         listen = ["--listen-address=2001:db8:6::1", "--bind-interfaces", "--no-resolv", "--no-hosts", "--user=root"]
         self._running = [
             self._router.start(["sh", "-ec", TRANSLATE.format(prefix=prefix)]),
-            self._router.start(["dnsmasq", "--keep-in-foreground", *listen, record]),
+            self._router.start(["dnsmasq", "--no-daemon", *listen, record]),
         ]
 
 

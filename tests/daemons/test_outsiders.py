@@ -5,9 +5,13 @@ from __future__ import annotations
 
 import sys
 
+import pytest
+
 from scenarios.real.hosts import Host
 from tests.left_out import need
 from tests.nodes import Node, all_at_once, left_over, make_world, wait_for
+
+pytestmark = pytest.mark.slow
 
 OFFICE = "2001:db8:b::"
 

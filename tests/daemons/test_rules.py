@@ -13,6 +13,8 @@ from scenarios.real.hosts import HOME, Process
 from scenarios.real.installed import path
 from tests.nodes import Node, make_world, start_mesh, wait_for
 
+pytestmark = pytest.mark.slow
+
 MESH = "home"
 SERVER = """
 import socket, threading, time
@@ -106,6 +108,7 @@ def team() -> Iterator[Team]:
         yield Team(*nodes, nodes[2].address(MESH))
 
 
+@pytest.mark.also_quick
 def test_rules_decide_who_reaches_what(team: Team) -> None:
     wait_for("the server listens", lambda: outcome(team.cy, team.address, 7000) == "connected", 20)
     team.ada.cli_in_process("grant", "web", "--tag", "server")
@@ -124,6 +127,7 @@ def test_rules_decide_who_reaches_what(team: Team) -> None:
     wait_for("the open connection ends", lambda: not open_connection.running, 10)
 
 
+@pytest.mark.also_quick
 def test_a_comment_in_another_encoding_is_no_mistake(team: Team) -> None:
     file = team.ada.host.folder / "rules.yaml"
     file.write_bytes(f"# Büro{RULES}".encode("cp1252"))

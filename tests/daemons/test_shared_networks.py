@@ -17,6 +17,8 @@ from tests.daemons.natted import Nat
 from tests.left_out import need
 from tests.nodes import Node, make_world, start_mesh, wait_for
 
+pytestmark = pytest.mark.slow
+
 MESH = "home"
 OFFICE = "192.168.1.0/24"
 PRINTER = "192.168.1.20"
@@ -74,6 +76,7 @@ def sites() -> Iterator[Sites]:
         yield Sites(world, away, one, flat)
 
 
+@pytest.mark.also_quick
 def test_one_command_makes_a_network_reachable_for_a_client_behind_a_nat(sites: Sites) -> None:
     assert "smeg-cli unshare" in sites.one.cli("share", OFFICE, "--site", "office").stderr
     wait_for("the printer answers", lambda: sites.answering(sites.away, PRINTER) == "office", 20)
@@ -81,6 +84,7 @@ def test_one_command_makes_a_network_reachable_for_a_client_behind_a_nat(sites: 
     assert sites.answering(sites.away, "10.77.255.1") == ""
 
 
+@pytest.mark.also_quick
 def test_the_machines_of_a_network_that_is_shared_one_way_are_refused_by_the_mesh(sites: Sites) -> None:
     member = str(sites.one.members(MESH)[sites.away.name]["ipv4"])
     printer = sites.world.hosts["printer-office"]

@@ -35,7 +35,7 @@ def test_a_short_name_keeps_its_meaning_in_another_network_and_after_a_restart()
             host.run(["sh", "-ec", f"printf 'search {domain}\\nnameserver 127.0.0.1\\n' >/etc/resolv.conf"])
 
         search("one.example")
-        host.start(["dnsmasq", "--keep-in-foreground", "--conf-file=dnsmasq.conf", "--log-facility=-"])
+        host.start(["dnsmasq", "--no-daemon", "--conf-file=dnsmasq.conf", "--log-facility=-"])
         wait_for("dnsmasq answers", lambda: host.run(["getent", "hosts", "nas"], check=False).returncode == 0, 60)
         one = Node(host, "dry-run", hostsFile="/etc/hosts")
         db = Node(world.host("db"), "dry-run")

@@ -66,6 +66,7 @@ def published(observer: Host, member: Host) -> set[str]:
     return {endpoint.host for endpoint in members.members[member.key].record.gossip}
 
 
+@pytest.mark.slow_variations
 @ROLES
 @pytest.mark.parametrize("seed", [1, 2])
 def test_a_clone_gives_way_says_so_and_the_original_goes_on(role: str, seed: int) -> None:
@@ -131,6 +132,7 @@ def test_a_clone_gives_way_in_all_its_meshes_and_cannot_leave_them_for_the_origi
         assert refusal.value.problem.code == "second-daemon"
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(1, 7))
 def test_of_two_that_start_together_exactly_one_stays(seed: int) -> None:
     world = mesh_of({}, {}, seed=seed)
@@ -184,6 +186,7 @@ def test_a_member_of_release_4_is_sent_no_greeting_and_another_member_is_enough(
     assert receivers == {world.hosts[1].name}
 
 
+@pytest.mark.slow
 def test_a_mesh_at_rest_sends_no_greetings() -> None:
     world = mesh_of({}, {}, {"role": "client"})
     kinds: set[bytes] = set()

@@ -23,11 +23,13 @@ needs_systemd = pytest.mark.skipif(shutil.which("systemd-analyze") is None, reas
 @pytest.fixture
 def installed(tmp_path: Path) -> dict[str, Path]:
     """The unit files, changed so that they start the programs of this environment."""
+    # The path of the programs may contain characters that have a meaning in a unit file.
+    (programs := tmp_path / "bin").symlink_to(PROGRAMS)
     files = {unit: tmp_path / f"{unit}.service" for unit in UNITS}
     for unit, file in files.items():
         text = (EXAMPLES / file.name).read_text()
         assert f"ExecStart=/opt/smegmesh/bin/{unit}" in text
-        file.write_text(text.replace("/opt/smegmesh/bin", str(PROGRAMS)))
+        file.write_text(text.replace("/opt/smegmesh/bin", str(programs)))
     return files
 
 

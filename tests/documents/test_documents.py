@@ -101,6 +101,7 @@ def test_a_missing_field_is_a_default_or_a_remote_error(document: Any, name: str
     survives(document.raw[:SIGNATURE_BYTES] + orjson.dumps(fields))
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("document", SPECIMENS, ids=lambda document: f"{document.kind}")
 def test_one_bit_flipped_anywhere_keeps_a_document_from_counting(document: Any) -> None:
     """Flip one bit in each byte of the document. The rest of the bundle stays valid."""

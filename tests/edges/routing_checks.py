@@ -28,14 +28,16 @@ OTHER_TABLE = "ip route add default dev lan table 7; ip -6 route add default dev
 HARMLESS = """
 ip rule add priority 5 fwmark 9 table 7; ip rule add priority 5 iif lan table 7
 ip rule add priority 5 dport 25 prohibit
-ip rule add priority 5 uidrange 1000-2000 table 7; ip route add blackhole 10.0.0.0/8; ip route add unreachable fc00::/7
+ip route add blackhole 10.0.0.0/8; ip route add unreachable fc00::/7
+# A user namespace has no other users than root.
+if grep -q ' 4294967295$' /proc/self/uid_map; then ip rule add priority 5 uidrange 1000-2000 table 7; fi
 """
 HARMFUL = {
     "ip rule add priority 9 to 10.7.3.4 table 7": "such as 10.7.3.4, go to lan.*rule 9",
     "ip rule add priority 9 to 192.168.0.0/16 table main": "192.168.7.0/24 go to wan.*rule 9",
     "ip rule add priority 9 to 192.168.7.20 unreachable": "192.168.7.0/24 are not sent.*rule 9",
     "ip rule add priority 9 fwmark 0x1000000/0x1000000 table 7": "internet by IPv4 go to lan.*rule 9",
-    "ip rule add priority 9 uidrange 0-99 blackhole": "are not sent.*rule 9",
+    "ip rule add priority 9 uidrange 0-0 blackhole": "are not sent.*rule 9",
     "ip -6 rule add priority 9 to 2000::/3 prohibit": "internet by IPv6 are not sent.*rule 9",
     "ip route add prohibit 192.168.0.0/16": "route prohibit 192.168.0.0/16",
     "ip route add fd0a::/64 dev lan metric 1": "members.*go to lan.*route fd0a::/64",

@@ -28,13 +28,13 @@ ROOT = Path(__file__).parents[2]
 SECONDS = 600
 """Seconds for one check. This is ample even on an emulated machine."""
 APART = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private"]
+if os.geteuid() != 0:
+    APART += ["--user", "--map-root-user"]
 INSIDE = 'mount -t tmpfs tmpfs /run && ip link set lo up && exec "$@"'
 
 
 @cache
 def reason_to_skip(kind: str) -> str | None:
-    if os.geteuid() != 0:
-        return "needs root, for network namespaces"
     apart = subprocess.run([*APART, "sh", "-c", INSIDE, "sh", "true"], check=False, capture_output=True, text=True)
     if apart.returncode:
         return f"needs namespaces: {apart.stderr.strip()}"
@@ -42,7 +42,7 @@ def reason_to_skip(kind: str) -> str | None:
         return "needs wg, to compare with"
     if kind == "userspace" and not shutil.which(PROGRAM):
         return f"needs {PROGRAM}"
-    if kind == "userspace" and not Path("/dev/net/tun").exists():
+    if kind in ("userspace", "tunnel") and not os.access("/dev/net/tun", os.W_OK):
         return "needs /dev/net/tun"
     refusal = kernel_refusal() if kind == "kernel" else None
     return f"this kernel has no WireGuard: {refusal}" if refusal else None
@@ -175,6 +175,7 @@ MESH = (
 )
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(
     ("setup", "offered"),
     [
@@ -196,9 +197,9 @@ MESH = (
     ],
 )  # fmt: skip
 def test_addresses_are_offered_by_which_others_reach_this_host(setup: list[str], offered: list[str]) -> None:
-    reason = reason_to_skip("underlay")
+    reason = reason_to_skip("tunnel" if any("tuntap" in line for line in setup) else "underlay")
     if reason:
         pytest.skip(reason)
     ask = "from smeg.edges.system.underlay import local_addresses as found; print(*found())"
-    script = f"mount -t sysfs sysfs /sys; {'; '.join(setup)}; exec {sys.executable} -c '{ask}'"
-    assert in_a_namespace("sh", "-ec", script).split() == offered
+    script = f'mount -t sysfs sysfs /sys; {"; ".join(setup)}; exec "$@"'
+    assert in_a_namespace("sh", "-ec", script, "sh", sys.executable, "-c", ask).split() == offered

@@ -93,6 +93,7 @@ def test_beats_go_by_datagram_once_one_has_arrived(pair: Pair) -> None:
         assert pair.heard() == [(name_of("home"), BEAT)]
 
 
+@pytest.mark.slow
 def test_beats_have_the_mark_that_keeps_them_out_of_an_exit() -> None:
     agree = f"from contextlib import ExitStack; from {__name__} import Pair; Pair(ExitStack()).agree()"
     only_marked = (f"add priority 1 not fwmark {DIRECT_MARK} prohibit", "add priority 2 lookup local", "del priority 0")

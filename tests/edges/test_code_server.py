@@ -36,6 +36,7 @@ def silent() -> Iterator[ExitStack]:
         yield held
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
 def test_silent_connections_keep_nobody_from_using_a_code(silent: ExitStack, host: str) -> None:
     port = free_port()

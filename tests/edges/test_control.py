@@ -130,7 +130,8 @@ def test_a_second_daemon_is_refused_and_the_first_keeps_its_socket(path: Path) -
 
 
 def test_a_folder_that_others_can_enter_is_refused_and_not_mended(path: Path) -> None:
-    path.parent.mkdir(mode=0o755)
+    path.parent.mkdir()
+    path.parent.chmod(0o755)
     with pytest.raises(LocalError) as caught:
         ControlServer(path)
     assert caught.value.problem.code == "folder-exposed"

@@ -137,6 +137,7 @@ def test_members_of_the_control_group_may_ask_and_others_still_not(open_path: Pa
         assert ask(open_path) == "no-permission", "even where the files let everybody in"
 
 
+@pytest.mark.slow_variations
 @as_root
 @pytest.mark.parametrize("control_group", ["", "games"])
 def test_viewers_have_read_only_access(open_path: Path, control_group: str) -> None:
@@ -187,7 +188,8 @@ def test_a_control_group_that_is_not_there_or_a_folder_that_is_more_open_is_refu
     with pytest.raises(LocalError) as caught:
         ControlServer(path, "no-such-group")
     assert caught.value.problem.code == "no-such-group"
-    path.parent.mkdir(mode=0o711)
+    path.parent.mkdir()
+    path.parent.chmod(0o711)
     with pytest.raises(LocalError) as caught:
         ControlServer(path, grp.getgrgid(os.getegid()).gr_name)
     assert caught.value.problem.code == "folder-exposed"

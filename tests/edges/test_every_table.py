@@ -8,10 +8,9 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-import pytest
-
-from scenarios.real.hosts import HOME, World
-from smeg.edges.system.commands import find_program
+from scenarios.real.hosts import HOME, Host, World
+from tests.left_out import need
+from tests.nodes import need_rewriting
 
 TOP = Path(__file__).parents[2]
 MINIMAL = """
@@ -30,15 +29,12 @@ commands.run.__defaults__ = "", 200.0
 TABLES = """
 import json, sys
 from pathlib import Path
-from smeg.documents.endpoints import Endpoint
 from smeg.edges.host_setup.tables import Tables, instead_of_rules
-from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.enforced_rules import Instead
 from smeg.rules.access import targets
 from smeg.rules.senders import senders
 from smeg.rules.signed_rules import check
-from smeg.relaying.table import Flow
 from tests.edges.keeper_checks import everything_at_once_is_set_up
 from tests.rules.entities import ENTITIES, MESH, RANGE, key
 
@@ -55,9 +51,15 @@ for name in ("web", "ada"):
     allowed, sending = targets(access, key(name), [MESH]), senders(access, key(name), [MESH, RANGE])
     error = tables.ensure_rules("smeg-x", rules_filter("smeg-x", allowed, 51800, "smeg-y", [MESH], sending))
     assert not error and not tables.held.error, (error, tables.held.error)
+"""
+RELAY = """
+import sys
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.wireguard.relay_offload import RelayOffload
+from smeg.relaying.table import Flow
 
 relay = RelayOffload(40000)
-flows = {Flow(Endpoint(host, 5000), 7, Endpoint(host, 5001)) for host in sys.argv[2:]}
+flows = {Flow(Endpoint(host, 5000), 7, Endpoint(host, 5001)) for host in sys.argv[1:]}
 assert relay.set(flows) == flows, relay.problem
 assert relay.offloaded_flows() == flows
 """
@@ -77,12 +79,20 @@ for relay, family in zip(sys.argv[1:], (socket.AF_INET, socket.AF_INET6)):
 """No program listens on the relay, so only its kernel can pass the packets on."""
 
 
-@pytest.mark.skipif(find_program("nft") is None, reason="nft is not installed")
-def test_every_table_loads_and_the_relay_passes_packets_on(world: World) -> None:
-    host, member = world.host("host"), world.host("member")
-    given = [str(each) for each in (HOME, member.address(4), member.address(6))]
+def run_on_minimal_system(host: Host, script: str, *arguments: str) -> None:
     top = f"import sys; sys.path.insert(0, {str(TOP)!r})"
     minimal = ["unshare", "--mount", "sh", "-ec", MINIMAL, "sh"]
-    loaded = host.run([*minimal, sys.executable, "-c", top + PATIENT + TABLES, *given], timeout=900, check=False)
-    assert loaded.returncode == 0, loaded.stderr
-    member.run([sys.executable, "-IS", "-c", THROUGH_RELAY, str(host.address(4)), str(host.address(6))], timeout=60)
+    done = host.run([*minimal, sys.executable, "-c", top + PATIENT + script, *arguments], timeout=900, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def test_every_table_of_a_host_loads(world: World) -> None:
+    need("nft")
+    run_on_minimal_system(world.host("host"), TABLES, HOME)
+
+
+def test_the_table_of_a_relay_loads_and_passes_packets_on(world: World) -> None:
+    relay, member = world.host("relay"), world.host("member")
+    need_rewriting(relay)
+    run_on_minimal_system(relay, RELAY, str(member.address(4)), str(member.address(6)))
+    member.run([sys.executable, "-IS", "-c", THROUGH_RELAY, str(relay.address(4)), str(relay.address(6))], timeout=60)

@@ -193,14 +193,13 @@ def enough():
 
 def on_small_disk(script: str, folder: Path) -> str:
     """Run a script with a file system of 400 KiB of its own at `folder`. Returns the output."""
-    if os.geteuid() != 0:
-        pytest.skip("only root can mount")
+    apart = ["unshare", "--mount", *([] if os.geteuid() == 0 else ["--map-root-user"])]
     try:
-        subprocess.run(["unshare", "-m", "true"], check=True, capture_output=True)
+        subprocess.run([*apart, "true"], check=True, capture_output=True)
     except (OSError, subprocess.CalledProcessError):
         pytest.skip("no mount namespace may be made here")
     mount = 'mount -t tmpfs -o size=400k,mode=700 none "$1" && exec "$2" -c "$3" "$1/state"'
-    command = ["unshare", "-m", "sh", "-c", mount, "sh", str(folder), sys.executable, script]
+    command = [*apart, "sh", "-c", mount, "sh", str(folder), sys.executable, script]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=30, check=False)
     assert done.returncode == 0, done.stderr
     return done.stdout.strip()

@@ -127,6 +127,7 @@ def comments(gateway: Gateway) -> list[str]:
     return sorted(re.findall(r'"smegmesh ([^"]*)"', gateway.sh("nft list ruleset")))
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("firewall", OPEN.values(), ids=OPEN)
 def test_a_firewall_that_needs_no_opening_is_left_alone(gateway: Gateway, firewall: str) -> None:
     gateway.sh(firewall)

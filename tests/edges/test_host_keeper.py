@@ -7,15 +7,19 @@ import sys
 import pytest
 
 from scenarios.real.hosts import HOME, World
-from tests.edges.keeper_checks import CHECKS
+from tests.edges.keeper_checks import CHECKS, whatever_another_program_removes_comes_back
 from tests.edges.routing_checks import ROUTING_CHECKS
 from tests.edges.test_every_table import PATIENT, TOP
 from tests.left_out import need
 
 ALL_CHECKS = (*CHECKS, *ROUTING_CHECKS)
+QUICK = (whatever_another_program_removes_comes_back, ROUTING_CHECKS[0])
 
 
-@pytest.mark.parametrize("check", ALL_CHECKS, ids=lambda check: check.__name__)
+@pytest.mark.parametrize(
+    "check",
+    [pytest.param(each, id=each.__name__, marks=() if each in QUICK else pytest.mark.slow) for each in ALL_CHECKS],
+)
 def test_the_keeper(world: World, check) -> None:
     need("nft")
     script = f"""

@@ -14,7 +14,7 @@ import pytest
 
 from tests.edges.test_every_table import PATIENT, TOP
 from tests.left_out import need
-from tests.nodes import make_world, wait_for
+from tests.nodes import make_world, need_rewriting, wait_for
 
 SIZE = 1000
 TO_FIRST, TO_SECOND, TO_RELAY = 1, 2, 3
@@ -66,6 +66,7 @@ class Relay:
         need("nft", "ethtool")
         hosts = {name: world.host(name) for name in ("relay", "sender", "first", "second")}
         relay = hosts["relay"]
+        need_rewriting(relay)
         relay.run(["ethtool", "-K", "eth0", "tx-udp-segmentation", "off", "tx-gso-list", "off"])
         if joins:
             world.run(["ethtool", "-K", relay.link, "tso", "off", "tx-udp-segmentation", "off"]).check_returncode()

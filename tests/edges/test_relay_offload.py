@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from scenarios.real.hosts import Host, World
-from tests.nodes import wait_for
+from tests.nodes import need_rewriting, wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -118,6 +118,7 @@ def hosts(world: World) -> dict[str, Host]:
     made = {name: world.host(name) for name in ("near", "relay", "router", "far")}
     if made["relay"].run(["nft", "add", "table", "netdev", "probe"], check=False).returncode != 0:
         pytest.skip("the kernel has no nftables for network devices, or nft is not installed")
+    need_rewriting(made["relay"])
     for family, length in ((4, 24), (6, 64)):
         ip, own = ["ip", f"-{family}"], str(made["far"].address(family))  # type: ignore[arg-type]
         by, behind = str(made["router"].address(family)), FAR[family].removesuffix("2") + "1"  # type: ignore[arg-type]

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 from itertools import product
 from random import Random
+
+import pytest
 
 from smeg.edges.system.nftables import replacement
 from smeg.host.nft_text import contents
@@ -97,9 +100,12 @@ def test_packets_pass_as_a_simple_model_says() -> None:
             assert json.loads(done.stdout) == wanted, rules
 
 
+@pytest.mark.slow
 def test_an_allowed_connection_survives_while_the_table_is_replaced() -> None:
     need("nft")
-    rules = [{"from": ["ada"], "ports": [f"{port}/tcp" for port in range(3, 400, 2)]}]
+    # In a user namespace, nft loads no table with more than about 100 ports.
+    ports = range(3, 400 if os.geteuid() == 0 else 100, 2)
+    rules = [{"from": ["ada"], "ports": [f"{port}/tcp" for port in ports]}]
     with make_world() as world:
         client, server = world.host("client"), world.host("server")
         for host, entity in ((client, ADA), (server, WEB)):

@@ -150,6 +150,7 @@ print(moment)
 """
 
 
+@pytest.mark.slow
 def test_an_upgrade_that_is_killed_at_any_moment_is_done_by_the_next_start() -> None:
     with tempfile.TemporaryDirectory(dir=MEMORY) as folder:
         (Path(folder) / "before").mkdir()

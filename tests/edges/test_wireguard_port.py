@@ -76,6 +76,7 @@ print("fine")
 """
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("family", [4, 6])
 def test_only_packets_for_others_are_received_and_answers_arrive(family: int) -> None:
     with make_world() as world:

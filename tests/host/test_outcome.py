@@ -82,6 +82,7 @@ def test_the_use_of_an_exit_fails_without_its_table() -> None:
     assert [each.code for each in found.exit_problems()] == ["exit-open"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", SEED_RANGES)
 def test_every_offer_that_fails_has_its_problem_in_status(seeds: range) -> None:
     for random in map(Random, seeds):

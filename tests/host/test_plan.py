@@ -87,6 +87,7 @@ def test_a_share_does_not_capture_the_gateway_or_the_dns_server() -> None:
     assert first.priority < min(rule.priority for rule in rules if rule.source)
 
 
+@pytest.mark.slow
 def test_a_share_opens_single_interfaces_and_leaves_the_switch_of_the_whole_host_to_its_owner(
     random_plans: list[HostPlan],
 ) -> None:
@@ -122,6 +123,7 @@ def test_forwarding_host_makes_a_router_for_good() -> None:
     assert WHOLE_HOST[6] in Case(advertised=frozenset({ADVERTISED}), mode=Mode.HOST).plan().lasting_sysctls
 
 
+@pytest.mark.slow
 def test_without_the_table_commands_open_nothing(random_cases: list[Case]) -> None:
     for case in random_cases:
         meshes = tuple(replace(mesh, forwards_between_members=False) for mesh in case.meshes)

@@ -47,6 +47,7 @@ def check_random_changes(seed: int) -> None:
         assert mesh.planner.relayed_keys() == set(mesh.planner.wireguard_keys(view.hops.relayed).values()), story
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", [*range(6), *long_cases(*range(6, 20))])
 def test_after_any_changes_the_interface_is_what_a_full_plan_gives(seed: int) -> None:
     check_random_changes(seed)

@@ -18,6 +18,7 @@ def path_events(stage: SimulatedStage, host: str) -> list[str]:
     return [event["text"] for event in events if event["kind"] == "path"]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", [1, *long_cases(2, 3)])
 @pytest.mark.parametrize("peers", [2, 3])
 def test_the_tunnel_to_a_peer_that_was_stopped_is_direct_again_without_a_detour(peers: int, seed: int) -> None:
@@ -56,6 +57,7 @@ def alive_according_to(stage: SimulatedStage, host: str) -> set[int]:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", [*long_cases("open-1"), "home-1"])
 def test_a_node_calls_no_other_member_alive_until_it_has_heard_from_one(first: str) -> None:
     stage = started_stage({"open": 2, "home": 2}, 1)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import REPAIR_AFTER, REPAIR_INTERVAL
@@ -91,5 +93,6 @@ def missed_is_repaired() -> bool:
     return mesh.run(3.0, lambda: len(mesh.roots()) == 1)
 
 
+@pytest.mark.slow
 def test_a_missed_record_is_repaired_within_seconds() -> None:
     assert missed_is_repaired()

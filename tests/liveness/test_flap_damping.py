@@ -62,12 +62,14 @@ def test_repeated_false_reports_soon_prune_nobody(peers: int, every: float) -> N
     assert lies.run(5.0, every) < 0.002
 
 
+@pytest.mark.slow
 def test_false_reports_to_a_single_member_on_a_lossy_network_soon_prune_nobody() -> None:
     lies = Lies(8, loss=0.05)
     lies.run(20.0, 0.5, lies.others[:1])
     assert lies.run(20.0, 0.5, lies.others[:1]) < 0.001
 
 
+@pytest.mark.slow
 def test_only_the_death_of_a_member_that_has_flapped_is_found_later() -> None:
     lies = Lies(8)
     lies.run(12.0, 0.5)
@@ -79,6 +81,7 @@ def test_only_the_death_of_a_member_that_has_flapped_is_found_later() -> None:
     assert lies.bench.run(CRASH, lambda: lies.bench.agree(lies.liar, lies.others[0]))
 
 
+@pytest.mark.slow
 def test_false_reports_do_not_hide_a_death() -> None:
     lies = Lies(8)
     lies.run(12.0, 0.5)

@@ -347,6 +347,7 @@ def test_a_leader_that_stalls_is_replaced_prunes_nobody_and_leads_again() -> Non
     assert {subject for _, subject in bench.thought_dead} == {leader}
 
 
+@pytest.mark.slow
 def test_nobody_is_pruned_while_many_join_at_once() -> None:
     """Twenty members join within two seconds. The others learn of each one at different times within a second, so
     hardly any two member lists are ever equal."""

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from functools import partial
 
+import pytest
+
 from smeg.liveness.core import UPDATE_EVERY
 from smeg.liveness.detection import Detection
 from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
@@ -122,6 +124,7 @@ def test_a_leader_that_a_partition_leaves_with_one_peer_is_given_up_there() -> N
     assert all((by, leader) in bench.thought_dead for by in clients)
 
 
+@pytest.mark.slow
 def test_a_far_client_that_starts_anew_in_calm_times_does_not_give_the_leader_up() -> None:
     known = members(8, 4)
     leader, *_ = known.rings.peers

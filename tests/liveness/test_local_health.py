@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import Beat
 from smeg.liveness.local_health import MAX_GAP, MIN_DURATION, LocalHealth
@@ -61,5 +63,6 @@ def pruned_by_two_that_flap() -> set[NodeKey]:
     return found
 
 
+@pytest.mark.slow
 def test_members_whose_lines_flap_have_nobody_else_pruned() -> None:
     assert pruned_by_two_that_flap() == set()

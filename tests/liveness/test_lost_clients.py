@@ -210,6 +210,7 @@ def test_a_lost_client_is_sent_the_deaths_at_a_limited_rate() -> None:
     assert node.sent(PayloadKind.STATE_UPDATES) == [], "it knows"
 
 
+@pytest.mark.slow
 def test_a_client_does_not_give_up_a_leader_that_only_it_still_hears() -> None:
     """The two peers of the client are on the other side of a partition."""
     known = members(3, 8)

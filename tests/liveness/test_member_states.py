@@ -267,6 +267,7 @@ def refutations(seconds: float) -> int:
     return sum(read_update(item).state is MemberState.ALIVE for item in raw)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [*long_cases(5.0), 20.0])
 def test_a_healed_partition_causes_no_storm_of_refutations(seconds: float) -> None:
     assert PARTITION_DEATHS < 12

@@ -68,6 +68,7 @@ def test_a_metered_client_hears_of_deaths_at_once_and_of_those_that_are_over() -
     assert bench.run(2 * METERED_EVERY, bench.agree)
 
 
+@pytest.mark.slow
 def test_a_metered_client_goes_to_others_when_its_own_peers_die() -> None:
     metered = CLIENTS[0]
     bench = Bench(with_metered(metered), FAST)
@@ -82,6 +83,7 @@ def test_a_metered_client_goes_to_others_when_its_own_peers_die() -> None:
     assert bench.false_deaths() == set()
 
 
+@pytest.mark.slow
 def test_a_metered_client_that_died_is_missed_later() -> None:
     metered = CLIENTS[0]
     bench = Bench(with_metered(metered), FAST)
@@ -91,6 +93,7 @@ def test_a_metered_client_that_died_is_missed_later() -> None:
     assert bench.run(4 * METERED_EVERY, lambda: bench.agree(metered))
 
 
+@pytest.mark.slow
 def test_a_metered_laptop_that_slept_is_back_soon() -> None:
     metered = CLIENTS[0]
     bench = Bench(with_metered(metered), FAST)

@@ -1,5 +1,7 @@
 """A client says that it reaches nobody, exactly while that is true."""
 
+import pytest
+
 from tests.local.worlds import codes
 from tests.standing_mesh import StandingMesh
 
@@ -17,6 +19,7 @@ def test_a_client_that_hears_nobody_says_so_within_20_seconds():
     assert world.run(20, lambda: not codes(laptop))
 
 
+@pytest.mark.slow
 def test_a_client_that_loses_only_its_own_peers_does_not_say_so():
     world = StandingMesh(peers=6, clients=1)
     world.begin()

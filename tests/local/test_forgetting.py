@@ -139,6 +139,7 @@ def test_a_forgotten_machine_can_still_be_evicted_and_evict_says_that_it_ends_th
     assert admin.ask("evict", mesh="demo", node=late.name)["ended_tokens"] == []
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("how", ["left", "forgotten", "hidden"])
 def test_a_new_machine_gets_the_name_of_one_that_is_gone_at_once(how: str) -> None:
     world, token = workers(1, ephemeral=how == "hidden")
@@ -183,6 +184,7 @@ def test_a_name_that_a_dead_and_a_living_member_share_means_the_dead_one() -> No
     assert refusal(admin, "forget", node=old.name).code == "not-dead"
 
 
+@pytest.mark.slow
 def test_a_new_token_names_living_peers_and_the_lasting_ones_first() -> None:
     world, _ = workers(3, spare=3, ephemeral=True)
     admin, jobs, servers = world.hosts[0], world.hosts[1:4], world.hosts[4:]

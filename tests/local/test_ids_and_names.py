@@ -26,6 +26,7 @@ def signed_names(admin: Host) -> dict[str, tuple[str, ...]]:
     return dict(rules_in(newest(admin.dashboard.find("demo").admin_documents)).names)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(("how", "length"), [("alias", 12), ("alias", 52), ("device", 20)])
 def test_an_id_means_its_owner_in_every_command(how: str, length: int) -> None:
     world = quick_mesh(1, 3)

@@ -107,6 +107,7 @@ def test_unused_tokens_are_known_after_a_restart_and_forgotten_some_time_after_t
     assert world.run(5.0, lambda: tokens(admin).keys() == {"valid"})
 
 
+@pytest.mark.slow
 def test_nobody_joins_with_an_expired_token_whatever_date_a_member_writes() -> None:
     world = started_world(5, 5)
     admin, peer, early, late, other = world.hosts
@@ -144,6 +145,7 @@ def test_a_token_is_used_up_although_the_node_has_left_that_had_used_it() -> Non
     assert [row["state"] for row in admin.ask("list-tokens", mesh="demo")["tokens"]] == ["used up"]
 
 
+@pytest.mark.slow
 def test_an_admin_that_has_lost_its_database_ends_no_membership_by_an_expired_token() -> None:
     world = UntracedWorld(5, 3, heartbeat_interval=1.0, repair_interval=10.0)
     world.start()

@@ -82,6 +82,7 @@ def test_a_trial_that_ends_while_the_disk_is_full_is_undone_when_there_is_room()
     assert agree(world, "allow: [{from: all}]")
 
 
+@pytest.mark.slow
 def test_another_admin_ends_a_trial_if_the_first_one_is_off() -> None:
     world = quick_mesh(43, 3)
     admin, second, _ = world.hosts

@@ -23,6 +23,7 @@ def led_to(seen_by: Host, name: str) -> set[str]:
     return {hosts[key] for key in names.called(name)}
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_newcomer_with_a_taken_name_does_not_take_it_over(seed: int) -> None:
     world = UntracedWorld(seed, 5, heartbeat_interval=1.0, repair_interval=2.0)

@@ -141,6 +141,7 @@ def test_many_withdrawals_raise_the_floor_and_leave_only_the_annexes_with_a_body
     assert author.want({"stays": b"1"}) == []
 
 
+@pytest.mark.slow
 def test_all_annexes_may_change_at_once() -> None:
     author = Author()
     for generation in range(2):

@@ -149,6 +149,7 @@ class Play:
             assert host.tags_of(self.tagged) == host.tags_for_release_3(self.tagged) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [2, *long_cases(1, *range(3, 60))])
 def test_the_last_thing_that_an_admin_did_stays_done(seed: int) -> None:
     play = Play(seed)

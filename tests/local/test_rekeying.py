@@ -107,6 +107,7 @@ def kept(row: dict[str, Any]) -> tuple[object, ...]:
     return tuple(row[key] for key in ("node", "name", "alias", "role", "admitted_by", "expires", "services"))
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("number", [0, 2])
 def test_both_addresses_work_until_the_overlap_is_over_and_nothing_else_changes(number: int) -> None:
     """The first host is the only admin, and the third one is a client."""
@@ -139,6 +140,7 @@ def mesh_id(host: Host) -> str:
     return str(host.dashboard.list_meshes()["meshes"][0]["id"])
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", [0, 1, 2, *long_cases(3, 4)])
 def test_a_rotation_completes_although_the_daemon_is_killed_meanwhile(seed: int) -> None:
     world, chance = mesh_of(3), Random(seed)
@@ -155,6 +157,7 @@ def test_a_rotation_completes_although_the_daemon_is_killed_meanwhile(seed: int)
     assert world.run(60.0, lambda: {answer["former"], answer["address"]} <= reached(other).keys())
 
 
+@pytest.mark.slow
 def test_all_members_may_do_it_at_once() -> None:
     world = mesh_of(5)
     asked = [host.ask("rotate-key", mesh="demo") for host in world.hosts]
@@ -186,6 +189,7 @@ def test_without_an_overlap_the_former_key_ends_at_once() -> None:
     assert old not in reached(other)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("number", [0, 1])
 def test_a_former_key_can_be_ended_before_its_time_and_the_key_be_replaced_again(number: int) -> None:
     world = mesh_of(4)

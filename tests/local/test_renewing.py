@@ -43,6 +43,7 @@ def test_a_node_warns_a_month_before_its_end_until_an_admin_is_back() -> None:
     assert peer.members("demo") == {"host1": "alive", "host2": "alive", "host3": "alive"}
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("command", ["leave-mesh", "evict"])
 def test_a_clock_that_was_ahead_when_a_node_joined_keeps_it_from_nothing_later(command: str) -> None:
     world = formed_mesh(3)
@@ -60,6 +61,7 @@ def test_a_clock_that_was_ahead_when_a_node_joined_keeps_it_from_nothing_later(c
     assert world.run(60.0, lambda: "host3" in peer.members("demo"))
 
 
+@pytest.mark.slow
 def test_an_admin_that_was_removed_while_it_was_off_stays_a_member() -> None:
     world = formed_mesh(3)
     first, second, third = world.hosts

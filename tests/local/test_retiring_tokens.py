@@ -139,6 +139,7 @@ def test_a_restored_admin_revives_no_token_and_ends_none_that_it_does_not_know()
     newcomer(world).ask("join-mesh", token=unknown)
 
 
+@pytest.mark.slow
 def test_documents_stay_while_a_member_runs_release_4_and_go_after_its_upgrade() -> None:
     world = formed_mesh(2, repair_interval=20.0)
     admin, member = world.hosts

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import shlex
 import sys
 from collections.abc import Collection
 from pathlib import Path
@@ -27,7 +28,9 @@ def address_6(machine: Machine) -> str:
 
 def command(place: Machine | Router, *arguments: object) -> str:
     """The command that runs a function of `traffic_program.py`."""
-    program = f"{sys.executable} -I {PROGRAM}" if isinstance(place, Router) else f"python3 {_ON_MACHINES}"
+    program = (
+        shlex.join([sys.executable, "-I", str(PROGRAM)]) if isinstance(place, Router) else f"python3 {_ON_MACHINES}"
+    )
     return f"{program} {' '.join(map(str, arguments))}"
 
 

@@ -44,6 +44,7 @@ def exchanged(*ledgers: NodeLedger) -> None:
                     ledger.take(other.everything())
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("confirmed", [False, True])
 @pytest.mark.parametrize("seed", range(3))
 def test_replicas_keep_the_same_users_whatever_arrived_first(seed: int, confirmed: bool) -> None:
@@ -67,6 +68,7 @@ def test_replicas_keep_the_same_users_whatever_arrived_first(seed: int, confirme
         assert all(first.roster.verdict(node.key, WALL) is Verdict.MEMBER for node in some)
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(
     st.lists(st.tuples(st.integers(0, 1), st.integers(0, 20), st.integers(1, 4)), min_size=6, max_size=16), st.randoms()

@@ -159,6 +159,7 @@ def is_repaired_beside_the_dead(share: float, monkeypatch: pytest.MonkeyPatch) -
     return missed in gossip.holders(newest)
 
 
+@pytest.mark.slow
 def test_repairs_reach_a_member_that_is_thought_dead_and_still_reach_the_living(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -78,6 +78,7 @@ def test_a_token_keeps_its_count_even_for_a_peer_that_never_saw_the_jobs(used: i
     assert refusal(fleet, newcomer) == ("token-used" if used == 4 else "")
 
 
+@pytest.mark.slow
 def test_the_chain_of_a_living_job_stays_until_that_job_has_gone_too() -> None:
     fleet = Fleet(1, peers=2)
     peer = fleet.peers[0]
@@ -194,6 +195,7 @@ def test_even_if_all_clocks_jump_a_living_job_stays_and_all_is_well_when_they_ar
     assert all(peer.knows(new) and peer.uses(fleet.token) == 4 for peer in fleet.peers)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("signer", ["ahead", "client", "evicted"])
 def test_a_tally_counts_only_if_its_time_has_come_and_a_trusted_peer_has_signed_it(signer: str) -> None:
     fleet = Fleet(1, peers=2)
@@ -304,6 +306,7 @@ def test_replicas_become_equal_and_quiet_and_count_every_use(seed: int) -> None:
     assert (fleet.sent_documents, fleet.peers[0].ledger.replica.digest.of()) == (0, digest)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 16))])
 def test_the_order_in_which_old_and_new_documents_arrive_does_not_matter(seed: int) -> None:
     fleet, random = Fleet(seed, peers=2), Random(seed)

@@ -142,6 +142,7 @@ def conversation(size: int, differ: int) -> tuple[int, int, int]:
     return cost
 
 
+@pytest.mark.slow
 def test_the_cost_of_a_repair_follows_the_difference_and_not_the_size_of_the_mesh() -> None:
     overhead, _, messages = conversation(600, 1)
     assert overhead < 2 * conversation(60, 1)[0], "one level of ranges more"

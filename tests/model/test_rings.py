@@ -198,6 +198,7 @@ def test_awaited_and_sent_heartbeats_match_only_if_all_members_agree_on_ring_pos
     assert waited_for_in_vain(peers, lambda own, key: ring_positions(NodeKey(blake2b(own + key).digest()[:32]))) > 0.5
 
 
+@pytest.mark.slow
 @QUICK
 @given(st.data())
 def test_rings_that_came_about_by_changes_are_those_made_at_once(data: st.DataObject) -> None:

@@ -263,6 +263,7 @@ def test_padding_in_a_query_does_not_make_the_answer_too_long() -> None:
     assert len(dns.message.from_wire(raw).answer[0]) == 16
 
 
+@pytest.mark.slow
 def test_queries_over_the_rate_limit_are_dropped_until_a_second_later_and_cached_answers_cost_less() -> None:
     responder = Responder(ZONE)
     query = question("web.home.smeg").to_wire()

@@ -105,6 +105,7 @@ def everything(zone: Zone) -> list[tuple[Name, str]]:
     return sorted((name, repr(zone.find(name))) for name in names)
 
 
+@pytest.mark.slow
 @QUICK
 @given(st.lists(meshes(), min_size=1, max_size=5))
 def test_an_index_built_step_by_step_equals_one_built_at_once(

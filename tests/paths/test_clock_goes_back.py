@@ -8,6 +8,7 @@ from tests.paths.test_simulated_paths import talk
 HOUR, YEAR = 3600.0, 365 * 86400.0
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(
     ("hosts", "to", "path", "behind"),
     [

@@ -124,6 +124,7 @@ def test_when_the_relay_dies_another_takes_over() -> None:
     assert peers.arrives(*pair)
 
 
+@pytest.mark.slow
 @given(st.lists(st.sampled_from(PAIRS), unique=True, max_size=9), st.integers(0, 99))
 def test_peers_with_a_common_relay_reach_each_other(blocked: list[Pair], seed: int) -> None:
     peers = Peers(seed)

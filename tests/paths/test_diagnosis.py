@@ -115,6 +115,7 @@ def block(stage, one, other, seconds=20.0):
     assert talk(stage, [(one, other)], seconds) == []
 
 
+@pytest.mark.slow
 def test_a_port_is_named_while_packets_do_not_arrive_there_but_reach_another_member():
     stage = started_stage({"open": 3}, seed=0)
     block(stage, "open-1", "open-2")

@@ -19,6 +19,7 @@ def other_family(stage, host, endpoint):
     return next(Endpoint(at, endpoint.port) for at in stage.internet.sites[host].addresses if at != endpoint.host)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("is_crossed", [False, True], ids=["both ends have roamed", "the ends have crossed"])
 def test_a_relayed_tunnel_follows_the_tunnel_with_its_relay_to_the_other_address_family(is_crossed):
     stage = started_stage({"open": 4, "hotel": 1}, seed=1)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import sys
 
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
@@ -14,7 +15,7 @@ SETUP = f"""
 wireguard-go wg0 >/dev/null 2>&1 && ip link set wg0 up
 echo {wireguard_text(OWN.reveal())} > own
 wg set wg0 private-key own listen-port {PORT} peer {wireguard_text(x25519_public(KNOCKING))}
-exec {sys.executable} {__file__}
+exec {shlex.join([sys.executable, __file__])}
 """
 
 

@@ -22,6 +22,7 @@ def mistakes(seed):
     return [*found, *network.story] if found else []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [range(3), *long_cases(*(range(first, SEQUENCES, 6) for first in range(3, 9)))])
 def test_paths_recover_from_any_mishaps(seeds):
     assert {seed: found for seed in seeds if (found := mistakes(seed))} == {}
@@ -32,6 +33,7 @@ def boot(stage, name):
     stage.hosts[name].begin()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("booted", ["open-1", "open-2"])
 def test_two_peers_leave_a_detour_that_one_of_them_has_forgotten(booted):
     stage, pairs = started_stage({"open": 3}, seed=0), [("open-1", "open-2"), ("open-2", "open-1")]
@@ -43,6 +45,7 @@ def test_two_peers_leave_a_detour_that_one_of_them_has_forgotten(booted):
     assert [stage.path(*pair) for pair in pairs] == ["direct", "direct"]
 
 
+@pytest.mark.slow
 def test_a_client_gets_a_direct_path_again_that_only_the_other_end_remembers():
     stage = started_stage({"open": 4, "phone": 1}, seed=0)
     pairs = [(next(host for host in stage.hosts if stage.path(host, "phone-1") == "relay"), "phone-1")]
@@ -53,6 +56,7 @@ def test_a_client_gets_a_direct_path_again_that_only_the_other_end_remembers():
     assert stage.path(*pairs[0]) == "direct"
 
 
+@pytest.mark.slow
 def test_a_peer_notices_that_its_idle_tunnel_with_the_relay_of_a_client_is_broken():
     stage = started_stage({"open": 4, "hotel": 1}, seed=1)
     sender = next(host for host in stage.hosts if stage.path(host, "hotel-1") == "relay")

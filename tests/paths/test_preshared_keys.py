@@ -29,6 +29,7 @@ def test_a_tunnel_in_use_has_a_key_within_seconds_and_another_after_an_hour(clie
     assert sum(end.messages for end in couple.ends) == 8
 
 
+@pytest.mark.slow
 def test_an_idle_tunnel_costs_no_message() -> None:
     couple = Couple()
     couple.talks = False
@@ -36,6 +37,7 @@ def test_an_idle_tunnel_costs_no_message() -> None:
     assert [end.messages for end in couple.ends] == [0, 0]
 
 
+@pytest.mark.slow
 @given(
     seed=st.integers(0, 2**32),
     client=st.booleans(),
@@ -67,6 +69,7 @@ def test_messages_that_are_lost_repeated_or_late_and_daemons_that_restart_cost_n
     assert couple.lost == 0
 
 
+@pytest.mark.slow
 @given(
     seed=st.integers(0, 2**32),
     client=st.booleans(),
@@ -149,6 +152,7 @@ def test_a_host_that_has_lost_its_key_is_reached_again_through_a_relay(which: in
     assert couple.common() is not None
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("off", [0, 1])
 def test_a_pair_goes_on_without_a_key_where_one_end_wants_none_and_both_know_why(off: int) -> None:
     couple = Couple(able=(off != 0, off != 1))

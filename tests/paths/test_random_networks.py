@@ -15,23 +15,25 @@ from smeg.replacing import replace
 from tests.paths.random_networks import RandomNetwork
 
 NETWORKS = int(os.environ.get("SMEG_NETWORKS", "80"))
-QUICK_NETWORKS = 6
+NETWORKS_IN_CI = 6
 
 
-def quick_and_long(quick: int, total: int) -> list:
+def seeds_by_suite(in_ci: int, total: int) -> list:
     return [
-        pytest.param(range(quick), id="quick"),
-        pytest.param(range(quick, total), id="long", marks=pytest.mark.long),
+        pytest.param(range(1), id="quick"),
+        pytest.param(range(1, in_ci), id="slow", marks=pytest.mark.slow),
+        pytest.param(range(in_ci, total), id="long", marks=pytest.mark.long),
     ]
 
 
-@pytest.mark.parametrize("seeds", quick_and_long(QUICK_NETWORKS, NETWORKS))
+@pytest.mark.parametrize("seeds", seeds_by_suite(NETWORKS_IN_CI, NETWORKS))
 def test_everybody_reaches_everybody_directly_where_the_networks_allow_it(seeds: range) -> None:
     mistakes = {seed: RandomNetwork(seed).play() for seed in seeds}
     assert {seed: each for seed, each in mistakes.items() if each} == {}
 
 
-@pytest.mark.parametrize("seeds", quick_and_long(QUICK_NETWORKS // 3, NETWORKS // 4))
+@pytest.mark.slow
+@pytest.mark.parametrize("seeds", seeds_by_suite(NETWORKS_IN_CI // 3, NETWORKS // 4))
 def test_members_of_an_older_version_are_reached_too(seeds: range, monkeypatch: pytest.MonkeyPatch) -> None:
     """Relays have to decrypt their packets."""
     old = frozenset[str]()

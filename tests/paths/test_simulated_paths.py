@@ -35,6 +35,7 @@ def talk(stage, pairs: list[tuple[str, str]], seconds: float) -> list[tuple[str,
     return [pair for pair, path in zip(pairs, stage.ping_pairs(pairs), strict=True) if not path.arrived]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(
     ("seed", "talked_for"), [(0, 0.0), (3, 0.6), *long_cases((1, 0.0), (2, 0.2), (4, 1.0), (5, 5.0))]
 )
@@ -58,6 +59,7 @@ def test_a_client_is_reached_a_second_after_the_death_of_its_relay_is_known(seed
     assert UDP_TEST_PORT not in {port for _, port, _ in stage.internet.sites["phone-1"].nat.ports}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("blocked", "towards", "sender"),
     [
@@ -85,6 +87,7 @@ def test_an_idle_client_is_reached_again_when_one_of_its_relays_loses_udp(
     assert talk(stage, pairs, 12.0) == []
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(3))
 def test_a_client_is_reached_five_seconds_after_its_nat_has_got_another_address(seed: int) -> None:
     stage = started_stage({"open": 2, "home": 2}, seed)
@@ -95,6 +98,7 @@ def test_a_client_is_reached_five_seconds_after_its_nat_has_got_another_address(
     assert talk(stage, pairs, 5.0) == []
 
 
+@pytest.mark.slow
 def test_neighbours_lose_no_packet_while_their_only_peer_is_gone() -> None:
     stage = started_stage({"open": 1, "office": 3}, seed=0)
     pairs = [("office-1", "office-2")]
@@ -105,6 +109,7 @@ def test_neighbours_lose_no_packet_while_their_only_peer_is_gone() -> None:
         assert [step for step in range(150) if talk(stage, pairs, STEP)] == []
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(4))
 def test_a_peer_with_only_ipv6_reaches_a_new_client_with_only_ipv4_without_a_timeout(seed: int) -> None:
     """With two peers, the one with IPv6 is chosen as the client's relay or as its standby."""
@@ -118,6 +123,7 @@ def test_a_peer_with_only_ipv6_reaches_a_new_client_with_only_ipv4_without_a_tim
     assert talk(stage, [("new-1", "home-1")], 0.0) == []
 
 
+@pytest.mark.slow
 def test_a_failed_direct_path_causes_no_test_of_udp_from_another_port() -> None:
     """Otherwise the relay would send its packets to that port until a packet came from the right one again."""
     stage = started_stage({"open": 1, "phone": 1, "walled": 1}, seed=0)
@@ -142,6 +148,7 @@ def test_two_peers_end_on_their_direct_path_although_a_packet_comes_between_thei
     assert [verdict.what for verdict in done.verdicts if not verdict.held] == []
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(6))
 def test_an_older_client_gets_a_direct_path_to_a_standby_relay_that_has_lost_their_session(
     seed: int, monkeypatch: pytest.MonkeyPatch

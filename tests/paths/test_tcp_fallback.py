@@ -120,6 +120,7 @@ def test_however_many_are_without_udp_all_reach_each_other_and_return_to_it(bloc
     assert not any(report.hops for report in mesh.reports.values())
 
 
+@pytest.mark.slow
 @settings(max_examples=8, deadline=None)
 @given(st.integers(2, len(KEYS)), st.integers(0, 99))
 def test_a_node_that_loses_udp_again_is_reached_despite_old_sockets(nodes: int, seed: int) -> None:

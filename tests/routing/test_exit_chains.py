@@ -167,6 +167,7 @@ LABELS = ("v", "w", "x", "y", "z")
 SETTINGS = st.tuples(st.sampled_from((None, ANY, *LABELS)), st.booleans())
 
 
+@pytest.mark.slow
 @settings(max_examples=15)
 @given(st.lists(st.dictionaries(st.sampled_from(LABELS), SETTINGS), min_size=1, max_size=3))
 def test_whatever_exits_are_set_to_use_the_traffic_leaves_or_is_blocked_at_its_source(

@@ -129,6 +129,7 @@ BODIES = st.one_of(
 )
 
 
+@pytest.mark.slow
 @settings(QUICK, max_examples=15)
 @given(st.dictionaries(LABELS, BODIES, max_size=6))
 def test_arbitrary_annexes_of_a_member_cost_nobody_a_route(by_label: dict[str, bytes]) -> None:

@@ -187,6 +187,7 @@ def exit_of(world: World, router: Router, to: IPv6Network) -> list[Router]:
     return passed
 
 
+@pytest.mark.slow
 @FEW
 @given(SEEDS)
 def test_replies_from_behind_an_exit_return_by_the_same_path(seed: int) -> None:

@@ -98,6 +98,7 @@ def doubled() -> Meshes:
     return world
 
 
+@pytest.mark.slow
 @settings(max_examples=15)
 @given(st.lists(STEP, max_size=12))
 def test_a_new_advertisement_matches_the_routes_of_the_own_device(

@@ -53,6 +53,7 @@ expect:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "settings"),
     [(DEATHS, {}), (REFRESH, {"fast_detection": False})],

@@ -40,6 +40,7 @@ def test_a_written_script_is_read_back_unchanged(path: Path) -> None:
     assert bare(parse(text, path.name)) == bare(script)
 
 
+@pytest.mark.slow
 def test_every_drawn_script_is_right_and_this_world_can_play_it() -> None:
     for seed, script in enumerate(drawn_scripts()):
         assert bare(parse(write(script), script.name)) == bare(script)

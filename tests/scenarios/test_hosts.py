@@ -103,7 +103,7 @@ def test_two_hosts_reach_each_other_at_once(world: World, family: Literal[4, 6])
 def test_nothing_leads_out_of_the_world(world: World) -> None:
     host = world.host("one")
     for target in ("192.0.2.1", "2001:db8::1"):
-        assert "unreachable" in ping(host, target).stderr
+        assert "unreachable" in host.run(["ping", "-c1", target], env={"LC_ALL": "C"}, check=False).stderr
     assert host.run(["ip", "-json", "link"]).stdout.count('"ifname"') == 2
 
 

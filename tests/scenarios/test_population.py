@@ -5,6 +5,8 @@ from __future__ import annotations
 
 from collections import Counter
 
+import pytest
+
 from actors.virtual import WALL_START
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import World
@@ -62,6 +64,7 @@ def test_its_documents_pass_a_new_verifier() -> None:
     assert roles == [Role.PEER] * 10 + [Role.CLIENT] * 4
 
 
+@pytest.mark.slow
 def test_at_the_start_nobody_has_to_send_documents_and_later_changes_stay_apart() -> None:
     mesh = StandingMesh(10, 4)
     kinds: Counter[bytes] = Counter()

@@ -102,6 +102,7 @@ def test_an_expectation_that_is_met_too_late_fails() -> None:
     assert "has not noticed it for peers-1" in verdict(early, "known-by-all").what
 
 
+@pytest.mark.slow
 def test_a_partition_makes_two_leaders_that_are_right_each_on_its_side() -> None:
     done = played("""
 timeline:
@@ -143,6 +144,7 @@ lasts: 0
     assert len(held) == 5
 
 
+@pytest.mark.slow
 def test_an_outage_is_measured_by_traffic() -> None:
     text = """
 timeline:
@@ -330,6 +332,7 @@ def test_an_actor_that_fails_is_a_failure_of_the_run(file: Path, monkeypatch: py
     assert "--seed 2" in failing.stderr
 
 
+@pytest.mark.slow
 def test_check_and_list() -> None:
     right = scenario("check", *(str(path) for path in LIBRARY.glob("*.yaml")))
     assert right.exit_code == HELD, right.output
@@ -341,6 +344,7 @@ def test_check_and_list() -> None:
     assert "leader-dies " in listed.stdout
 
 
+@pytest.mark.slow
 def test_equal_seeds_give_equal_runs_in_two_processes(tmp_path: Path) -> None:
     """Each process has another seed for hashes."""
     arguments = ["run", "peer-of-a-client-dies", "--nodes", "6", "--quiet", "--report"]
@@ -357,6 +361,7 @@ def test_another_seed_gives_another_run(file: Path) -> None:
     assert len(set(traces)) == 2
 
 
+@pytest.mark.slow
 def test_a_record_replays_and_one_that_was_altered_does_not(tmp_path: Path, file: Path) -> None:
     assert scenario("run", str(file), "--nodes", "6", "--report", str(tmp_path / "out")).exit_code == HELD
     (record,) = (tmp_path / "out").glob("*.json")

@@ -42,6 +42,7 @@ def test_an_editor_takes_what_is_in_the_library(path: Path) -> None:
     assert an_editor_takes(path.read_text())
 
 
+@pytest.mark.slow
 def test_an_editor_takes_what_is_drawn() -> None:
     assert [script.name for script in drawn_scripts() if not an_editor_takes(write(script))] == []
 

@@ -88,6 +88,7 @@ def test_an_outage_lasts_from_the_first_packet_that_is_lost_to_the_first_that_is
     assert traffic.longest_outage() == (4.0, "one had no answer from other for 4.0 s from 2.0 s on")
 
 
+@pytest.mark.slow
 def test_no_outage_lasts_on_while_nothing_is_sent() -> None:
     done, _ = played("""
 timeline:
