@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from smeg.core import Message
 
@@ -32,6 +32,17 @@ class ActorKind(StrEnum):
     PATHS = "paths"
 
 
+class Work(NamedTuple):
+    """The message that an actor is handling."""
+
+    number: int
+    """Differs for each message of this actor."""
+    message: str
+    """The name of its type."""
+    processor_seconds: float
+    """The processor time of the actor's thread so far, for all messages."""
+
+
 class Address(Protocol):
     """Sends messages to one actor. Any thread may do so. A message to an actor that has ended does no harm.
 
@@ -50,6 +61,10 @@ class Address(Protocol):
     @property
     def waiting(self) -> int:
         """The number of messages that wait for the actor."""
+
+    @property
+    def work(self) -> Work | None:
+        """None between two messages."""
 
     def tell(self, message: Message) -> None: ...
 

@@ -5,7 +5,8 @@ A command that only shows something is answered here, from the newest snapshots 
 `Request` with a ticket, and the `Reply` with that ticket goes back to the client. Only `exit-check` goes to
 `exit_check.py` instead.
 
-This actor also writes the events of `smeg/answers/journal.py` to the log, and each change that a command makes.
+This actor also writes the events of `smeg/answers/journal.py` to the log, and each change that a command makes. It
+feeds the watchdog of the service manager, unless an actor is stuck (`stuck_actors.py`).
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from actors import exit_check
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
+from actors.stuck_actors import StuckActors
 from actors.wiring import short_name
 from smeg import messages as m
 from smeg.answers.change_log import change_fields
@@ -39,6 +41,8 @@ from smeg.edges.system.own_process import own_process
 from smeg.edges.system.service_notice import Watchdog
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
+from smeg.problems.daemon import ACTOR_STUCK
+from smeg.problems.kind import USUAL
 from smeg.replacing import replace
 from smeg.requests import Command
 from smeg.schedule import Schedule
@@ -73,6 +77,7 @@ class ControlActor(Actor):
         self._dashboard.rights = rights
         self._exit_checker = exit_check.ExitChecker(self._dashboard, config.has_interfaces)
         self._watchdog = Watchdog()
+        self._stuck_actors = StuckActors()
         self._server: ControlServer | None = None
         # An answer to a request of an earlier Control actor must not match a ticket of this one.
         self._ticket = int.from_bytes(runtime.entropy(4)) << 32
@@ -104,7 +109,10 @@ class ControlActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         assert self._server is not None, "begin opened it"
-        self._watchdog.act(schedule)
+        if self._directory is not None:
+            self._stuck_actors.act(self._directory.slots, schedule)
+        if not self._stuck_actors.found:
+            self._watchdog.act(schedule)
         self._expire_forwarded(schedule)
         out: list[Message] = []
         deferred, self._deferred = self._deferred, []
@@ -115,6 +123,10 @@ class ControlActor(Actor):
             client, command = received
             out += self._request(_Pending(client, command, schedule.now), schedule)
         return out
+
+    def problems(self) -> Iterable[Problem]:
+        remedy = "watchdog" if self._watchdog.is_enabled else USUAL
+        return [ACTOR_STUCK.problem(message, remedy) for message in self._stuck_actors.found]
 
     def close(self) -> None:
         self.address.watch(())

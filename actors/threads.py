@@ -16,7 +16,7 @@ from math import inf
 
 import pykka
 
-from actors.address import Address, Addressable
+from actors.address import Address, Addressable, Work
 from actors.inbox import WaitingMessages
 from actors.logs import log
 from smeg.core import Message
@@ -42,6 +42,9 @@ class ThreadInbox:
         self._poller = poller
         self._lock = threading.Lock()
         self._inbox = WaitingMessages()
+        self._taken = 0
+        self._handling: tuple[str, int] | None = None
+        """The type of the message that was taken and is not done, and the processor clock of the actor's thread."""
 
     @property
     def waiting(self) -> int:
@@ -51,6 +54,15 @@ class ThreadInbox:
     @property
     def dropped(self) -> int:
         return self._inbox.dropped
+
+    @property
+    def work(self) -> Work | None:
+        # The clock ends with its thread, which cannot get past `done` meanwhile.
+        with self._lock:
+            if self._handling is None:
+                return None
+            message, clock = self._handling
+            return Work(self._taken, message, time.clock_gettime(clock))
 
     def tell(self, message: Message) -> None:
         if self.thread is None or not self.alive:
@@ -66,9 +78,16 @@ class ThreadInbox:
         """The next message, which the actor is about to handle."""
         with self._lock:
             message = self._inbox.take()
+            self._taken += 1
+            self._handling = type(message).__name__, time.pthread_getcpuclockid(threading.get_ident())
         if isinstance(message, Tick):
             self.tick_pending = False
         return message
+
+    def done(self) -> None:
+        """The actor has handled the message."""
+        with self._lock:
+            self._handling = None
 
     def arm(self, deadline: float | None) -> None:
         self._poller.arm(self, deadline)
@@ -94,7 +113,10 @@ class ActorThread(pykka.ThreadingActor):
             # These messages came after the actor had ended, but before pykka ends the thread.
             return
         message = inbox.take()
-        self._actor.receive(message)
+        try:
+            self._actor.receive(message)
+        finally:
+            inbox.done()
         if not inbox.alive:
             self.stop()
         elif isinstance(message, Readable):

@@ -72,6 +72,10 @@ class VirtualInbox:
     def dropped(self) -> int:
         return self._waiting.dropped
 
+    @property
+    def work(self) -> None:
+        """A message takes no virtual time."""
+
     def tell(self, message: Message) -> None:
         if not self.alive or not self._waiting.put(message):
             return

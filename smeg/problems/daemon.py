@@ -93,6 +93,13 @@ ACTOR_DOWN = ProblemKind(
     "A part of the daemon has failed, and waits for its restart.",
     "smeg-node restarts it automatically",
 )
+ACTOR_STUCK = ProblemKind(
+    "actor-stuck",
+    Gravity.PROBLEM,
+    "A part of the daemon does not get on with its work.",
+    "run `smeg-cli service restart`",
+    watchdog="unless the actor goes on, systemd restarts smeg-node; the log then shows where the actor was stuck",
+)
 CLOCK_DIFFERS = ProblemKind(
     "clock-differs",
     Gravity.PROBLEM,

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterator
 from contextlib import closing
 from itertools import permutations
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 import zmq
 
+from actors.address import ActorKind, Work
 from actors.control import LOADING_TIMEOUT, ControlActor
 from actors.virtual import VirtualRuntime
+from actors.wiring import Directory
 from smeg import messages as m
 from smeg.config.configuration import defaults
 from smeg.core import Message
+from smeg.edges.system.sockets import discard_waiting
 from smeg.errors import Problem
 from smeg.interface.desired_state import desired_state
 from smeg.local.settings import Keys
@@ -131,3 +136,25 @@ def test_members_that_do_not_load_in_time_are_an_error(control: Control) -> None
     assert control.defers
     control.tell(m.Tick(), now=LOADING_TIMEOUT)
     assert control.answer().code == "mesh-not-ready"
+
+
+def test_the_watchdog_is_not_fed_while_an_actor_is_stuck(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("NOTIFY_SOCKET", "/proc/self/cwd/notify")
+    monkeypatch.setenv("WATCHDOG_USEC", "60000000")
+    config = replace(defaults("own", True, {}), runtime_dir=tmp_path / "run")
+    actor = ControlActor(VirtualRuntime(1).host("own"), Keys(OWN.identity, OWN.identity), config)
+    monkeypatch.setattr(type(actor.address), "watch", lambda self, descriptors: None)
+    store = SimpleNamespace(actor_id=1, work=Work(1, "SaveMesh", 0.0))
+    with closing(actor), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as manager:
+        manager.bind("notify")
+        actor.receive(Directory(1, {(ActorKind.STORE, ""): store}))
+
+        def fed_and_problems(now: float) -> tuple[bool, list[str]]:
+            actor.settle(now)
+            return discard_waiting(manager), [problem.code for problem in actor.problems()]
+
+        seen = [fed_and_problems(1000.0 + 15 * check) for check in range(5)]
+        assert seen == 3 * [(True, [])] + 2 * [(False, ["actor-stuck"])]
+        store.work = None
+        assert fed_and_problems(2000.0) == (True, [])

@@ -10,14 +10,18 @@ only the standard library, so that the program starts quickly and stays small.
 from __future__ import annotations
 
 import ctypes
+import signal
 import sys
 from collections.abc import Iterator
 
 _LIBRARY = "libnftables.so.1"
 _READ_BYTES = 65536
+_PR_SET_PDEATHSIG = 1
 
 
 def main() -> None:
+    # If this process hangs, it never sees the end of its input, and would keep the tables from the next daemon.
+    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
     try:
         library = ctypes.CDLL(_LIBRARY)
     except OSError as error:

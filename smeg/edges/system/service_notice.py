@@ -37,8 +37,12 @@ class Watchdog:
         self._interval = int(microseconds) / 1e6 / 4 if microseconds.isdecimal() else 0.0
         self._due_at = 0.0
 
+    @property
+    def is_enabled(self) -> bool:
+        return self._interval > 0
+
     def act(self, schedule: Schedule) -> None:
-        if self._interval and schedule.is_due(self._due_at):
+        if self.is_enabled and schedule.is_due(self._due_at):
             self._due_at = schedule.now + self._interval
             notify("WATCHDOG=1")
 
