@@ -21,7 +21,7 @@ from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
 from smeg.model.stored import Ended, StoredMesh
 from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
-from smeg.relaying.port import WireGuardPort
+from smeg.relaying.port import OffloadResult, WireGuardPort
 from smeg.relaying.table import Flow
 from smeg.replacing import replace
 from smeg.routing.problems import NO_TARGET_ANSWERS
@@ -175,6 +175,7 @@ class NoPort:
 
     opened = True
     descriptors = ()
+    last_offload = OffloadResult()
 
     def receive_sessions(self, sessions: Collection[int]) -> None:
         pass

@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
 from smeg.relaying.table import Flow
+
+
+class OffloadResult(NamedTuple):
+    problem: Problem | None = None
+    """Why the kernel has refused all flows."""
+    seconds: float = 0.0
+    """How long the change took."""
 
 
 class WireGuardPort(Protocol):
@@ -23,15 +30,19 @@ class WireGuardPort(Protocol):
     def receive_sessions(self, sessions: Collection[int]) -> None:
         """Receive the data packets with these session numbers, too."""
 
-    def offload(self, flows: Collection[Flow]) -> Problem | None:
-        """Have the kernel pass on these packets, as far as it can. The others are still received here. Returns the
-        problem if it refuses all of them."""
+    def offload(self, flows: Collection[Flow]) -> None:
+        """Have the kernel pass on these packets, as far as it can. Returns at once. Packets that the kernel does not
+        pass on, or not yet, are still received here."""
+
+    @property
+    def last_offload(self) -> OffloadResult:
+        """The result of the last `offload` that has ended."""
 
     def offloaded_flows(self) -> Collection[Flow]:
         """The packets that the kernel still passes on for an earlier daemon."""
 
     def forget(self) -> None:
-        """Remove all offloaded flows from the kernel."""
+        """Remove all offloaded flows from the kernel. Only `close` may follow."""
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         """The packets that have arrived, each with its source."""

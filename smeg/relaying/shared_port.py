@@ -1,7 +1,8 @@
 """Uses WireGuard's UDP port beside WireGuard: relays packets between other members, and sends and answers probes.
 
 `table.py` decides where a packet goes. The daemon passes on each handshake and the first data of its session. Then
-it hands the session to the kernel (`smeg/edges/wireguard/relay_offload.py`).
+it hands the session to the kernel (`smeg/edges/wireguard/relay_offload.py`). That happens in the background, and
+until it is done, the daemon goes on passing on the data.
 """
 
 from __future__ import annotations
@@ -62,13 +63,17 @@ class SharedPort:
         self._flows: frozenset[Flow] = frozenset()
         """The packets that the kernel passes on."""
         self._offload_at = inf
-        self._paused_until = -inf
+        self._offloaded_at = -inf
         self._answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=MAX_ANSWERS)
         self._awaited_initiations: frozenset[bytes] = frozenset()
         self.arrived_initiations: set[bytes] = set()
         """The awaited sender indexes with which a handshake has arrived."""
-        self.problems: tuple[Problem, ...] = ()
+
+    @property
+    def problems(self) -> tuple[Problem, ...]:
         """Why the kernel does not pass on the packets that this host relays."""
+        problem = self._port.last_offload.problem if self._port is not None else None
+        return (problem,) if problem is not None else ()
 
     @property
     def is_usable(self) -> bool:
@@ -109,7 +114,7 @@ class SharedPort:
             elif (answer := self._probes.receive(packet, source)) is not None:
                 port.send(answer, source)
         if self._table.transfers_seen != transfers_before:
-            self._offload_at = min(self._offload_at, max(now, self._paused_until))
+            self._offload_at = min(self._offload_at, now)
         return len(self._probes.answered) > answered_before
 
     def _relay(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> None:
@@ -136,25 +141,24 @@ class SharedPort:
                 self._offload(port)
 
     def act(self, schedule: Schedule) -> None:
-        if self._port is not None and schedule.is_due(self._offload_at):
+        if self._port is None:
+            return
+        paused_until = self._offloaded_at + (1 + PAUSE_FACTOR) * self._port.last_offload.seconds
+        if schedule.is_due(max(self._offload_at, paused_until)):
             self._offload_at = inf
-            began = self._clock()
             self._offload(self._port)
-            ended = self._clock()
-            self._paused_until = ended + PAUSE_FACTOR * (ended - began)
 
     def _offload(self, port: WireGuardPort) -> None:
         flows = frozenset(self._table.flows())
         if flows != self._flows:
-            self._flows = flows
-            problem = port.offload(flows)
-            self.problems = (problem,) if problem is not None else ()
+            self._flows, self._offloaded_at = flows, self._clock()
+            port.offload(flows)
 
     def _update_filter(self, port: WireGuardPort) -> None:
         """Receive the data of new sessions, before the ends know that they have one."""
         sessions = self._table.session_numbers()
         if sessions != self._sessions:
-            self._offload_at = min(self._offload_at, max(self._clock() + OFFLOAD_DELAY, self._paused_until))
+            self._offload_at = min(self._offload_at, self._clock() + OFFLOAD_DELAY)
             self._sessions = sessions
             port.receive_sessions(sessions)
 
@@ -186,4 +190,3 @@ class SharedPort:
             self._watch(())
             self._port.close()
         self._port = None
-        self.problems = ()

@@ -11,6 +11,7 @@ from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.errors import Problem
 from smeg.model.enforced_rules import Instead, not_enforced
+from smeg.relaying.port import OffloadResult
 from smeg.relaying.table import Flow
 from tests.relaying.test_relaying import ALICE, BOB, KEYS, ONE, B, data
 from tests.relaying.test_shared_port import Bench
@@ -59,8 +60,8 @@ def test_a_host_without_nftables_is_healthy_until_the_mesh_has_rules(world: Worl
 
 
 def test_a_relay_whose_kernel_refuses_has_a_note_while_it_relays(world: World) -> None:
-    def refusing(flows: Collection[Flow]) -> Problem | None:
-        return SLOW if flows else None
+    def refusing(flows: Collection[Flow]) -> None:
+        bench.port.last_offload = OffloadResult(SLOW if flows else None)
 
     bench = Bench()
     bench.port.offload = refusing

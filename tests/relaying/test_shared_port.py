@@ -8,7 +8,8 @@ from random import Random
 from smeg.documents.endpoints import Endpoint
 from smeg.model.interface import PeerStats
 from smeg.paths.evidence.path_probes import PathProbes
-from smeg.relaying.shared_port import REFRESH_FOR_STRANGER, SharedPort
+from smeg.relaying.port import OffloadResult
+from smeg.relaying.shared_port import PAUSE_FACTOR, REFRESH_FOR_STRANGER, SharedPort
 from smeg.relaying.table import TRANSFER_PACKETS, Flow
 from smeg.schedule import Schedule
 from tests.relaying.test_relaying import ALICE, BOB, ENDPOINTS, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
@@ -21,6 +22,7 @@ class Port:
 
     descriptors = (7,)
     opened = True
+    last_offload = OffloadResult()
 
     def __init__(self) -> None:
         self.arriving: list[tuple[Endpoint, bytes]] = []
@@ -111,3 +113,14 @@ def test_the_kernel_learns_the_packet_size_of_a_transfer_at_once() -> None:
     assert bench.port.flows == {Flow(B, ONE, A), Flow(A, TWO, B)}
     bench.passed(1.0, large)
     assert bench.port.flows == {Flow(B, ONE, A), Flow(A, TWO, B, 1452)}
+
+
+def test_a_slow_change_of_the_kernel_is_followed_by_a_pause_in_which_packets_go_on() -> None:
+    bench = Bench()
+    bench.passed(1.0, (B, data(ONE)))
+    flows, bench.port.last_offload = bench.port.flows, OffloadResult(seconds=0.5)
+    transfer = [(A, data(TWO).ljust(1452))] * TRANSFER_PACKETS
+    assert bench.passed(2.0, *transfer) == [B] * TRANSFER_PACKETS
+    assert bench.port.flows == flows
+    bench.passed(0.5 + 0.5 * PAUSE_FACTOR)
+    assert Flow(A, TWO, B, 1452) in bench.port.flows

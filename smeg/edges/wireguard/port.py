@@ -18,10 +18,11 @@ from ipaddress import ip_address
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.underlay import source_address
+from smeg.edges.wireguard.background_offload import BackgroundOffload
 from smeg.edges.wireguard.relay_offload import RelayOffload
-from smeg.errors import Problem
 from smeg.model.interface import DIRECT_MARK, INITIATION_BYTES
 from smeg.paths.evidence.path_probes import MAGIC
+from smeg.relaying.port import OffloadResult
 from smeg.relaying.table import (
     COOKIE,
     COOKIE_BYTES,
@@ -62,7 +63,8 @@ class WireGuardPort:
 
     def __init__(self, port: int) -> None:
         self._port = port
-        self._offload = RelayOffload(port)
+        self._rules = RelayOffload(port)
+        self._background = BackgroundOffload(self._rules)
         self._sockets: dict[int, socket.socket] = {}
         with suppress(OSError):
             for family in (socket.AF_INET, socket.AF_INET6):
@@ -98,15 +100,19 @@ class WireGuardPort:
                 # The old filter and the new one need more memory than `net.core.optmem_max` allows.
                 _attach(each, self._port, None)
 
-    def offload(self, flows: Collection[Flow]) -> Problem | None:
-        self._offload.set(flows)
-        return self._offload.problem
+    def offload(self, flows: Collection[Flow]) -> None:
+        self._background.set(flows)
+
+    @property
+    def last_offload(self) -> OffloadResult:
+        return self._background.result
 
     def offloaded_flows(self) -> Collection[Flow]:
-        return self._offload.offloaded_flows() if self.opened else ()
+        return self._rules.offloaded_flows() if self.opened else ()
 
     def forget(self) -> None:
-        self._offload.close()
+        self._background.close()
+        self._rules.close()
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         for family, each in self._sockets.items():
@@ -133,6 +139,7 @@ class WireGuardPort:
             self._sockets[family].sendto(head + payload, (to.host, 0))
 
     def close(self) -> None:
+        self._background.close()
         for each in self._sockets.values():
             each.close()
         self._sockets.clear()

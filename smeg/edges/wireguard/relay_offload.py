@@ -37,7 +37,7 @@ _LOOPBACK = 1
 
 
 class RelayOffload:
-    """The nftables table for one port. For use from one thread."""
+    """The nftables table for one port. One thread at a time may use it."""
 
     def __init__(self, port: int) -> None:
         """`port`: WireGuard's UDP port on this host."""
