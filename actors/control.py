@@ -99,6 +99,9 @@ class ControlActor(Actor):
                     self._reply(pending.client, message.problem or message.result or {})
             case m.MetricsAsked():
                 return [m.MetricsPage(self._metrics(now))]
+            case m.Tick():
+                # `act` runs only when the inbox is empty, which may take long on an overloaded node.
+                self._check_actors(Schedule(now))
             case _:
                 for event in self._dashboard.update(message, self.runtime.wall()):
                     self._log(event)
@@ -109,10 +112,7 @@ class ControlActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         assert self._server is not None, "begin opened it"
-        if self._directory is not None:
-            self._stuck_actors.act(self._directory.slots, schedule)
-        if not self._stuck_actors.found:
-            self._watchdog.act(schedule)
+        self._check_actors(schedule)
         self._expire_forwarded(schedule)
         out: list[Message] = []
         deferred, self._deferred = self._deferred, []
@@ -135,6 +135,13 @@ class ControlActor(Actor):
             for pending in (*self._forwarded.values(), *self._deferred):
                 self._reply(pending.client, problem)
             self._server.close()
+
+    def _check_actors(self, schedule: Schedule) -> None:
+        """Feed the watchdog, unless an actor is stuck."""
+        if self._directory is not None:
+            self._stuck_actors.act(self._directory.slots, schedule)
+        if not self._stuck_actors.found:
+            self._watchdog.act(schedule)
 
     def _request(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
         """Defer a request, answer it, or forward it."""

@@ -1,8 +1,8 @@
 """Finds the actors that are stuck in one message. Control names them in `status`, and leaves the rest to the watchdog.
 
 The kernel counts the processor time of each thread. That time grows whenever a call returns, so it tells a slow actor
-from one that waits for good. Waiting is measured in checks instead of seconds: while the whole machine is stopped,
-there is no check either.
+from an actor that is blocked. Waiting is measured by counting checks, and not by a clock: while the whole machine is
+suspended, there is no check either.
 """
 
 from __future__ import annotations
@@ -17,10 +17,12 @@ from smeg.schedule import Schedule
 CHECK_SECONDS = 15.0
 MAX_WAIT_SECONDS = 60.0
 """For one call. The longest legitimate wait is the 45 s that `nft` has to load a table."""
-MAX_PROCESSOR_SECONDS = 60.0
-"""For one message. This limit finds endless loops."""
-MAX_MESSAGE_SECONDS = 600.0
-"""This limit finds endless loops that mostly sleep."""
+MAX_PROCESSOR_SECONDS = 300.0
+"""For one message. This limit finds endless loops. A large peer may need several seconds even on a fast machine."""
+MAX_IDLE_SECONDS = 600.0
+"""For one message. This limit finds endless loops that mostly sleep."""
+IDLE_SHARE = 0.01
+"""A thread is idle between two checks if it has used less than this share of a processor."""
 
 
 @dataclass(slots=True)
@@ -29,14 +31,15 @@ class _Watched:
 
     first: Work
     last: Work
-    seconds: float = 0.0
+    idle_seconds: float = 0.0
     waited_seconds: float = 0.0
     """The time since the actor's thread has last run."""
 
     def update(self, work: Work) -> None:
-        has_run = work.processor_seconds != self.last.processor_seconds
-        self.waited_seconds = 0.0 if has_run else self.waited_seconds + CHECK_SECONDS
-        self.seconds += CHECK_SECONDS
+        used_seconds = work.processor_seconds - self.last.processor_seconds
+        self.waited_seconds = 0.0 if used_seconds else self.waited_seconds + CHECK_SECONDS
+        if used_seconds < IDLE_SHARE * CHECK_SECONDS:
+            self.idle_seconds += CHECK_SECONDS
         self.last = work
 
     @property
@@ -46,8 +49,8 @@ class _Watched:
             return f"it has waited for more than {MAX_WAIT_SECONDS:g} s"
         if self.last.processor_seconds - self.first.processor_seconds >= MAX_PROCESSOR_SECONDS:
             return f"it has computed for more than {MAX_PROCESSOR_SECONDS:g} s"
-        if self.seconds >= MAX_MESSAGE_SECONDS:
-            return f"it has not finished in {MAX_MESSAGE_SECONDS:g} s"
+        if self.idle_seconds >= MAX_IDLE_SECONDS:
+            return f"it has hardly run for {MAX_IDLE_SECONDS:g} s"
         return ""
 
 

@@ -138,23 +138,43 @@ def test_members_that_do_not_load_in_time_are_an_error(control: Control) -> None
     assert control.answer().code == "mesh-not-ready"
 
 
-def test_the_watchdog_is_not_fed_while_an_actor_is_stuck(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.fixture
+def manager(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[socket.socket]:
+    """The socket of a service manager that has a watchdog."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("NOTIFY_SOCKET", "/proc/self/cwd/notify")
     monkeypatch.setenv("WATCHDOG_USEC", "60000000")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as made:
+        made.bind("notify")
+        yield made
+
+
+@pytest.fixture
+def watched(manager: socket.socket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ControlActor]:
     config = replace(defaults("own", True, {}), runtime_dir=tmp_path / "run")
     actor = ControlActor(VirtualRuntime(1).host("own"), Keys(OWN.identity, OWN.identity), config)
     monkeypatch.setattr(type(actor.address), "watch", lambda self, descriptors: None)
+    with closing(actor):
+        yield actor
+
+
+def test_the_watchdog_is_not_fed_while_an_actor_is_stuck(watched: ControlActor, manager: socket.socket) -> None:
     store = SimpleNamespace(actor_id=1, work=Work(1, "SaveMesh", 0.0))
-    with closing(actor), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as manager:
-        manager.bind("notify")
-        actor.receive(Directory(1, {(ActorKind.STORE, ""): store}))
+    watched.receive(Directory(1, {(ActorKind.STORE, ""): store}))
 
-        def fed_and_problems(now: float) -> tuple[bool, list[str]]:
-            actor.settle(now)
-            return discard_waiting(manager), [problem.code for problem in actor.problems()]
+    def fed_and_problems(now: float) -> tuple[bool, list[str]]:
+        watched.settle(now)
+        return discard_waiting(manager), [problem.code for problem in watched.problems()]
 
-        seen = [fed_and_problems(1000.0 + 15 * check) for check in range(5)]
-        assert seen == 3 * [(True, [])] + 2 * [(False, ["actor-stuck"])]
-        store.work = None
-        assert fed_and_problems(2000.0) == (True, [])
+    seen = [fed_and_problems(1000.0 + 15 * check) for check in range(5)]
+    assert seen == 3 * [(True, [])] + 2 * [(False, ["actor-stuck"])]
+    store.work = None
+    assert fed_and_problems(2000.0) == (True, [])
+
+
+def test_the_watchdog_is_fed_although_the_inbox_is_never_empty(watched: ControlActor, manager: socket.socket) -> None:
+    watched.receive(Directory(1, {}))
+    discard_waiting(manager)
+    for check in range(5):
+        watched.handle(m.Tick(), 1000.0 + 15 * check)
+        assert discard_waiting(manager)

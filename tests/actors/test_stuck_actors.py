@@ -37,8 +37,8 @@ def first_alarm(work_at, times=range(3600)) -> tuple[float, str] | None:
     [
         (lambda now: (1, 500.0), 60, "it has waited for more than 60 s"),
         (lambda now: (1, 500.0 + min(now, 30)), 90, "it has waited for more than 60 s"),
-        (lambda now: (1, 500.0 + now), 60, "it has computed for more than 60 s"),
-        (lambda now: (1, 500.0 + now / 1000), 600, "it has not finished in 600 s"),
+        (lambda now: (1, 500.0 + now), 300, "it has computed for more than 300 s"),
+        (lambda now: (1, 500.0 + now / 1000), 600, "it has hardly run for 600 s"),
     ],
     ids=["blocked", "blocked-later", "endless-loop", "endless-polling"],
 )
@@ -50,10 +50,11 @@ def test_an_actor_that_does_not_get_on_is_named(work_at, seconds: int, symptom: 
     "work_at",
     [
         lambda now: (now, now),
-        lambda now: (now // 500, now / 20),
+        lambda now: (now // 240, now),
+        lambda now: (1, now / 50),
         lambda now: (now // 500, now // nftables.TIMEOUT_SECONDS / 1000),
     ],
-    ids=["always-busy", "throttled", "slowest-calls-in-a-row"],
+    ids=["always-busy", "slow-processor", "throttled", "slowest-calls-in-a-row"],
 )
 def test_an_actor_that_is_slow_but_gets_on_is_not_stuck(work_at) -> None:
     assert first_alarm(work_at) is None

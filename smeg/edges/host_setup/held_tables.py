@@ -19,7 +19,7 @@ SUFFIX = ".held"
 
 
 class HeldTables:
-    """For use from one thread. `close` has to be called."""
+    """For use from one thread, with which the held tables end. `close` has to be called."""
 
     def __init__(self) -> None:
         self._holder: _Holder | None = None

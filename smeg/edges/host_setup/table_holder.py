@@ -21,6 +21,7 @@ _PR_SET_PDEATHSIG = 1
 
 def main() -> None:
     # If this process hangs, it never sees the end of its input, and would keep the tables from the next daemon.
+    # So the kernel kills this process as soon as the thread that has started it ends.
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
     try:
         library = ctypes.CDLL(_LIBRARY)

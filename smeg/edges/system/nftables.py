@@ -11,8 +11,8 @@ from smeg.edges.system.host_watch import filter_generation
 
 _LOAD = ("nft", "-f", "-")
 TIMEOUT_SECONDS = 45.0
-"""On a slow machine, the first table has to wait until the kernel has loaded its modules. An actor
-that waits for 60 s counts as stuck."""
+"""On a slow machine, the first table has to wait until the kernel has loaded its modules. This limit has to stay
+below the time after which a waiting actor counts as stuck."""
 
 
 def removal(family: str, name: str) -> str:
