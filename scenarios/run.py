@@ -250,14 +250,17 @@ def _compared(recorded: run_record.Recorded, done: Play | None) -> tuple[bool, s
     if done is None:
         return False, "the run fails before it begins, unlike the recorded one"
     same = tuple((verdict.line, verdict.about, verdict.held) for verdict in done.verdicts) == recorded.verdicts
+    verdicts = "the same verdicts" if same else "other verdicts"
     if recorded.origin.world == "real":
-        verdicts = "the same verdicts" if same else "other verdicts"
         return same, f"it has {verdicts}; two real runs are never identical"
     if done.marks == recorded.marks:
         return same, "it is the same run, byte for byte" + ("" if same else ", but its verdicts differ now")
+    if recorded.version != __version__:
+        origin = f"the record is from version {recorded.version}, and its messages differ"
+        return same, f"it has {verdicts}; {origin}: to compare every byte, use that version or record the run again"
     pairs = zip(done.marks, recorded.marks, strict=False)
     apart = next((second for second, (one, other) in enumerate(pairs, 1) if one != other), len(recorded.marks))
-    return False, f"the run differs from second {apart} on: the code or its version has changed"
+    return False, f"the run differs from second {apart} on: the code has changed"
 
 
 if __name__ == "__main__":

@@ -68,6 +68,8 @@ class Recorded:
     verdicts: tuple[tuple[int, str, bool], ...]
     """The line in the script, the expectation, and whether it held."""
     marks: tuple[str, ...]
+    version: str = __version__
+    """The version of smegmesh that made the record."""
 
 
 def write(path: Path, run: Run, limits: Sequence[Limit], play: Play) -> bool:
@@ -165,7 +167,8 @@ def read(path: Path) -> Recorded:
         if fields["form"] != FORM:
             raise LocalError("bad-record", f"{path} has the form {fields['form']!r}", f"this version reads {FORM}")
         verdicts = ((_typed(v["line"], int), _typed(v["about"], str), v["held"] is True) for v in fields["verdicts"])
-        return Recorded(_origin(fields), tuple(verdicts), tuple(_typed(mark, str) for mark in fields["marks"]))
+        marks = tuple(_typed(mark, str) for mark in fields["marks"])
+        return Recorded(_origin(fields), tuple(verdicts), marks, _typed(fields["version"], str))
     except (KeyError, TypeError, ValueError) as error:
         raise LocalError("bad-record", f"{path} is not the record of a run: {error!r}", "see `run --report`") from error
 

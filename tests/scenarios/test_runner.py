@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 import sys
+from copy import deepcopy
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -17,6 +18,7 @@ from scenarios.playing.statuses import BEYOND, FAILED, HELD, IMPOSSIBLE, INTERRU
 from scenarios.real.limits import Abilities
 from scenarios.real.stage import RealStage
 from scenarios.script.reading import parse
+from tests.released.kept import RELEASES, newest_first
 from tests.scenarios.playing import break_heartbeat_actor, scenario
 
 pytestmark = pytest.mark.slow
@@ -202,6 +204,20 @@ def test_a_run_that_is_judged_otherwise_is_not_called_the_same(tmp_path: Path) -
     other = scenario("replay", record, "--quiet")
     assert other.exit_code == FAILED
     assert "FAILS it is the same run, byte for byte, but its verdicts differ now" in other.stdout
+
+
+@pytest.mark.parametrize("release", newest_first())
+def test_the_record_of_an_older_release_is_compared_by_its_verdicts(release: int, tmp_path: Path) -> None:
+    fields, record = deepcopy(RELEASES[release]["run"]), tmp_path / "run.json"
+    record.write_bytes(orjson.dumps(fields))
+    same = scenario("replay", record, "--quiet")
+    assert same.exit_code == HELD, same.output
+    assert f"it has the same verdicts; the record is from version {fields['version']}" in same.stdout
+    fields["verdicts"][0]["held"] = False
+    record.write_bytes(orjson.dumps(fields))
+    other = scenario("replay", record, "--quiet")
+    assert other.exit_code == FAILED
+    assert "FAILS it has other verdicts; the record is from version" in other.stdout
 
 
 @pytest.mark.parametrize(("key", "value"), [("world", "nowhere"), ("nodes", 1), ("nodes", 10**6), ("patience", 0)])
