@@ -107,15 +107,14 @@ def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replac
     The command first shows what changes for whom, and names the members that cannot enforce rules. The exit status is 3
     if FILE has mistakes, or if this host cannot load the rules.
     """
-    status = _apply(settings, mesh, file, _read_rules(file), trial, replace, yes)
+    status = _apply(settings, file, {"mesh": mesh, "text": _read_rules(file), "replace": replace, "trial": trial}, yes)
     return UNHEALTHY if status is None else status
 
 
-def _apply(
-    settings: CliSettings, mesh: str, name: str, text: str, trial: int | None, replace: bool, yes: bool
-) -> int | None:
-    """Returns the exit status, or None if the text has mistakes."""
-    result = settings.ask(RULES_CHECK({"mesh": mesh, "text": text}))
+def _apply(settings: CliSettings, name: str, arguments: ApplyingRules, yes: bool) -> int | None:
+    """Returns the exit status, or None if the text has mistakes. `name` is the name of its file."""
+    mesh = arguments["mesh"]
+    result = settings.ask(RULES_CHECK({"mesh": mesh, "text": arguments["text"]}))
     if result["mistakes"]:
         settings.show(result, lambda _: _show_mistakes(name, result))
         return None
@@ -132,7 +131,6 @@ def _apply(
             raise LocalError("unconfirmed", risks[0], "add --yes if that is intended")
         for risk in risks:
             click.confirm(f"{risk}. Is that intended?", abort=True, err=True)
-    arguments: ApplyingRules = {"mesh": mesh, "text": text, "replace": replace, "trial": trial}
     return _show_when_loaded(settings, mesh, settings.ask(RULES_APPLY(arguments)), _show_applied)
 
 
@@ -159,6 +157,8 @@ def _show_applied(result: AppliedRules, is_loaded: bool) -> None:
     report("done", f"version {version} of the rules {state}")
     for name in result.get("lost_by", ()):
         report("warning", f"these rules also replace those of {name}, which had lost a conflict")
+    if overwritten := result.get("overwritten"):
+        report("note", f"these rules replace version {overwritten}, which is newer than the file's `# version:`")
     if result.get("trial_until"):
         report("next", "run `smeg-cli rules confirm` in time, or the former rules come back")
     report("hint", "`smeg-cli rules status` shows who enforces it")
@@ -170,7 +170,8 @@ def _show_applied(result: AppliedRules, is_loaded: bool) -> None:
 @with_settings
 def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
     """Change the rules in your editor, and apply them. Run this on an admin."""
-    before = settings.ask(RULES({"mesh": mesh})).get("text") or _EXAMPLE
+    present = settings.ask(RULES({"mesh": mesh}))
+    before, version = present.get("text") or _EXAMPLE, present["version"]
     descriptor, name = mkstemp(prefix="rules-", suffix=".yaml")
     with open(descriptor, "w", encoding="utf-8") as file:
         file.write(before)
@@ -181,8 +182,9 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
             os.unlink(name)
             report("done", "nothing was changed")
             return 0
+        arguments: ApplyingRules = {"mesh": mesh, "text": text, "version": version, "strict": True, "trial": trial}
         try:
-            status = _apply(settings, mesh, name, text, trial, replace=False, yes=False)
+            status = _apply(settings, name, arguments, yes=False)
         except (LocalError, click.Abort):
             report("hint", f"your text is in {name}")
             raise

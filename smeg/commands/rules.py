@@ -98,8 +98,10 @@ RULES_CHECK = Command(
 class ProposedRules(RulesText):
     version: NotRequired[Annotated[int, Value(low=0, high=LAST_VERSION, example=1)] | None]
     """The version on which the new rules are based. Default: the version in the text's comment `# version:`."""
+    strict: NotRequired[bool]
+    """Refuse the rules after any change since that version. Otherwise only another admin's change is a reason."""
     replace: NotRequired[bool]
-    """Apply the rules even if another admin has changed the rules meanwhile."""
+    """Apply the rules even if the rules have changed meanwhile."""
 
 
 class ApplyingRules(ProposedRules):
@@ -115,6 +117,8 @@ class AppliedRules(Changed):
     lost_by: list[str]
     """The admins whose changes were lost in an earlier conflict. The new rules end that conflict."""
     already: NotRequired[bool]
+    overwritten: NotRequired[int]
+    """The version that was replaced, if this admin had signed it after the version on which the rules are based."""
 
 
 RULES_APPLY = Command(

@@ -23,7 +23,7 @@ from smeg.model import enforced_rules
 from smeg.model.enforced_rules import SETTING
 from smeg.model.standing import Rival, Standing
 from smeg.replacing import replace
-from smeg.rules.based_on import check_base
+from smeg.rules.based_on import HINT, check_base, later_version
 from smeg.rules.entities import known_entities
 from smeg.rules.reading import read
 from smeg.rules.signed_rules import NO_RULES, Checked, SignedRules, check_proposal, pack, rules_of
@@ -70,13 +70,21 @@ class MeshRules(Behaviour):
         text = arguments["text"]
         names = self._check(text, arguments.get("meshes", {})).signed.names
         based_on = arguments.get("version", read(text).rules.version)
+        rules, begins, overwritten = SignedRules(text, names), None, None
+        if trial := arguments.get("trial"):
+            begins = self._signer.time()
+            rules = replace(rules, until=begins + trial)
         if arguments.get("replace") is not True:
             check_base(standing, based_on, self._directory.certificates_of(self._authority.admin()[0]))
-        trial = arguments.get("trial")
-        if not trial:
-            return self._sign(standing, SignedRules(text, names))
-        begins = self._signer.time()
-        return self._sign(standing, SignedRules(text, names, begins + trial), trial_begins=begins)
+            if not rules.equals_but_for_version(rules_of(standing.setting)):
+                overwritten = later_version(standing, based_on)
+        # By default an old version is accepted, because people edit one file and apply it again and again.
+        if overwritten is not None and arguments.get("strict"):
+            raise LocalError("rules-changed", f"the rules have changed since: the mesh has version {overwritten}", HINT)
+        change = self._sign(standing, rules, trial_begins=begins)
+        if overwritten is not None and change.answer is not None:
+            change.answer["overwritten"] = overwritten
+        return change
 
     def _check(self, text: str, meshes: Mapping[str, str]) -> Checked:
         """Raises `LocalError` if the rules have mistakes. `meshes` has the names of this node's meshes by id."""

@@ -45,3 +45,11 @@ def check_base(standing: Standing, version: int | None, own: Collection[bytes]) 
     if is_outdated:
         message = f"another admin has changed the rules since: the mesh has version {winner.setting.version}"
         raise LocalError("rules-changed", message, HINT)
+
+
+def later_version(standing: Standing, version: int | None) -> int | None:
+    """The version in force, if its rules were written after `version`. Whoever wrote them does not matter."""
+    winner = standing.winner
+    if version is None or winner is None or winner.change.number <= version:
+        return None
+    return winner.setting.version

@@ -52,6 +52,27 @@ def test_only_an_admin_signs_rules_and_nobody_overwrites_newer_ones_unnoticed() 
     assert agree(world, None)
 
 
+def test_one_admin_does_not_overwrite_its_own_newer_rules_unnoticed() -> None:
+    world = quick_mesh(40, 1)
+    (admin,) = world.hosts
+    first, second = "allow: [{from: all, ports: 1}]", "allow: [{from: all, ports: 2}]"
+    assert apply(admin, first, version=0) == 1
+    with pytest.raises(LocalError, match="the rules have changed since"):
+        apply(admin, second, version=0, strict=True)
+    with pytest.raises(LocalError, match="the rules have changed since"):
+        apply(admin, f"{second}\n# version: 0", strict=True)
+    assert apply(admin, first, version=0, strict=True) == 1, "a request may be repeated"
+    apply(admin, second, version=1, strict=True, trial=2)
+    world.run(10.0)
+    present = apply(admin, second, version=1, strict=True)
+
+    # A file that is applied after each edit keeps its first comment.
+    assert admin.ask("rules-apply", mesh="demo", text=f"{first}\n# version: 1")["overwritten"] == present
+    assert "overwritten" not in admin.ask("rules-apply", mesh="demo", text=f"{second}\n# version: {present + 1}")
+    assert apply(admin, first, version=0, strict=True, replace=True) == present + 3
+    assert apply(admin, second, version=0) == present + 4, "programs for release 5 may send an old version"
+
+
 def test_rules_on_trial_give_way_to_the_former_ones_unless_they_are_confirmed() -> None:
     world = quick_mesh(39, 2)
     admin, _ = world.hosts

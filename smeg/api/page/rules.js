@@ -115,7 +115,7 @@ class Rules {
         return;
       }
     }
-    const body = { text, replace: warned, ...(isTrial ? { confirm_within: TRIAL } : {}) };
+    const body = { text, strict: true, replace: warned, ...(isTrial ? { confirm_within: TRIAL } : {}) };
     try {
       await this.#changed(await this.client.request("PUT", this.path, body));
     } catch (error) {
@@ -140,6 +140,7 @@ class Rules {
     if (!warned) throw new Error("Then all members reach everything. To do this, press Remove again.");
     const removed = await this.client.request("DELETE", this.path);
     // The text stays in the field, so that the rules can be applied again.
+    this.editor.value = `${bare(this.editor.value)}\n# version: ${removed.version}\n`;
     this.draft = this.editor.value;
     await this.#changed(removed);
   }

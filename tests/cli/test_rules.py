@@ -1,0 +1,43 @@
+"""`smeg-cli rules` with a real daemon: two people who change the rules on one admin hear of each other."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from smeg.cli.main import main
+from tests.loopback import PROGRAMS, Daemon, daemon_factory
+
+pytestmark = pytest.mark.slow
+
+MINE, THEIRS = "allow: [{from: all, ports: 1}]", "allow: [{from: all, ports: 2}]"
+
+
+@pytest.fixture
+def admin(tmp_path: Path) -> Iterator[Daemon]:
+    with daemon_factory() as make:
+        daemon = make(tmp_path / "admin")
+        daemon.start()
+        daemon.ask("new-mesh", name="home")
+        yield daemon
+
+
+def test_neither_an_editor_nor_a_file_overwrites_newer_rules_unnoticed(
+    admin: Daemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rules, editor = ["--socket", str(admin.socket), "rules"], tmp_path / "editor"
+    apply_theirs = shlex.join([str(PROGRAMS / "smeg-cli"), *rules, "apply", "home", "-"])
+    editor.write_text(f"echo '{THEIRS}' | {apply_theirs} && echo '{MINE}' > \"$1\"")
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    edited = CliRunner(env={"VISUAL": shlex.join(["sh", str(editor)])}).invoke(main, [*rules, "edit", "home"])
+    assert "the rules have changed since" in edited.stderr
+    assert THEIRS in admin.ask("rules", mesh="home")["text"]
+    assert [file.read_text().strip() for file in tmp_path.glob("rules-*.yaml")] == [MINE]
+
+    applied = CliRunner().invoke(main, [*rules, "apply", "home", "-"], input=f"{MINE}\n# version: 0")
+    assert applied.exit_code == 0
+    assert "these rules replace version 1" in applied.stderr
