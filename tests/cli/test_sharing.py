@@ -49,7 +49,7 @@ def test_a_network_is_shared_under_the_name_of_the_node(daemon: CannedDaemon, wr
 def test_a_network_gets_other_addresses_unless_they_lead_elsewhere(daemon: CannedDaemon) -> None:
     answer(daemon, False, row("b", "oslo"), row("a", "paris"))
     assert "10.9.130.0/24 already leads to" in run(daemon, "share", OFFICE, "--as", "10.9.130.0/24").stderr
-    daemon.answers["grant"] = Problem("no-admin-key", "this node is no admin")
+    daemon.answers["grant"] = Problem("not-an-admin", "this node is no admin")
     result = run(daemon, "share", OFFICE, "--as", "10.9.131.0/24")
     assert f"--prefix {OFFICE} --prefix 10.9.131.0/24" in result.stderr
     answer(daemon, True, row("a", "paris") | {"range": "10.9.131.0/24"})
@@ -59,12 +59,32 @@ def test_a_network_gets_other_addresses_unless_they_lead_elsewhere(daemon: Canne
 
 def test_an_admin_allows_it_itself_and_others_learn_what_an_admin_has_to_run(daemon: CannedDaemon) -> None:
     answer(daemon, False, row("a", "paris"))
-    daemon.answers["grant"] = Problem("no-admin-key", "this node is no admin")
+    daemon.answers["grant"] = Problem("not-an-admin", "this node is no admin")
     result = run(daemon, "share", OFFICE)
     assert result.exit_code == 1
     assert f"smeg-cli grant home {'a' * 12} --prefix {OFFICE}" in result.stderr
     assert asked(daemon, "share") == []
     daemon.answers["grant"] = {}
+    assert run(daemon, "share", OFFICE).exit_code == 0
+
+
+@pytest.mark.parametrize("command", [("share", OFFICE), ("exit", "offer")])
+def test_an_admin_whose_own_grant_fails_is_told_why(daemon: CannedDaemon, command: tuple[str, ...]) -> None:
+    answer(daemon, False)
+    daemon.answers["exits"] = {"exits": [], "meshes": [{"name": "home", "id": "home-id", "may_offer": False}]}
+    daemon.answers["grant"] = Problem("disk-full", "the disk is full")
+    result = run(daemon, *command)
+    assert result.exit_code == 1
+    assert "the disk is full" in result.stderr
+    assert "on an admin's machine" not in result.stderr
+    assert asked(daemon, "share") == asked(daemon, "exit") == []
+
+
+def test_a_mesh_that_is_still_being_joined_does_not_stop_a_share_in_the_others(daemon: CannedDaemon) -> None:
+    answer(daemon, True, row("a", "paris"))
+    daemon.answers["shares"]["meshes"].append({"name": "work", "id": "work-id", "may_share": False})
+    daemon.answers["status"]["meshes"] = [{"id": "work-id", "state": "joining"}]
+    daemon.answers["grant"] = Problem("mesh-not-ready", "work is joining")
     assert run(daemon, "share", OFFICE).exit_code == 0
 
 
