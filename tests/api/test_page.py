@@ -298,8 +298,14 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
 
         row(page, "ada").click()
         page.get_by_role("button", name="Alias, description").click()
-        page.get_by_label("Alias").fill("gate")
+        page.get_by_label("Alias").fill("door")
+        page.get_by_label("Description").fill("the hall")
+        page.get_by_role("button", name="Save").click()
+        page.locator("#detail").get_by_text("the hall").wait_for()
+        # The dialog does not undo what has changed while it was open.
+        page.get_by_role("button", name="Alias, description").click()
         page.get_by_label("Description").fill("<b>the office</b>")
+        ada.ask("put-alias", mesh="paris", alias="gate")
         page.get_by_role("button", name="Save").click()
         page.locator("#detail").get_by_text("<b>the office</b>").wait_for()
         wait_for("cy knows", lambda: cy.members("paris")["ada"]["alias"] == "gate", 10)
@@ -400,12 +406,24 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         press(page, "Apply")
         page.get_by_text("Version 4 by ada").wait_for()
 
+        # The same holds for a change on the page's own admin.
+        rules_text(page).fill(f"{rules()}# mine\n")
+        ada.does("rules", "apply", "-", input=f"{rules()}# theirs\n")
+        page.get_by_text("Version 5 by ada").wait_for()
+        press(page, "Check")
+        page.get_by_text("nothing changes for anybody").wait_for()
+        press(page, "Apply")
+        page.get_by_role("alert").get_by_text("the rules have changed since").wait_for()
+        press(page, "Apply")
+        page.get_by_text("Version 6 by ada").wait_for()
+
         press(page, "Remove")
         assert rules() is not None
         press(page, "Remove")
         page.get_by_text("No rules. All members reach everything.").wait_for()
         assert rules() is None
         assert "from: cy, to: ada" in rules_text(page).input_value(), "they can be applied again"
+        assert "# version: 7" in rules_text(page).input_value()
         press(page, "Close")
 
         page.locator(".rows .row", has_text="cy").click()

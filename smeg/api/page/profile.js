@@ -19,8 +19,11 @@ export function editAlias(client, world, node, changed) {
     field("Description", h("input", { name: "description", value: node.first.description, maxlength: 256 })),
   ];
   open("This node", fields, "Save", async ({ mesh = meshes[0].id, alias, description }) => {
-    await client.request("PUT", `/meshes/${mesh}/alias`, { alias });
-    await client.request("PUT", `/meshes/${mesh}/description`, { description });
+    // Only what the user has changed is sent, because somebody else may have changed the rest meanwhile.
+    const before = node.rows.get(mesh);
+    for (const [name, value] of Object.entries({ alias, description })) {
+      if (value !== (before[name] ?? "")) await client.request("PUT", `/meshes/${mesh}/${name}`, { [name]: value });
+    }
     close();
     changed("Saved; the other members know within a second");
   });
