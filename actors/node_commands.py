@@ -134,8 +134,8 @@ def _device_host(task: Task, arguments: InMesh) -> list[Message]:
     return [m.Reply(task.request.ticket, host)]
 
 
-@carries_out(ADD_DEVICE)
 @carries_out(RENEW_DEVICE)
+@carries_out(ADD_DEVICE)
 def _add_device(task: Task, arguments: AddingWithDetails) -> list[Message]:
     mesh = task.meshes.find_running(arguments["mesh"]).stored
     task.devices.check(mesh, arguments.get("exit", False))

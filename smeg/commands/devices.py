@@ -102,8 +102,15 @@ ADD_DEVICE = Command(
     by="mesh", effect="makes", needs=("documents",),
 )  # fmt: skip
 
+
+class RenewingDevice(AddingWithDetails):
+    replaces: NotRequired[str | None]
+    """The public WireGuard key that the device had when its options were read. If the device has another key now, the
+    renewal is refused."""
+
+
 RENEW_DEVICE = Command(
-    "renew-device", AddingWithDetails, AddedDevice, "Replace the key and the file of a device of this node.",
+    "renew-device", RenewingDevice, AddedDevice, "Replace the key and the file of a device of this node.",
     by="mesh", effect="makes", needs=("documents",),
 )  # fmt: skip
 
@@ -142,6 +149,8 @@ class PreparedDevice(TypedDict):
     """The best endpoint of this node."""
     spare: NotRequired[SparePeer]
     spare_id: str
+    wireguard: NotRequired[str]
+    """For a device that is renewed: its present public WireGuard key."""
     options: ChosenOptions
     """For a device that is renewed: the options with which its present file was made."""
     exit: bool
@@ -156,12 +165,17 @@ PREPARE_DEVICE = Command(
 )
 
 
+class DeletingDevice(OneDevice):
+    wireguard: NotRequired[str]
+    """Remove the device only if it has this public WireGuard key."""
+
+
 class DeletedDevice(Changed):
     name: str
 
 
 DELETE_STATIC = Command(
-    "delete-static", OneDevice, DeletedDevice, "Remove a device that this node has added.",
+    "delete-static", DeletingDevice, DeletedDevice, "Remove a device that this node has added.",
     by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/devices/{name}", "delete_device"),
 )  # fmt: skip
 

@@ -7,7 +7,7 @@ import msgspec
 from smeg.commands.devices import AddingWithDetails, PreparedDevice, PreparingDevice
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
-from smeg.documents.keys import NodeKey
+from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.spares import find_spare, spare_answer
@@ -33,6 +33,8 @@ def prepared(context: MeshContext, arguments: PreparingDevice, present: StaticCl
         if details.disabled
         else [],
     }
+    if present is not None:
+        answer["wireguard"] = wireguard_text(present.wireguard)
     spare_name = arguments.get("spare")
     if spare_name is None and details.spare:
         if details.spare in context.directory.members:

@@ -21,16 +21,18 @@ from smeg.commands.devices import (
     AddingDevice,
     AddingWithDetails,
     DeletedDevice,
+    DeletingDevice,
     OneDevice,
     PreparedDevice,
     PreparingDevice,
+    RenewingDevice,
     SwitchedDevice,
 )
 from smeg.core import Message
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.documents.certificates import TERM, Role
-from smeg.documents.keys import NodeKey
+from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.carrying_out import method_carries_out
 from smeg.local.context import MeshContext
@@ -100,9 +102,12 @@ class StaticClientHost:
         return Change(answer=prepared(self._context, arguments, present))
 
     @method_carries_out(RENEW_DEVICE)
-    def renew(self, arguments: AddingWithDetails) -> Change[AddedDevice]:
+    def renew(self, arguments: RenewingDevice) -> Change[AddedDevice]:
         context, old, lifetime = self._context, self._own_device(arguments["name"]), arguments.get("expires")
         self._check_is_peer()
+        if arguments.get("replaces") not in (None, wireguard_text(old.wireguard)):
+            message = f"nothing was changed: {old.name} has got a new file meanwhile"
+            raise LocalError("device-changed", message, "to end that file too, run this again")
         expires = context.wall() + lifetime if lifetime else old.expires
         others = without_client(self._saving.stored.statics, old.name)
         *kept, new = self._checked(with_client(others, old.name, arguments["wireguard"], context.wall(), expires))
@@ -162,9 +167,13 @@ class StaticClientHost:
         return replace(self._change_to(clients, answer), documents=documents)
 
     @method_carries_out(DELETE_STATIC)
-    def delete(self, arguments: OneDevice) -> Change[DeletedDevice]:
+    def delete(self, arguments: DeletingDevice) -> Change[DeletedDevice]:
         self._check_is_peer()
-        clients = without_client(self._saving.stored.statics, label_or_text(arguments["name"]))
+        before, name = self._saving.stored.statics, label_or_text(arguments["name"])
+        clients = without_client(before, name)
+        keys = [wireguard_text(each.wireguard) for each in before if each.name == name]
+        if arguments.get("wireguard") not in (None, *keys):
+            raise LocalError("device-changed", f"{name} has another key", "see `smeg-cli device list`")
         return self._change_to(clients, DeletedDevice(name=arguments["name"], changed=True))
 
     @method_carries_out(DISABLE_DEVICE)

@@ -137,18 +137,27 @@ def new_device(
     on_spare = _remarks_on_spare(ask, plan)
     if warnings := list(endpoint_warnings(plan)):
         warn(warnings)
-    added = ask((RENEW_DEVICE if renew else ADD_DEVICE)(arguments))
+    added = ask(RENEW_DEVICE({**arguments, "replaces": device.get("wireguard")}) if renew else ADD_DEVICE(arguments))
     try:
         files = _files(plan, added, wireguard_text(key.reveal()) if public_key is None else None)
         files["remarks"] += on_spare
         yield files
     except BaseException as error:
         if not renew:
-            ask(DELETE_STATIC({"mesh": mesh, "name": added["name"]}))
+            _take_back(ask, mesh, added["name"], wireguard)
         elif isinstance(error, SmegError | OSError):
             message = f"the old key of {added['name']} has ended, but its new file was not handed over: {error}"
             raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error
         raise
+
+
+def _take_back(ask: Ask, mesh: str, name: str, wireguard: str) -> None:
+    """Remove a new device, unless somebody else has removed or renewed it meanwhile."""
+    try:
+        ask(DELETE_STATIC({"mesh": mesh, "name": name, "wireguard": wireguard}))
+    except SmegError as error:
+        if error.problem.code not in ("unknown-static", "device-changed"):
+            raise
 
 
 def _addresses_of(host: str) -> list[str]:

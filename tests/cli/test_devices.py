@@ -15,16 +15,19 @@ import pytest
 from click.testing import CliRunner, Result
 
 from smeg.cli.main import main
+from smeg.cli.settings import CliSettings
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text, x25519_public
 from smeg.errors import LocalError
 from smeg.model.devices.files import best_endpoint
+from smeg.steps.devices import new_device
 from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh, fresh_address
 from tests.nodes import GENEROUS, wait_for, wait_for_value
 from tests.qr_codes import BLACK, WHITE, draw_terminal, scanned
 
 COLUMNS = 80
 KEY = wireguard_text(x25519_public(Secret(b"k" * 32)))
+PHONE = {"mesh": "home", "name": "phone"}
 Pair = tuple[Daemon, Daemon]
 
 
@@ -145,6 +148,32 @@ def test_a_new_file_keeps_the_options_that_are_not_given_again(pair: Pair) -> No
     assert typed(one, "device", "renew", "phone").exit_code == 2, "the spare's file would be lost in a pipe"
     second = fields(typed(one, "device", "renew", "phone", "--no-spare", "--endpoint", "auto").stdout)
     assert {name for name in second if first.get(name) != second[name]} == {"PrivateKey", "Address", "Endpoint"}
+
+
+def test_a_renewal_does_not_undo_a_renewal_that_came_while_its_user_was_asked(pair: Pair) -> None:
+    one, _ = pair
+    one.does("device", "add", "phone")
+
+    def renew_meanwhile(warnings: list[str]) -> None:
+        one.does("device", "renew", "phone", "--mtu", "1400")
+
+    renewal = new_device(CliSettings(one.socket).ask, PHONE, None, renew=True, warn=renew_meanwhile)
+    with pytest.raises(LocalError, match="phone has got a new file meanwhile"), renewal:
+        pass
+    assert fields(one.does("device", "renew", "phone")["configuration"])["MTU"] == "1400"
+
+
+def test_a_file_that_is_not_handed_over_does_not_remove_a_later_device_of_that_name(pair: Pair) -> None:
+    one, _ = pair
+
+    def fail_after_a_renewal() -> None:
+        with new_device(CliSettings(one.socket).ask, PHONE, None):
+            one.does("device", "renew", "phone")
+            raise BrokenPipeError
+
+    with pytest.raises(BrokenPipeError):
+        fail_after_a_renewal()
+    assert one.ask("delete-static", mesh="home", name="phone")["changed"]
 
 
 def test_a_name_that_is_in_use_gets_a_warning_with_the_long_name(pair: Pair) -> None:
