@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
 from errno import EROFS
 from pathlib import Path
 
@@ -16,7 +18,10 @@ from smeg.edges.system.user_files import read_text
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 from smeg.steps.configuring import default_config
+from smeg.steps.polling import poll_for
 
+LOCK_TIMEOUT = 10.0
+"""Seconds to wait for another program that changes the file."""
 _HEAD = """\
 # The configuration of smeg-node, created by `smeg-cli up`. `smeg-cli config init` prints a file that explains every
 # setting. Run `smeg-cli reload` to apply a change.
@@ -39,28 +44,52 @@ def update_config(values: Mapping[str, str]) -> bool:
     A file that would contain no settings is not created, for example if `/etc` is read-only.
     """
     files = trusted_config_files(os.geteuid() == 0)
-    path = next(filter(os.path.exists, files), None)
-    before = None if path is None else read_text(str(path))
+    path = next(filter(os.path.exists, files), None) or next(filter(can_write, files), files[0])
+    if _updated_text(path, values) is None:
+        return False
+    if path != files[0] and not os.path.exists(path):
+        # This folder is the state folder. smeg-node does not accept it if other users can read it.
+        private_folder(path.parent)
+    with _locked_folder_of(path):
+        # Another `smeg-cli up` may have changed the file meanwhile.
+        if (text := _updated_text(path, values)) is not None:
+            _replace(path, text)
+    return text is not None
+
+
+def _updated_text(path: Path, values: Mapping[str, str]) -> str | None:
+    """None if the file need not be written. Creates the hosts file that the text names. Raises `LocalError`."""
+    before = read_text(str(path)) if os.path.exists(path) else None
     text = _HEAD + _name_resolution_setting() if before is None else before
     # If the file has a mistake, this raises an error, and the file stays unchanged.
-    current = parse(text, str(path or files[0]), default_config())
+    current = parse(text, str(path), default_config())
     for name, value in values.items():
         updated = with_keys(text, {name: value})
-        if (config := parse(updated, str(path or files[0]), default_config())) != current:
+        if (config := parse(updated, str(path), default_config())) != current:
             text, current = updated, config
-    hosts_file = parse(text, str(path or files[0]), default_config()).hosts_file
     # Minimal systems have no hosts file. Under systemd, smeg-node can only change a file that exists.
-    if hosts_file and not os.path.exists(hosts_file):
-        _replace(Path(hosts_file), _NEW_HOSTS)
-    if text in (before, _HEAD):
-        return False
-    if path is None:
-        path = next(filter(can_write, files), files[0])
-        if path != files[0]:
-            # This folder is the state folder. smeg-node does not accept it if other users can read it.
-            private_folder(path.parent)
-    _replace(path, text)
-    return True
+    if current.hosts_file and not os.path.exists(current.hosts_file):
+        _replace(Path(current.hosts_file), _NEW_HOSTS)
+    return None if text in (before, _HEAD) else text
+
+
+@contextmanager
+def _locked_folder_of(path: Path) -> Iterator[None]:
+    """The file itself cannot hold the lock, because it is replaced. Raises `LocalError`."""
+    with ExitStack() as stack:
+        try:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
+            stack.callback(os.close, folder)
+            for _ in poll_for(LOCK_TIMEOUT, 0.01):
+                with suppress(BlockingIOError):
+                    fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    break
+            else:
+                raise LocalError("busy", f"another program has locked {path.parent}", "`lslocks` shows which one")
+        except OSError as error:
+            raise _unwritable(path, error) from error
+        yield
 
 
 def _name_resolution_setting() -> str:
@@ -80,9 +109,10 @@ def _replace(path: Path, text: str) -> None:
         new.chmod(mode)
         new.replace(path)
     except OSError as error:
-        hint = (
-            "this file system is read-only: change the file at its source"
-            if error.errno == EROFS
-            else "run this as root"
-        )
-        raise LocalError("config-unwritable", f"cannot write {path}: {error.strerror}", hint) from error
+        raise _unwritable(path, error) from error
+
+
+def _unwritable(path: Path, error: OSError) -> LocalError:
+    is_read_only = error.errno == EROFS
+    hint = "this file system is read-only: change the file at its source" if is_read_only else "run this as root"
+    return LocalError("config-unwritable", f"cannot write {path}: {error.strerror}", hint)

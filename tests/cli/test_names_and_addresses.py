@@ -4,7 +4,9 @@ accepts both kinds of addresses."""
 from __future__ import annotations
 
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from threading import Barrier
 
 import orjson
 import pytest
@@ -12,7 +14,7 @@ import pytest
 from smeg.cli import up
 from smeg.cli.config_update import update_config
 from tests.canned_daemon import CannedDaemon
-from tests.cli.commands import STATUS, WHY, run
+from tests.cli.commands import LONG, STATUS, WHY, run
 
 
 @pytest.mark.parametrize("typed", ["xn--zrich-kva", "Zürich", "zürich", "bbb"])
@@ -46,6 +48,25 @@ def test_up_does_not_rewrite_a_name_that_only_differs_in_spelling(
     monkeypatch.setattr("smeg.cli.config_update.trusted_config_files", lambda root: (file,))
     assert not update_config({"name": "Web"})
     assert update_config({"name": "shop"})
+
+
+def test_settings_that_are_written_at_the_same_time_are_all_kept(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / "node.yaml"
+    monkeypatch.setattr("smeg.cli.config_update.trusted_config_files", lambda root: (file,))
+    settings = [{"name": "shop"}, {"alias": "till"}, {"role": "client"}, {"dnsZone": "lan"}]
+    start = Barrier(len(settings))
+
+    def update(values: dict[str, str]) -> bool:
+        start.wait(LONG)
+        return update_config(values)
+
+    with ThreadPoolExecutor(len(settings)) as pool:
+        for _ in range(10):
+            file.write_text("hostsFile: ''\n")
+            assert all(pool.map(update, settings))
+            assert not any(map(update_config, settings))
 
 
 @pytest.mark.skipif(shutil.which("ping") is None, reason="ping is not installed")
