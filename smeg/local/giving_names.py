@@ -101,6 +101,9 @@ class NameGiver:
 
     def _check_is_unused(self, key: str) -> None:
         members = self._directory.everybody()
+        # After `rename`, the record with the new name may not be signed yet.
+        if key == self._context.publishing.writer.wanted.name:
+            raise LocalError("name-taken", f"{key} already leads to the member {key}", "choose another name")
         for node, member in members.items():
             if key in (node_id(node), *names_of(member)):
                 message = f"{key} already leads to the member {member.record.name}"
