@@ -44,11 +44,11 @@ def evict(context: MeshContext, arguments: Evicting) -> Change[Evicted]:
     """
     directory = context.directory
     name = arguments["node"]
-    reason = arguments.get("reason", "")
+    reason = _printable(arguments.get("reason", "").encode()[:MAX_REASON_BYTES].decode("utf-8", "ignore"))
     with_admitted = arguments.get("with_guests") is True
     node = find_node_or_device(context, name)
     if isinstance(node, tuple):
-        return evict_static_client(context, *node)
+        return evict_static_client(context, *node, reason)
     target = _target(directory, name, node, may_be_gone=with_admitted)
     named = [target] if target is not None else []
     if with_admitted:
@@ -117,7 +117,6 @@ def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[b
     by, certified = admin.document, target.certified
     kept = key_prefixes(effects.kept)
     all_kept = key_prefixes(effects.kept | effects.same_invite)
-    reason = _printable(reason.encode()[:MAX_REASON_BYTES].decode("utf-8", "ignore"))
     document = seal_evict(mesh, target.key, certified.serial, by, seed, kept, reason, certified.joined_with, at=wall)
     # The eviction closes the node's invitation by listing all its users. If they are too many for the list, the
     # invitation stays open, and peers only refuse to admit more nodes with it.

@@ -16,7 +16,7 @@ from smeg.model.devices.static_clients import LABEL, StaticClient, static_client
 from smeg.schedule import Schedule
 
 
-def evict_static_client(context: MeshContext, peer: NodeKey, client: StaticClient) -> Change[Evicted]:
+def evict_static_client(context: MeshContext, peer: NodeKey, client: StaticClient, reason: str = "") -> Change[Evicted]:
     mesh, annexes = context.mesh, context.publishing.annexes
     answer: Evicted = {
         "evicted": client.name,
@@ -31,8 +31,9 @@ def evict_static_client(context: MeshContext, peer: NodeKey, client: StaticClien
         context.saving.check_written()
         return Change(answer={**answer, "changed": False})
     keys = keys_to_evict(context.directory, mesh, before, client, context.wall())
+    documents = _sign_setting(context, client.wireguard, reason)
     annexes.set(EVICTED, evictions(mesh, *context.authority.admin(), keys))
-    return Change(answer=answer, waits_for_annexes=True)
+    return Change(documents=documents, answer=answer, waits_for_annexes=True, retry=True)
 
 
 def keys_to_evict(
@@ -52,7 +53,8 @@ def keys_to_evict(
 
 
 class LastingDeviceEvictions(Behaviour):
-    """Signs the setting for each key in this node's annex. So the evictions from before an upgrade last, too."""
+    """Signs the setting for each key that is only in this node's annex. So the evictions from before an upgrade last,
+    too."""
 
     def __init__(self, context: MeshContext) -> None:
         self._context = context
@@ -60,20 +62,24 @@ class LastingDeviceEvictions(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         context, directory = self._context, self._context.directory
+        # The setting that a command has signed may not be in the directory yet.
+        if context.saving.holds_commands or context.saving.has_failed_changes:
+            return []
         in_annex, _ = read_evictions(context.mesh, context.publishing.annexes.body(EVICTED))
         missing = in_annex - directory.evicted_devices - self._signed
         if missing and not directory.is_catching_up and context.authority.is_admin():
             for key in sorted(missing):
-                context.saving.commit(Change(documents=self._sign(key), retry=True))
+                context.saving.commit(Change(documents=_sign_setting(context, key), retry=True))
             self._signed |= missing
         return []
 
-    def _sign(self, key: bytes) -> tuple[bytes, ...]:
-        context, directory = self._context, self._context.directory
-        names = (
-            f"{client.name}.{directory.members[client.first_peer or peer].record.name}"
-            for peer, client in context.devices().values()
-            if client.wireguard == key
-        )
-        value = setting_value(next(names, ""))
-        return context.settings.change(directory.setting(setting_name(key)), lambda _: value).documents
+
+def _sign_setting(context: MeshContext, key: bytes, reason: str = "") -> tuple[bytes, ...]:
+    directory = context.directory
+    names = (
+        f"{client.name}.{directory.members[client.first_peer or peer].record.name}"
+        for peer, client in context.devices().values()
+        if client.wireguard == key
+    )
+    value = setting_value(next(names, ""), reason)
+    return context.settings.change(directory.setting(setting_name(key)), lambda _: value).documents

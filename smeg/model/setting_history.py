@@ -14,7 +14,7 @@ from msgspec import Struct
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.signed_settings import Setting
 from smeg.model import ipv4, tags
-from smeg.model.devices.evictions import evicted_key, evicted_name
+from smeg.model.devices.evictions import evicted_key, name_and_reason
 from smeg.model.given_names import Machine
 from smeg.model.name_merging import Decision, unpack
 from smeg.model.tag_merging import signed_tags
@@ -89,4 +89,5 @@ def _describe(decision: Decision, member_name: MemberName) -> str:
 def of_evicted_device(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     for each in versions:
         if (key := evicted_key(each.name)) is not None:
-            yield HistoryLine(each, f"WireGuard key {wireguard_text(key)}", key, evicted_name(each.value))
+            (name, reason), detail = name_and_reason(each.value), f"WireGuard key {wireguard_text(key)}"
+            yield HistoryLine(each, f"{reason}; {detail}" if reason else detail, key, name)

@@ -45,7 +45,7 @@ def exported(tmp_path_factory: pytest.TempPathFactory) -> tuple[Mapping[str, Any
         (second, "remove-name", {"name": "git"}),
         (second, "set-ipv4", {"range": "172.20.0.0/16"}),
         (first, "set-ipv4", {"range": "none"}),
-        (second, "evict", {"node": "phone"}),
+        (second, "evict", {"node": "phone", "reason": "lost: in Köln\n"}),
         (first, "grant", {"node": "host3", "tags": ["prod"]}),
         (second, "rules-apply", {"text": "allow: [{from: all}]"}),
     ):
@@ -71,7 +71,7 @@ def test_each_change_has_one_line_with_its_signer(exported: tuple[Mapping[str, A
         ("names-changed", "host2", "host2", "git is removed"),
         ("ipv4-changed", "host2", "host2", "network: 172.20.0.0/16"),
         ("ipv4-changed", "host1", "host1", "no network"),
-        ("device-evicted", "phone.host3", "host2", f"WireGuard key {PHONE}"),
+        ("device-evicted", "phone.host3", "host2", f"lost: in Köln?; WireGuard key {PHONE}"),
         ("tags-changed", "host3", "host1", "tags: prod"),
         ("rules-changed", "host2", "host2", "version 1"),
     ]
@@ -96,6 +96,7 @@ def test_older_releases_verify_the_history_and_miss_nothing(
     [
         (setting_name(b"p" * 32), b"evicted", [("", f"WireGuard key {PHONE}")]),
         (setting_name(b"p" * 32), b"evicted \x1b[2J", [("", f"WireGuard key {PHONE}")]),
+        (setting_name(b"p" * 32), b"evicted : \xff\x1b[2J", [("", f"WireGuard key {PHONE}")]),
         ("evicted-device:phone", b"evicted", []),
         ("ipv4", b"\xff\n", [("", "no network")]),
         ("names", b"damaged", []),
@@ -106,7 +107,16 @@ def test_older_releases_verify_the_history_and_miss_nothing(
         ),
         ("of-a-later-release", b"value", []),
     ],
-    ids=["release 5", "control character", "no key", "no text", "damaged names", "blames another", "unknown kind"],
+    ids=[
+        "release 5",
+        "control character",
+        "odd reason",
+        "no key",
+        "no text",
+        "damaged names",
+        "blames another",
+        "unknown kind",
+    ],
 )
 def test_odd_values_show_only_what_their_signer_has_signed(
     setting: str, value: bytes, shown: list[tuple[str, str]]

@@ -36,7 +36,7 @@ NOBODY: frozenset[bytes] = frozenset()
 PREFIX = "evicted-device:"
 """The beginning of the names of the settings."""
 _SETTING = re.compile(PREFIX + "([0-9a-f]{64})")
-_VALUE = re.compile(rb"evicted ([a-z0-9.-]{1,127})")
+_VALUE = re.compile(r"evicted ([a-z0-9.-]{0,127})(?:: (.{1,200}))?")
 
 
 def setting_name(wireguard: bytes) -> str:
@@ -50,15 +50,17 @@ def evicted_key(setting: str) -> bytes | None:
     return bytes.fromhex(match[1]) if match else None
 
 
-def setting_value(name: str) -> bytes:
-    """The value keeps the name of the static client for the history. `name` is empty if it is not known."""
-    return f"evicted {name}".strip().encode()
+def setting_value(name: str, reason: str) -> bytes:
+    """The value keeps the name of the static client and the admin's reason for the history. Each may be empty."""
+    return (f"evicted {name}: {reason}" if reason else f"evicted {name}").encode()
 
 
-def evicted_name(value: bytes) -> str:
-    """The name in the value of a setting. Empty if it has none, as in release 5."""
-    match = _VALUE.fullmatch(value)
-    return match[1].decode() if match else ""
+def name_and_reason(value: bytes) -> tuple[str, str]:
+    """Each is empty if the value of the setting does not have it, as in release 5."""
+    match = _VALUE.fullmatch(value.decode(errors="replace"))
+    if match is None:
+        return "", ""
+    return match[1], match[2] if match[2] and match[2].isprintable() else ""
 
 
 def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
