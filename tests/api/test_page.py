@@ -331,7 +331,7 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         wait_for("cy has the name", lambda: given() == ["*.lab.example.org"], 10)
         page.get_by_role("button", name="More…").click()
         page.get_by_role("button", name="For services and office machines").click()
-        page.get_by_text("name accept paris lab.example.org").wait_for()
+        page.locator("dialog").get_by_text("name accept paris lab.example.org").wait_for()
         page.get_by_role("button", name="Remove", exact=True).click()
         wait_for("the name is gone", lambda: given() == [], 10)
 
