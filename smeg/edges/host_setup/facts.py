@@ -67,7 +67,9 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         first_ephemeral_port=first_ephemeral_port(),
         user=os.geteuid(),
         other_rules={family: _other_rules(ip.other_rules(family), wide, family) for family in (4, 6)},
-        mesh_ipv6=tuple((at, each.ip) for at in indexes.values() for each in addresses[at] if each.version == 6),
+        mesh_ipv6=tuple(
+            (at, each.ip) for at in indexes.values() for each in addresses[at] if isinstance(each, IPv6Interface)
+        ),
         outside_ipv6=outside_ipv6(),
         ipv6_tables=frozenset(route.table for route in ip.routes(6) if route.index in indexes.values()),
     )
