@@ -166,6 +166,8 @@ class GossipActor(Actor):
                 self.outbox.send(message, now)
             case m.SendToHolders():
                 self.outbox.send_to_holders(message, now)
+            case m.CatchUp(mesh, asked_at):
+                return [*self._read(now), m.CaughtUp(mesh, asked_at, {})]
             case m.Watched():
                 self._watched.set_watched(message)
             case m.Dial():

@@ -19,10 +19,10 @@ NEVER_DROPPED = (
     *(Directory, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped),
     *(m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed),
     *(m.Reconfigured, m.SelfConfigured, m.InterfaceConfigured, m.HostConfigured, m.ListenAt),
-    *(m.Publish, m.Published),
+    *(m.Publish, m.Published, m.CaughtUp),
 )
-"""The messages that run an actor, begin and end a mesh, change the configuration, or publish this node's documents.
-They are few, and nobody would send them again."""
+"""The messages that run an actor, begin and end a mesh, change the configuration, publish this node's documents, or
+answer a `CatchUp`. They are few, and nobody would send them again."""
 
 
 class Runtime(Protocol):

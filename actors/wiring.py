@@ -27,6 +27,7 @@ NAME_SERVICES = (ActorKind.DNS, ActorKind.HOSTS)
 LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.SendMember: (ActorKind.GOSSIP,),
     m.Spread: (ActorKind.GOSSIP,),
+    m.CaughtUp: (ActorKind.HEARTBEAT,),
     m.SendStranger: (ActorKind.GOSSIP,),
     m.SendToHolders: (ActorKind.GOSSIP,),
     m.WitnessesChosen: (ActorKind.NODE,),

@@ -104,6 +104,8 @@ class SimulatedGossip(Actor):
                     self._send(message.mesh, message.channel, to, message.payload)
             case m.SendMember():
                 self._send(message.mesh, message.channel, message.to, message.payload)
+            case m.CatchUp(mesh, asked_at):
+                return [m.CaughtUp(mesh, asked_at, {})]
             case m.SendStranger():
                 target = self._network.find(message.to, (), self._station)
                 if target is not None:

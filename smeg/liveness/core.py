@@ -91,6 +91,9 @@ class Heartbeat(Scheduled):
                     return out + self._hiding.ask(message.sender, now) + self._reports.member_heard(now)
                 except RemoteError:
                     return []
+            case m.BeatsReceived(mesh, payload, senders):
+                each = (m.Received(mesh, m.Channel.HEARTBEAT, sender, b"", payload) for sender in senders)
+                return [sent for received in each for sent in self.handle(received, now)]
             case m.MembersChanged():
                 self._set_members(message, now)
                 return [] if message.arrival.is_awaited else self._hiding.documents_complete(now)

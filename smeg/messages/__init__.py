@@ -14,6 +14,7 @@ from smeg.messages.host import *
 from smeg.messages.interface import *
 from smeg.messages.life import *
 from smeg.messages.liveness import *
+from smeg.messages.load import *
 from smeg.messages.membership import *
 from smeg.messages.paths import *
 from smeg.messages.people import *
