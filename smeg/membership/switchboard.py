@@ -116,6 +116,10 @@ class Switchboard:
         roles = {members[node].role for members in self._members.values() if node in members}
         return roles == {Role.CLIENT} if roles else None
 
+    def is_peer(self, mesh: str, node: NodeKey) -> bool:
+        members = self._members.get(mesh)
+        return members is not None and members.rings.is_peer(node)
+
     def is_metered(self, node: NodeKey) -> bool:
         """Whether a node pays for each byte."""
         return any(node in members.metered for members in self._members.values())

@@ -1,0 +1,20 @@
+"""Keys and payloads for the tests of queues."""
+
+from __future__ import annotations
+
+from smeg import messages as m
+from smeg.liveness.beat import Beat
+from smeg.wire import PayloadKind, pack
+from tests.builders import MadeMesh
+
+HEARTBEAT, MEMBERSHIP = m.Channel.HEARTBEAT, m.Channel.MEMBERSHIP
+_HOME = MadeMesh("home")
+_NODE = _HOME.founder("node")
+MESH = _HOME.id
+CLIENTS = tuple(b"client %d" % number for number in range(200))
+RUMOUR = pack(PayloadKind.DOCUMENTS, [_NODE.record(1).raw])
+EVICTION = pack(PayloadKind.DOCUMENTS, [_HOME.evict(_NODE).raw])
+
+
+def beat(epoch: int) -> bytes:
+    return Beat(epoch, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
