@@ -15,7 +15,7 @@ from dataclasses import fields, is_dataclass
 from hashlib import blake2b
 from heapq import heappop, heappush
 from random import Random
-from typing import Any
+from typing import Any, Protocol
 
 from msgspec import Struct
 from msgspec.structs import astuple
@@ -34,12 +34,24 @@ MAX_EVENTS_AT_ONCE = 1_000_000
 once."""
 
 
+class Processor(Protocol):
+    """Decides how much virtual time the actors of one host need for their messages."""
+
+    def handled(self, actor: Addressable, message: Message) -> None:
+        """The actor begins to handle this message."""
+
+    def wait_of(self, actor: Addressable) -> float:
+        """The seconds after which to ask again. 0 if the actor can handle its next message."""
+
+
 class VirtualInbox:
     """The messages and the timer of one actor. See `address.Address`."""
 
     __slots__ = (
         "_deadline",
         "_host",
+        "_is_busy",
+        "_is_tick_waiting",
         "_scheduled",
         "_timer",
         "_waiting",
@@ -62,6 +74,10 @@ class VirtualInbox:
         """When the runtime next calls `_fire` for this inbox, by the same clock."""
         self._scheduled = False
         """Whether this inbox is in the runtime's list of those that have messages."""
+        self._is_busy = False
+        """Whether the actor waits for the processor of its host."""
+        self._is_tick_waiting = False
+        """Only tracked on a host with a processor. Elsewhere no timer fires before the last tick is handled."""
         self._waiting = WaitingMessages()
 
     @property
@@ -74,15 +90,27 @@ class VirtualInbox:
 
     @property
     def work(self) -> None:
-        """A message takes no virtual time."""
+        """No simulated actor hangs in a message."""
 
     def tell(self, message: Message) -> None:
         if not self.alive or not self._waiting.put(message):
             return
         self.peak = max(self.peak, len(self._waiting))
-        if not self._scheduled and not self._host.stopped:
+        if not self._scheduled:
+            self._schedule()
+
+    def _schedule(self) -> None:
+        if not self._is_busy and not self._host.stopped:
             self._scheduled = True
             self._host.runtime._ready.append(self)
+
+    def _wait_for(self, processor: Processor) -> None:
+        wait = processor.wait_of(self.actor)
+        self._is_busy = wait > 0
+        if self._is_busy:
+            self._host.runtime.call(self._host.runtime.time + wait, self._wait_for, processor)
+        elif not self._scheduled and self._waiting:
+            self._schedule()
 
     def arm(self, deadline: float | None) -> None:
         # If the deadline moves to a later time, the old timer stays, and checks the deadline when it fires.
@@ -108,7 +136,9 @@ class VirtualInbox:
             self._set_timer(deadline)
             return
         self._deadline = None
-        self.tell(Tick())
+        if not self._is_tick_waiting:
+            self._is_tick_waiting = self._host.processor is not None
+            self.tell(Tick())
 
     def reset_timer(self) -> None:
         """The host's clock runs at another rate now, so set the timer again."""
@@ -126,7 +156,13 @@ class VirtualInbox:
                 self._host.runtime._add_to_trace(self._host.name, self.actor.name, message)
             if self._host.runtime.recorder is not None:
                 self._host.runtime.recorder(self._host.name, self.actor.name, message)
-            self.actor.receive(message)
+            if (processor := self._host.processor) is None:
+                self.actor.receive(message)
+            else:
+                self._is_tick_waiting &= type(message) is not Tick
+                processor.handled(self.actor, message)
+                self.actor.receive(message)
+                self._wait_for(processor)
         if not self.alive:
             self._waiting.clear()
 
@@ -145,6 +181,8 @@ class VirtualHost:
         """The seconds by which the host's wall clock is ahead."""
         self.stopped = False
         """Whether the host's actors are paused. See `stop`."""
+        self.processor: Processor | None = None
+        """None if messages take no virtual time."""
         self._inboxes: list[VirtualInbox] = []
         self._entropy: Random | None = None
         self._generators = 0
@@ -219,8 +257,7 @@ class VirtualHost:
         self.stopped = False
         for inbox in self._inboxes:
             if inbox._waiting and not inbox._scheduled:
-                inbox._scheduled = True
-                self.runtime._ready.append(inbox)
+                inbox._schedule()
 
     def crash(self) -> None:
         """End all actors at once. No hook runs, and nothing is sent."""
@@ -310,7 +347,7 @@ class VirtualRuntime:
             inbox = ready[at]
             inbox.step()
             self.delivered += 1
-            if not inbox._waiting:
+            if inbox._is_busy or not inbox._waiting:
                 inbox._scheduled = False
                 ready[at] = ready[-1]
                 ready.pop()

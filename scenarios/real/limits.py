@@ -29,6 +29,7 @@ NO_NAT = "this kernel translates no addresses: modprobe nft_masq"
 
 NO_TERMS = "real hosts join by an invitation, which does not limit their certificates"
 NO_OTHERS = "only the simulated world has daemons of a later version"
+NO_SHARES = "only the simulated world gives hosts a share of a core"
 
 
 _BRIDGE = (
@@ -96,6 +97,8 @@ def _of_hosts(script: Script, abilities: Abilities) -> Iterator[Limit]:
             yield Limit(group.line, f"{about}: certified", NO_TERMS, True)
         if group.speaks != "this":
             yield Limit(group.line, f"{about}: speaks {group.speaks}", NO_OTHERS, True)
+        if group.processor:
+            yield Limit(group.line, f"{about}: processor", NO_SHARES, True)
         if group.nat and not abilities.translates:
             yield Limit(group.line, f"{about}: nat", NO_NAT, True)
         if (group.firewall or not group.udp) and not abilities.drops:
@@ -120,6 +123,8 @@ def _of_acts(script: Script, abilities: Abilities) -> Iterator[Limit]:
                 yield Limit(event.line, verb, NO_CHANCE, True)
             case LinkFeature.DROP if not abilities.drops:
                 yield Limit(event.line, verb, NO_DROPS, True)
+        if isinstance(action, a.Throttle):
+            yield Limit(event.line, verb, NO_SHARES, True)
         if isinstance(action, a.Delay) and action.by > FARTHEST:
             yield Limit(event.line, verb, TOO_FAR, True)
 

@@ -96,6 +96,18 @@ class Resume(OfHosts):
 
 
 @dataclass(frozen=True, slots=True)
+class Throttle(LastingFault):
+    """Gives these hosts another share of a core. Their daemons are late, but count as alive."""
+
+    hosts: Hosts
+    to: Annotated[Share, "the share of a core"]
+    lasts: LastsAlone = FOREVER
+
+    def mistake(self) -> tuple[str, str] | None:
+        return None if self.to else ("leaves no processor time", "more than 0 %, or `pause`")
+
+
+@dataclass(frozen=True, slots=True)
 class Restart(Verb):
     """Stops the daemon as `stop` does, then starts it again."""
 
@@ -422,7 +434,7 @@ class Traffic(Verb):
 Action = (
     Start | Stop | Kill | PowerOff | Pause | Resume | Restart | Partition | Heal | Isolate | Block | Loss | Delay
     | Duplicate | Reorder | Flap | Roam | NatRebind | Clock | DiskFull | CorruptState | CopyState | Join | Leave
-    | Invite | Evict | MakeAdmin | Rules | Advertise | Withdraw | Traffic
+    | Invite | Evict | MakeAdmin | Rules | Advertise | Withdraw | Traffic | Throttle
 )  # fmt: skip
 VERBS: dict[str, type[Action]] = by_word(Action)
 WORDS = {kind: word for word, kind in VERBS.items()}

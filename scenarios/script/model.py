@@ -10,7 +10,7 @@ from ipaddress import IPv6Network
 from math import floor
 from typing import Annotated, Literal
 
-from scenarios.script.actions import Action
+from scenarios.script.actions import Action, Throttle
 from scenarios.script.expectations import Check
 from scenarios.script.selectors import Named, Part, Selection, Some
 from scenarios.script.values import Seconds, Share
@@ -21,6 +21,7 @@ GroupSize = int | Share | Literal["rest"]
 NO_TIME = Seconds(0.0)
 LASTS = Seconds(10.0)
 NO_LOSS = Share(0.0)
+NO_LIMIT = Share(0.0)
 SETTINGS = {
     "heartBeatInterval": "heartbeat_interval",
     "suspectAfter": "suspect_after",
@@ -74,6 +75,9 @@ class Group:
     ] = "this"
     line: int = field(default=1, compare=False)
     """The line in the script."""
+    processor: Annotated[
+        Share, "the share of a core that each has; with this key, the work of all hosts takes time"
+    ] = NO_LIMIT
 
     @property
     def has_special_network(self) -> bool:
@@ -207,6 +211,11 @@ class Script:
     def has_exits(self) -> bool:
         """Whether a host advertises a network."""
         return any(group.advertises for group in self.hosts)
+
+    @property
+    def has_processors(self) -> bool:
+        """Whether the work of simulated daemons takes time."""
+        return self.uses(Throttle) or any(group.processor for group in self.hosts)
 
     @property
     def fixed(self) -> int:

@@ -112,7 +112,8 @@ class LastingFault(Verb):
     """A fault with the field `lasts`. When that time is over, the world gets the same action again with `undo`. A host
     has only one fault of each verb at a time: the last one."""
 
-    in_random_scripts: ClassVar[RandomFault]
+    in_random_scripts: ClassVar[RandomFault | None] = None
+    """None if random scripts never contain it."""
 
     @property
     def cuts_link(self) -> bool:

@@ -16,7 +16,7 @@ from scenarios.script.verb import LastingFault, RandomFault, Target
 def _of_verbs(target: Target) -> list[RandomFault]:
     """The faults with this target that the classes of verbs declare."""
     faults = (verb.in_random_scripts for verb in VERBS.values() if issubclass(verb, LastingFault))
-    return [fault for fault in faults if fault.target == target]
+    return [fault for fault in faults if fault is not None and fault.target == target]
 
 
 AWAY = (2, 5, 20, 45, 60)

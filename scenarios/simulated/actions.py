@@ -62,6 +62,8 @@ class SimulatedActions:
                 host.runtime.stop()
             case a.Pause() | a.Resume():
                 host.runtime.resume()
+            case a.Throttle(_, share):
+                host.throttle(None if act.undo else share)
             case a.Isolate(receiving=True):
                 self._network.set_link(host.station, deaf=True)
             case a.Isolate():

@@ -109,11 +109,11 @@ class SimulatedGossip(Actor):
             case m.SendStranger():
                 target = self._network.find(message.to, (), self._station)
                 if target is not None:
-                    self._network.send(self._station, target, message.mesh, message.channel, message.payload)
+                    self._transmit(target, message.mesh, message.channel, message.payload)
             case m.SendToHolders():
                 self._switchboard.greeted(message)
                 for holder in self._network.holders(message.curve, message.endpoints, self._station):
-                    self._network.send(self._station, holder, message.mesh, m.Channel.TWINS, message.payload)
+                    self._transmit(holder, message.mesh, m.Channel.TWINS, message.payload)
             case m.MembersChanged():
                 self._switchboard.members_changed(message)
                 self._targets.clear()
@@ -181,7 +181,10 @@ class SimulatedGossip(Actor):
             lines[to] = self._target(mesh, to)
         line = lines[to]
         if line is not None and (line[1] or self._station.is_connected(line[0])):
-            self._network.send(self._station, line[0], mesh, channel, payload)
+            self._transmit(line[0], mesh, channel, payload)
+
+    def _transmit(self, target: Station, mesh: str, channel: m.Channel, payload: bytes) -> None:
+        self._network.send(self._station, target, mesh, channel, payload)
 
     def _target(self, mesh: str, to: NodeKey) -> tuple[Station, bool] | None:
         try:
@@ -196,18 +199,21 @@ class SimulatedGossip(Actor):
 
     def arrive(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> None:
         """Called by the network. This is not a message, because in the real transport threads do this work."""
+        if (received := self._identify(curve, mesh, channel, payload)) is not None:
+            self.emit((received,))
+
+    def _identify(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> m.Received | None:
+        """None if the switchboard refuses the message."""
         known = self._senders.setdefault(mesh, {})
-        sender = known.get(curve)
-        if sender is None:
-            try:
-                received = self._switchboard.receive(curve, mesh, channel.value, payload)
-            except RemoteError:
-                return
-            if received.sender is not None:
-                known[curve] = received.sender
-        else:
-            received = m.Received(mesh, channel, sender, curve, payload)
-        self.emit((received,))
+        if (sender := known.get(curve)) is not None:
+            return m.Received(mesh, channel, sender, curve, payload)
+        try:
+            received = self._switchboard.receive(curve, mesh, channel.value, payload)
+        except RemoteError:
+            return None
+        if received.sender is not None:
+            known[curve] = received.sender
+        return received
 
     def connection_measured(self, curve: bytes, line: RoundTrip) -> None:
         """Called by the network, like `arrive`."""

@@ -15,6 +15,8 @@ from actors.own_addresses import REFRESH_SOON
 from actors.rules import RulesActor
 from scenarios.simulated.gossip import LaterGossip, Moved, SimulatedGossip
 from scenarios.simulated.internet import Internet
+from scenarios.simulated.processor import Processor
+from scenarios.simulated.queueing_gossip import LaterQueueingGossip, QueueingGossip
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.stand_ins import NoDevice, Prober, ProbeResult
 from scenarios.simulated.tunnels import SimulatedInterface
@@ -75,6 +77,9 @@ class SimulatedHost(Host):
         self.has_documents = True
         """Whether its disk has the documents that all members know from the start."""
         self.is_later_version = False
+        self.processor: Processor | None = None
+        """None if the work of its daemon takes no time."""
+        self._usual_share = 1.0
         self.arguments: Mapping[str, Any] = {}
         """The settings with which the daemon is started each time."""
         self._observe = observe
@@ -120,9 +125,22 @@ class SimulatedHost(Host):
     def _ledger(self, mesh: str) -> Ledger:
         return self.world.ledger(mesh) if self.has_documents else Ledger(mesh, self.world.verifier)
 
+    def add_processor(self, usual_share: float) -> None:
+        """Call this before the daemon starts. The host has a whole core until `throttle` is called."""
+        self.processor = self._runtime.processor = Processor(self.world.runtime)
+        self._usual_share = usual_share
+
+    def throttle(self, share: float | None) -> None:
+        """Give the host this share of a core, or its usual share."""
+        assert self.processor is not None, "all hosts of a script that throttles have one"
+        self.processor.set_share(share or self._usual_share)
+
     def _gossip(self, keys: Keys) -> Actor:
-        of = LaterGossip if self.is_later_version else SimulatedGossip
-        return of(self._runtime, self.world.network, self.station, *self.addresses)
+        place = self._runtime, self.world.network, self.station
+        if self.processor is None:
+            return (LaterGossip if self.is_later_version else SimulatedGossip)(*place, *self.addresses)
+        kind = LaterQueueingGossip if self.is_later_version else QueueingGossip
+        return kind(*place, *self.addresses, processor=self.processor, size=self._usual_share)
 
     def _prober(self, keys: Keys) -> Actor:
         return Prober(self._runtime, self._probe_succeeds)

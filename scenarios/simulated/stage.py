@@ -121,6 +121,8 @@ class SimulatedStage:
                 "routes": routes,
                 **(RELEASE_3 if group.speaks == "release-3" else {}),
             }
+            if self._script.has_processors:
+                host.add_processor(group.processor or 1.0)
             self.world.network.set_link(host.station, own_delay=group.latency, own_loss=group.loss)
             if group.begins is not Begins.OFF:
                 host.begin()
@@ -132,6 +134,8 @@ class SimulatedStage:
                 raise LocalError("never-at-rest", what, "see whether its meshes and settings can work")
             self.run(1.0)
         self._idle_at = self.world.runtime.time
+        for host in self.hosts.values() if self._script.has_processors else ():
+            host.throttle(None)
 
     def _make_mesh(self, mesh: str) -> None:
         groups: dict[Host, Group] = {

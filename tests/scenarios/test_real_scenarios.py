@@ -42,10 +42,10 @@ ALL = Abilities("kernel", drops=True, loses=True, netem=True, slows=True, double
 NOTHING = Abilities("userspace", drops=False, loses=False, netem=False, slows=False, doubles=False, translates=False)
 ONLY_SIMULATED = (
     "a-day-of-jobs", "clocks-disagree", "far-away", "jobs-beside-release-3", "mixed-versions", "return-after-a-week",
-    "return-too-late", "slow-bridges",
+    "return-too-late", "slow-bridges", "crowded-peer",
 )  # fmt: skip
 """Scenarios of the library that only the simulated world can play: with hosts a second away, certificates that end
-early, a look into the replicas, or a version that the daemons do not run."""
+early, a look into the replicas, a share of a core, or a version that the daemons do not run."""
 BUSY = 3.0
 """The factor by which a busy machine may miss the times in scripts."""
 
@@ -216,7 +216,7 @@ def test_a_latency_that_is_too_high_for_real_daemons_is_reported() -> None:
     assert [limit.what for limit in limits(script, ALL) if limit.fatal] == ["delay"]
 
 
-@pytest.mark.parametrize("word", VERBS)
+@pytest.mark.parametrize("word", [word for word in VERBS if word != "throttle"])
 def test_only_verbs_for_links_need_more_of_the_kernel_than_namespaces(word: str) -> None:
     script = parse(f"{ALL_KINDS_OF_HOSTS}timeline:\n  - {documented_examples()[word]}\n", word)
     impossible = {limit.what for limit in limits(script, NOTHING) if limit.fatal} - {"hosts.clients: nat"}

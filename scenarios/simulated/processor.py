@@ -1,0 +1,76 @@
+"""The processor of a simulated host, which its actors share like threads.
+
+An actor handles a message at once, and then owes the processor time for it. All actors that owe time pay at the same
+speed, and an actor gets its next message when it has paid. So one long piece of work delays only its own actor.
+"""
+
+from __future__ import annotations
+
+from actors.address import Addressable
+from actors.virtual import VirtualRuntime
+from scenarios.simulated import costs
+from smeg.core import Message
+
+SHORTEST_WAIT = 0.005
+"""Seconds. An actor whose debt is paid sooner goes on at once, so a host with time to spare needs no events."""
+LONGEST_WAIT = 0.1
+"""Seconds after which a waiting actor is looked at again, because the share may have grown."""
+
+
+class Processor:
+    """See `actors.virtual.Processor`. Debts are in seconds of a whole core."""
+
+    def __init__(self, runtime: VirtualRuntime) -> None:
+        self._runtime = runtime
+        self._share = 1.0
+        self._debts: dict[Addressable, float] = {}
+        self._total = 0.0
+        """The sum of the debts."""
+        self._paid_at = 0.0
+        self.used = 0.0
+        """The seconds of a whole core that the actors have needed so far."""
+
+    def set_share(self, share: float) -> None:
+        """From now on the host gets this share of a core, which is above 0."""
+        self._pay()
+        self._share = share
+
+    def handled(self, actor: Addressable, message: Message) -> None:
+        self.charge(actor, costs.of_message(message))
+
+    def charge(self, actor: Addressable, seconds: float) -> None:
+        self._pay()
+        self._debts[actor] = self._debts.get(actor, 0.0) + seconds
+        self._total += seconds
+        self.used += seconds
+
+    def paid_after(self, actor: Addressable) -> float:
+        """The seconds until the actor has paid if no actor gets more work. 0 if it need not wait for that."""
+        self._pay()
+        if self._total < SHORTEST_WAIT * self._share:
+            return 0.0
+        own = self._debts.get(actor, 0.0)
+        wait = sum(min(own, debt) for debt in self._debts.values()) / self._share
+        return wait if wait >= SHORTEST_WAIT else 0.0
+
+    def wait_of(self, actor: Addressable) -> float:
+        return min(self.paid_after(actor), LONGEST_WAIT)
+
+    def _pay(self) -> None:
+        """Divide the time since the last call among the actors that owe any."""
+        left = (self._runtime.time - self._paid_at) * self._share
+        if not left:
+            return
+        self._paid_at = self._runtime.time
+        if left >= self._total:
+            self._debts.clear()
+            self._total = 0.0
+            return
+        self._total -= left
+        debts = self._debts
+        for actor in sorted(debts, key=debts.__getitem__):
+            if debts[actor] * len(debts) > left:
+                break
+            left -= debts.pop(actor)
+        for actor in debts:
+            debts[actor] -= left / len(debts)

@@ -1,0 +1,139 @@
+"""The Gossip actor of a simulated host with a processor. Reading and sending take time, so messages wait in queues."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+from math import ceil
+
+from actors.gossip import BATCHES, LIMITS, MAX_TIMER_DELAY
+from actors.inbox_turn import InboxTurn
+from actors.runtime import Runtime
+from scenarios.simulated import costs
+from scenarios.simulated.gossip import LaterGossip, SimulatedGossip
+from scenarios.simulated.network import BEAT, Network, Station
+from scenarios.simulated.processor import Processor
+from smeg import messages as m
+from smeg.core import Message
+from smeg.edges.gossip.beat_datagrams import RECEIVE_BUFFER
+from smeg.schedule import Schedule
+
+DATAGRAMS_IN_BUFFER = 2 * RECEIVE_BUFFER // 1024
+"""The kernel doubles the size of a buffer, and counts about a kilobyte for each datagram."""
+MESSAGES_IN_CONNECTION = LIMITS.send_queue + LIMITS.receive_queue
+
+Arrival = tuple[bytes, str, m.Channel, bytes]
+"""The CURVE key of the sender, the mesh, the channel and the payload."""
+
+
+class UnreadMessages:
+    """What waits in the kernel and in libzmq. A full queue drops what arrives."""
+
+    def __init__(self, most_datagrams: int) -> None:
+        self._most_datagrams = most_datagrams
+        self._datagrams: list[Arrival] = []
+        self._connections: dict[bytes, deque[Arrival]] = {}
+        """Only those with messages, in the order of their turns."""
+
+    def __bool__(self) -> bool:
+        return bool(self._datagrams or self._connections)
+
+    def add(self, arrival: Arrival) -> None:
+        curve, _, channel, payload = arrival
+        if is_datagram(channel, payload):
+            if len(self._datagrams) < self._most_datagrams:
+                self._datagrams.append(arrival)
+        elif len(queue := self._connections.setdefault(curve, deque())) < MESSAGES_IN_CONNECTION:
+            queue.append(arrival)
+
+    def take_datagrams(self) -> list[Arrival]:
+        taken, self._datagrams = self._datagrams, []
+        return taken
+
+    def take_messages(self, most: int) -> list[Arrival]:
+        """One message from each connection in turn."""
+        taken: list[Arrival] = []
+        while self._connections and len(taken) < most:
+            curve = next(iter(self._connections))
+            queue = self._connections.pop(curve)
+            taken.append(queue.popleft())
+            if queue:
+                self._connections[curve] = queue
+        return taken
+
+
+def is_datagram(channel: m.Channel, payload: bytes) -> bool:
+    return channel is m.Channel.HEARTBEAT and payload[:1] == BEAT
+
+
+class QueueingGossip(SimulatedGossip):
+    """`size` is the host's usual share of a core. Its batches and its buffer for datagrams shrink with it, so that a
+    small host with few clients behaves like a whole core with many."""
+
+    def __init__(
+        self, runtime: Runtime, network: Network, station: Station, *addresses: str, processor: Processor, size: float
+    ) -> None:
+        super().__init__(runtime, network, station, *addresses)
+        self._processor = processor
+        self._unread = UnreadMessages(ceil(DATAGRAMS_IN_BUFFER * size))
+        self._batch = ceil(LIMITS.batch * size)
+        self._is_readable_waiting = False
+        self._inbox_turn = InboxTurn(MAX_TIMER_DELAY)
+        self._connected: set[bytes] = set()
+
+    def arrive(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> None:
+        self._unread.add((curve, mesh, channel, payload))
+        if not self._is_readable_waiting:
+            self._is_readable_waiting = True
+            self.address.tell(m.Readable())
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        out: Iterable[Message]
+        match message:
+            case m.Readable():
+                self._is_readable_waiting = False
+                out = self._read()
+            case m.CatchUp():
+                out = [*self._read(), *super().handle(message, now)]
+            case _:
+                out = super().handle(message, now)
+        return [*out, *self.settle(now)] if self.address.waiting and self._inbox_turn.is_over(now) else out
+
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        self._inbox_turn.end(schedule.now, are_messages_waiting=bool(self.address.waiting))
+        out = self._read()
+        if self._unread:
+            schedule.wake_at(schedule.now)
+        return out
+
+    def _read(self) -> list[Message]:
+        if not self._unread:
+            return []
+        messages, datagrams = self._unread.take_messages(BATCHES * self._batch), self._unread.take_datagrams()
+        self._processor.charge(self, costs.TRANSFER * len(messages) + costs.DATAGRAM * len(datagrams))
+        for curve, *_ in (*messages, *datagrams):
+            self._connect(curve)
+        return [received for arrival in (*messages, *datagrams) if (received := self._identify(*arrival))]
+
+    def _connect(self, curve: bytes) -> None:
+        if curve not in self._connected:
+            self._connected.add(curve)
+            self._processor.charge(self, costs.HANDSHAKE)
+
+    def _transmit(self, target: Station, mesh: str, channel: m.Channel, payload: bytes) -> None:
+        """The message leaves when the work for it, and for all before it, is done."""
+        self._connect(target.curve)
+        self._processor.charge(self, costs.TRANSFER)
+        if wait := self._processor.paid_after(self):
+            runtime = self._network.runtime
+            runtime.call(runtime.time + wait, self._leave, (target, mesh, channel, payload))
+        else:
+            super()._transmit(target, mesh, channel, payload)
+
+    def _leave(self, message: tuple[Station, str, m.Channel, bytes]) -> None:
+        if self.address.alive:
+            super()._transmit(*message)
+
+
+class LaterQueueingGossip(LaterGossip, QueueingGossip):
+    """The Gossip actor of a later version on a host with a processor."""
