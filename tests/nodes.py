@@ -152,8 +152,12 @@ class Node:
 
     def start(self, *launcher: str) -> None:
         """`launcher` is a command that runs the daemon, such as `env NAME=value`."""
-        self.daemon = self.host.start([*launcher, "smeg-node", "--config", "node.yaml"], log=self._log)
+        self.launch(*launcher)
         wait_for(f"{self.name} answers", self.answers, 30)
+
+    def launch(self, *launcher: str) -> None:
+        """Like `start`, but returns at once."""
+        self.daemon = self.host.start([*launcher, "smeg-node", "--config", "node.yaml"], log=self._log)
 
     def reconfigure(self, **keys: object) -> Any:
         """Set these keys in the configuration file, and let the daemon read it again. Returns its answer."""

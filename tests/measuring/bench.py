@@ -14,7 +14,20 @@ from scenarios.planned_runs import Run
 from scenarios.run import play
 from scenarios.script.reading import read
 from smeg.errors import LocalError
-from tests.measuring import beside, changes, connections, costs, joiner, names, pairs, relays, rules
+from tests.measuring import (
+    beside,
+    changes,
+    connections,
+    costs,
+    crowded_trials,
+    joiner,
+    many_daemons,
+    names,
+    pairs,
+    relays,
+    rules,
+    spread,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +37,17 @@ class Part:
     size: int
     """The number of members, hosts or rounds."""
     quick_size: int
+
+
+@dataclass(frozen=True, slots=True)
+class TimedPart:
+    """A part that also takes a number of seconds."""
+
+    measure: Callable[[int, int], Iterator[tuple[str, str]]]
+    size: int
+    quick_size: int
+    seconds: int
+    quick_seconds: int
 
 
 def simulated(name: str, hosts: int) -> Iterator[tuple[str, str]]:
@@ -36,7 +60,7 @@ def simulated(name: str, hosts: int) -> Iterator[tuple[str, str]]:
     yield "sent by a host, on average", f"{sent:.0f} B/s"
 
 
-PARTS = {
+PARTS: dict[str, Part | TimedPart] = {
     "failures": Part(partial(simulated, "failures"), 3000, 200),
     "idle": Part(partial(simulated, "idle"), 3000, 200),
     "joiner": Part(joiner.measure, 3000, 300),
@@ -44,6 +68,11 @@ PARTS = {
     "changes-clients": Part(partial(changes.measure, changes.CLIENTS), 10_000, 300),
     "changes-rules": Part(partial(changes.measure, changes.EVERYTHING), 10_000, 300),
     "connections": Part(connections.measure, 3000, 300),
+    "crowd-changing": TimedPart(crowded_trials.changing, 3000, 300, 600, 40),
+    "crowd-calm": TimedPart(crowded_trials.calm, 1000, 100, 120, 20),
+    "crowd-mishaps": TimedPart(crowded_trials.mishaps, 3000, 300, 60, 10),
+    "daemons": TimedPart(many_daemons.measure, 100, 8, 240, 60),
+    "spread": Part(spread.measure, 3000, 300),
     "beside": Part(beside.measure, 20, 5),
     "costs": Part(costs.measure, 20, 5),
     "names": Part(names.measure, 3000, 300),
@@ -57,15 +86,20 @@ PARTS = {
 @click.option("--part", "parts", multiple=True, type=click.Choice(list(PARTS)), help="Only this; may be repeated.")
 @click.option("--quick", is_flag=True, help="Small meshes and few hosts.")
 @click.option("--size", type=click.IntRange(1, 20_000), help="Members, hosts or rounds, instead of the usual number.")
-def main(parts: Sequence[str], quick: bool, size: int | None) -> None:
+@click.option("--seconds", type=click.IntRange(1, 86_400), help="The duration of `crowd-*`; the patience of `daemons`.")
+def main(parts: Sequence[str], quick: bool, size: int | None, seconds: int | None) -> None:
     """Measure smegmesh on this machine."""
     failed = False
     for name in parts or PARTS:
         part = PARTS[name]
         number = size or (part.quick_size if quick else part.size)
         click.echo(f"\n| {name}, {number:,} | |\n|---|---|")
+        if isinstance(part, TimedPart):
+            figures = part.measure(number, seconds or (part.quick_seconds if quick else part.seconds))
+        else:
+            figures = part.measure(number)
         try:
-            for figure, value in part.measure(number):
+            for figure, value in figures:
                 click.echo(f"| {figure} | {value} |")
         except (TimeoutError, LocalError) as error:
             click.echo(f"| failed | {error} |")

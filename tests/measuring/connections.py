@@ -3,31 +3,15 @@ and restarts. `played_clients.py` plays the clients. `make bench` measures these
 
 from __future__ import annotations
 
-import shutil
 import signal
-import sys
 import time
 from collections.abc import Callable, Iterator
-from ipaddress import IPv4Network
-from itertools import islice
-from pathlib import Path
-from random import Random
-from tempfile import TemporaryDirectory
 
 from scenarios.real.hosts import World
-from scenarios.simulated.mesh_documents import GOSSIP_PORT, MeshDocuments
-from smeg.documents.certificates import Role
-from smeg.documents.keys import new_secret, node_key, x25519_public
-from smeg.edges.disk.store import Store
-from smeg.replacing import replace
-from tests.measuring import played_clients
+from tests.measuring.crowd import MESH, Crowd
 from tests.measuring.processes import processor_seconds, resident_mib
 from tests.nodes import Node, wait_for, wait_for_value
-from tests.seeds import SEED
 
-MESH = "large"
-SOURCES = IPv4Network("198.18.0.0/16")
-"""The addresses of the clients."""
 LAN, ADDRESS_IN_LAN = "2001:db8:7::/64", "2001:db8:7::1"
 REST_SECONDS = 45.0
 IDLE_SECONDS = 120.0
@@ -37,36 +21,10 @@ IDLE_SECONDS = 120.0
 class CrowdedPeer:
     def __init__(self, world: World, clients: int) -> None:
         self._clients = clients
-        backend = world.wireguard()
-        self.peer = Node(world.host("peer"), backend, heartBeatInterval=None)
-        self._newcomer = Node(world.host("newcomer"), backend, heartBeatInterval=None, role="client")
-        self._crowd = world.host("crowd")
-        self._crowd.run(["ip", "route", "add", "local", str(SOURCES), "dev", "lo"])
-        self.peer.host.run(["ip", "route", "add", "default", "via", str(self._crowd.address(4))])
+        self._crowd = Crowd(world, clients)
+        self.peer = self._crowd.peer
+        self._newcomer = Node(world.host("newcomer"), world.wireguard(), heartBeatInterval=None, role="client")
         self.peer.host.run(["ip", "address", "add", f"{ADDRESS_IN_LAN}/64", "dev", "eth0"])
-        # SQLite cannot open a file through the link that leads into a host.
-        with TemporaryDirectory() as state:
-            self._write_mesh(Path(state))
-            shutil.copytree(state, self.peer.host.folder / "state")
-
-    def _write_mesh(self, state: Path) -> None:
-        entropy = Random(SEED).randbytes
-        store = Store(state, entropy)
-        own, address = store.load(), str(self.peer.host.address(4))
-        signer = MeshDocuments(MESH, own.identity, own.curve, self._clients, int(time.time()), entropy)
-        documents = [*signer.shared, signer.record("peer", address, signer.credential, own.identity, Role.PEER)]
-        lines, relays = [], (node_key(own.identity),)
-        for number, source in enumerate(islice(SOURCES.hosts(), self._clients)):
-            identity, curve, wireguard = (new_secret(entropy) for _ in range(3))
-            keys = node_key(identity), x25519_public(wireguard), x25519_public(curve)
-            certificate, credential = signer.admit(*keys, Role.CLIENT)
-            record = signer.record(f"c{number}", str(source), credential.hash, identity, Role.CLIENT, relays)
-            documents += [certificate.raw, credential.raw, record]
-            lines.append(f"{source} {curve.reveal().hex()}\n")
-        store.save_mesh(replace(signer.mesh, interface=f"smeg-{MESH}", documents=tuple(documents)))
-        store.close()
-        (self._crowd.folder / "clients").write_text("".join(lines))
-        self._arguments = [signer.mesh.id, f"{address}:{GOSSIP_PORT}", x25519_public(own.curve).hex(), "clients"]
 
     def steps(self) -> dict[str, Callable[[], None]]:
         """Each step ends when it has seen its effect."""
@@ -81,6 +39,7 @@ class CrowdedPeer:
 
     def wait_for_all_clients(self) -> None:
         def counts() -> dict[str, int]:
+            self._crowd.check_program()
             status = self.peer.call("status")
             assert not [actor for actor in status["actors"] if actor["restarts"]], status["actors"]
             return {
@@ -93,8 +52,7 @@ class CrowdedPeer:
 
     def _start(self) -> None:
         self.peer.start()
-        limit = ["prlimit", f"--nofile={self._clients + 100}"]
-        self._crowd.start([*limit, sys.executable, "-P", played_clients.__file__, *self._arguments])
+        self._crowd.connect()
         self.wait_for_all_clients()
 
     def _share(self) -> None:

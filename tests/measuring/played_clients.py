@@ -1,87 +1,172 @@
-"""A program that plays thousands of clients of one peer: `python played_clients.py MESH PEER_ENDPOINT PEER_KEY FILE`.
+"""A program that plays thousands of clients of one peer. `crowd.py` writes its files, and starts it.
 
-Each line of the file has the source address and the secret CURVE key of a client. Each client has a TCP connection of
-its own, and sends what an idle client sends: heartbeats, answers to pings and epochs, and the first message of repairs.
-The clients have no WireGuard.
+Each client has a TCP connection of its own, and asks as much of the peer as a real client of release 5. A client
+
+- sends heartbeats, as datagrams if the peer offers that, and returns to the connection after three pings;
+- pings the peer when its heartbeat is late, and obeys the stall that the peer reports;
+- answers an epoch, passes on the answers, announces the epoch, and asks for missing answers;
+- shows the old digests in its heartbeats until news has reached it, and refutes reports of its own death;
+- opens repair rounds, introduces itself in some of them, and answers the peer's repairs;
+- asks for all documents if it is a newcomer.
+
+The clients have no WireGuard, and a client that has missed some news catches up with the next news.
 """
 
 from __future__ import annotations
 
+import heapq
 import socket
-import sys
 import time
-from contextlib import suppress
+from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import count
+from math import inf
 from pathlib import Path
+from random import Random
 
+import msgspec
 import zmq
 
-from smeg.documents.endpoints import Endpoint, parse_endpoint
-from smeg.documents.keys import Secret, x25519_public
+from smeg.documents.keys import NodeKey, Secret, x25519_public
 from smeg.edges.gossip.descriptors import own_address
 from smeg.edges.gossip.frames import HELLO_ANSWER, HELLO_FRAMES
 from smeg.edges.gossip.routers import monitor_events, open_monitor
 from smeg.edges.gossip.sealed_beats import name_of, seal
-from smeg.liveness.beat import BEAT_EVERY, Beat
-from smeg.liveness.refresh import read
+from smeg.liveness.beat import Beat
+from smeg.liveness.member_states import MemberState, StateUpdate
+from smeg.membership.clocks import time_payload
+from smeg.membership.range_digest import EMPTY
 from smeg.messages import Channel
 from smeg.wire import PayloadKind, pack, unpack
+from tests.measuring.played_knowledge import EPOCH_SECONDS, SharedKnowledge
 
-GROUPS = 20
-"""The clients send their heartbeats in so many groups, which are spread over the interval."""
-BEATS_PER_REPAIR = 10
+CAST, ORDERS, READY = "cast", "orders", "ready"
+"""The files with `Cast` and `Orders`, and the file that this program makes when it has verified the documents."""
+STEP_SECONDS = 0.05
+STEPS_PER_BEAT = 20
+# These figures are those of release 5. They do not follow the product, so that measurements stay comparable.
+SHORTEST_TIMEOUT, LONGEST_TIMEOUT, STALL_FACTOR = 3.0, 12.0, 1.5
+FIRST_PING_AHEAD, PING_INTERVAL, TIMED_OUT_PING_INTERVAL = 0.25, 0.35, 1.0
+PINGS_UNTIL_FALLBACK, PING_GAP = 3, 2.5
+PASS_ON_AFTER, FETCH_AFTER = 0.25, (0.8, 1.4)
+REPAIR_INTERVAL, IDLE_FACTOR, INTRODUCTION_SHARE, INTRODUCTION_INTERVAL = 10.0, 6, 0.25, 2.0
+
+_BEAT, _PING, _PONG = PayloadKind.BEAT.value, PayloadKind.PING.value, PayloadKind.PONG.value
+_HEARTBEAT, _MEMBERSHIP, _JOIN = Channel.HEARTBEAT.value, Channel.MEMBERSHIP.value, Channel.JOIN.value
+_MORE, _NO_WAIT = int(zmq.SNDMORE), int(zmq.NOBLOCK)
+
+
+class Role(msgspec.Struct):
+    """One client."""
+
+    source: str
+    key: bytes
+    curve: bytes
+    """The secret CURVE key."""
+    introduction: bytes | None
+    """The first message of a newcomer. None for a client that is a member already."""
+
+
+class Cast(msgspec.Struct):
+    mesh: str
+    peer_address: tuple[str, int]
+    peer_key: bytes
+    peer_curve: bytes
+    documents: list[bytes]
+    roles: list[Role]
+
+
+class Orders(msgspec.Struct):
+    playing: int = 0
+    """The first so many clients connect."""
+    silent: int = 0
+    """The first so many clients send nothing."""
 
 
 @dataclass(slots=True)
 class _Client:
     routing_id: bytes
+    key: NodeKey
+    introduction: bytes | None
+    """A newcomer sends this until it gets the documents."""
+    root: bytes
+    states: int = 0
+    epoch: int = 0
+    informed_epoch: int = 0
+    """The last epoch whose answers the client has got."""
     is_connected: bool = False
     """Whether the peer has answered the hello on the present connection."""
-    epoch: int = 0
+    is_silent: bool = False
     offer: list[bytes] | None = None
     """The number and the key for heartbeats by UDP."""
     datagrams: int = 0
+    timeout: float = SHORTEST_TIMEOUT
+    heard_at: float = 0.0
+    ping_at: float = inf
+    pings: int = 0
+    pinged_at: float = 0.0
+    """`pings` counts the peer's pings in a row, and `pinged_at` is the time of the last ping."""
 
 
 class PlayedClients:
-    def __init__(self, mesh: str, peer: Endpoint, peer_key: bytes) -> None:
-        self._mesh, self._peer = mesh, peer
+    def __init__(self, cast: Cast) -> None:
+        self._cast = cast
+        self._mesh_frame = cast.mesh.encode()
+        self._known = SharedKnowledge(cast.mesh, NodeKey(cast.peer_key), cast.documents)
+        self._random = Random(1)
         self._router = zmq.Context().socket(zmq.ROUTER)
-        self._router.curve_serverkey = peer_key
+        self._router.curve_serverkey = cast.peer_curve
         self._router.reconnect_ivl = 2000
         events = zmq.EVENT_CONNECTED | zmq.EVENT_DISCONNECTED
         self._monitor = open_monitor(self._router.context, self._router, "clients", events)
-        self._by_address: dict[str, _Client] = {}
-        self._by_descriptor: dict[int, _Client] = {}
         self._udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self._clients: list[_Client] = []
-        self._beat = Beat(0, bytes(8), 0, 0.0)
-        """The last heartbeat of the peer. The clients claim to know the same as the peer."""
-
-    def connect(self, source: str, curve: Secret) -> None:
-        client = _Client(b"%d" % len(self._clients))
-        self._router.curve_secretkey, self._router.curve_publickey = curve.reveal(), x25519_public(curve)
-        self._router.connect_routing_id = client.routing_id
-        self._router.connect(f"tcp://{source}:0;{self._peer}")
-        self._by_address[source] = client
-        self._clients.append(client)
+        self._by_address: dict[str, _Client] = {}
+        self._by_descriptor: dict[int, _Client] = {}
+        self._timers: list[tuple[float, int, Callable[[_Client], None], _Client]] = []
+        self._timer_numbers = count()
+        self._now = self._changed_at = time.monotonic()
 
     def run(self) -> None:
         """Runs until the world of this host ends."""
+        planned = time.monotonic()
         for step in count():
-            began = time.monotonic()
+            self._now = time.monotonic()
+            self._follow_orders()
             self._follow_connections()
-            with suppress(zmq.Again):
-                for _ in self._clients:
-                    routing_id, _, channel, payload = self._router.recv_multipart(zmq.NOBLOCK)
-                    self._receive(self._clients[int(routing_id)], channel, payload)
-            for client in self._clients[step % GROUPS :: GROUPS]:
+            # A real client reads its few messages at once, so waiting messages must not count as the peer's silence.
+            if self._read_connections():
+                self._ping_late_peer()
+            for client in self._clients[step % STEPS_PER_BEAT :: STEPS_PER_BEAT]:
                 self._send_beat(client)
-            if any(self._beat.root):
-                for client in self._clients[step % (GROUPS * BEATS_PER_REPAIR) :: GROUPS * BEATS_PER_REPAIR]:
-                    self._send(client, pack(PayloadKind.ROOT_DIGEST, [self._beat.root]), Channel.MEMBERSHIP)
-            time.sleep(max(0.0, began + BEAT_EVERY / GROUPS - time.monotonic()))
+            while self._timers and self._timers[0][0] <= self._now:
+                _, _, action, client = heapq.heappop(self._timers)
+                action(client)
+            # Late steps are made up for, so that a busy machine does not slow the heartbeats.
+            planned = max(planned + STEP_SECONDS, time.monotonic() - STEP_SECONDS * STEPS_PER_BEAT)
+            time.sleep(max(0.0, planned - time.monotonic()))
+
+    def _after(self, seconds: float, action: Callable[[_Client], None], client: _Client) -> None:
+        heapq.heappush(self._timers, (self._now + seconds, next(self._timer_numbers), action, client))
+
+    # Connections.
+
+    def _follow_orders(self) -> None:
+        orders = msgspec.msgpack.decode(Path(ORDERS).read_bytes(), type=Orders)
+        for role in self._cast.roles[len(self._clients) : orders.playing]:
+            self._connect(role)
+        for client in self._clients[: orders.silent]:
+            client.is_silent = True
+
+    def _connect(self, role: Role) -> None:
+        client = _Client(b"%d" % len(self._clients), NodeKey(role.key), role.introduction, self._known.root)
+        self._router.curve_secretkey, self._router.curve_publickey = role.curve, x25519_public(Secret(role.curve))
+        self._router.connect_routing_id = client.routing_id
+        self._router.connect("tcp://{}:0;{}:{}".format(role.source, *self._cast.peer_address))
+        self._by_address[role.source] = client
+        self._clients.append(client)
+        self._after(self._random.uniform(0, REPAIR_INTERVAL), self._begin_repair_round, client)
+        self._introduce_newcomer(client)
 
     def _follow_connections(self) -> None:
         for event in monitor_events(self._monitor, len(self._clients)):
@@ -91,41 +176,170 @@ class PlayedClients:
                 self._by_descriptor[event.value] = client
                 self._router.send_multipart([client.routing_id, *HELLO_FRAMES])
 
-    def _receive(self, client: _Client, channel: bytes, payload: bytes) -> None:
-        client.is_connected |= channel == HELLO_ANSWER
-        match payload[:1] if channel == Channel.HEARTBEAT else None:
+    def _read_connections(self) -> bool:
+        """Returns whether no message is left."""
+        receive = self._router.recv
+        for _ in range(4 * len(self._clients)):
+            try:
+                client = self._clients[int(receive(_NO_WAIT))]
+            except zmq.Again:
+                return True
+            _, channel, payload = receive(), receive(), receive()
+            if channel == _HEARTBEAT:
+                self._receive_liveness(client, payload)
+            elif channel == _MEMBERSHIP:
+                self._receive_membership(client, payload)
+            elif channel == HELLO_ANSWER:
+                client.is_connected = True
+                self._heard(client)
+        return False
+
+    def _send(self, client: _Client, payload: bytes, channel: bytes = _HEARTBEAT) -> None:
+        if client.is_connected and not client.is_silent:
+            send = self._router.send
+            send(client.routing_id, _MORE)
+            send(self._mesh_frame, _MORE)
+            send(channel, _MORE)
+            send(payload)
+
+    # Heartbeats and pings.
+
+    def _receive_liveness(self, client: _Client, payload: bytes) -> None:
+        match payload[:1]:
             case PayloadKind.BEAT:
-                self._beat = Beat.unpack(payload)
+                self._receive_beat(client, Beat.unpack(payload))
+            case PayloadKind.PONG:
+                self._heard(client)
             case PayloadKind.PING:
-                self._send(client, pack(PayloadKind.PONG, []))
+                self._answer_ping(client)
             case PayloadKind.UDP_BEAT_OFFER:
                 client.offer, client.datagrams = unpack(payload)[1], 0
             case PayloadKind.REFRESH:
-                items = unpack(payload)[1]
-                if (epoch := read(items)[0]) > client.epoch:
-                    client.epoch = epoch
-                    self._send(client, payload)
+                self._receive_answers(client, payload)
+            case PayloadKind.STATE_UPDATES:
+                self._receive_updates(client, payload)
+
+    def _receive_beat(self, client: _Client, beat: Beat) -> None:
+        client.timeout = min(LONGEST_TIMEOUT, max(SHORTEST_TIMEOUT, STALL_FACTOR * beat.stall))
+        self._heard(client)
+        self._enter(client, beat.epoch)
+
+    def _heard(self, client: _Client) -> None:
+        client.heard_at, client.ping_at = self._now, self._now + client.timeout / 2 - FIRST_PING_AHEAD
+
+    def _ping_late_peer(self) -> None:
+        now = self._now
+        for client in [client for client in self._clients if client.ping_at <= now]:
+            has_timed_out = now > client.heard_at + client.timeout
+            client.ping_at = now + (TIMED_OUT_PING_INTERVAL if has_timed_out else PING_INTERVAL)
+            if client.introduction is None:
+                self._send(client, _PING)
+
+    def _answer_ping(self, client: _Client) -> None:
+        client.pings = client.pings + 1 if self._now < client.pinged_at + PING_GAP else 1
+        client.pinged_at = self._now
+        if client.pings >= PINGS_UNTIL_FALLBACK:
+            client.offer = None
+        self._send(client, _PONG)
 
     def _send_beat(self, client: _Client) -> None:
-        beat = Beat(self._beat.epoch, self._beat.root, self._beat.states, 0.0).pack(PayloadKind.BEAT.value)
+        if client.is_silent or client.introduction is not None:
+            return
+        beat = Beat(client.epoch, client.root, client.states, 0.0).pack(_BEAT)
         if client.offer is None:
             self._send(client, beat)
         else:
             client.datagrams += 1
             number, key = client.offer
-            datagram = seal(number, key, client.datagrams, [(name_of(self._mesh), beat)])
-            self._udp.sendto(datagram, (self._peer.host, self._peer.port))
+            datagram = seal(number, key, client.datagrams, [(name_of(self._cast.mesh), beat)])
+            self._udp.sendto(datagram, self._cast.peer_address)
 
-    def _send(self, client: _Client, payload: bytes, channel: Channel = Channel.HEARTBEAT) -> None:
-        if client.is_connected:
-            self._router.send_multipart([client.routing_id, self._mesh.encode(), channel.value, payload])
+    # Epochs and deaths.
+
+    def _enter(self, client: _Client, epoch: int) -> None:
+        if epoch <= client.epoch:
+            return
+        client.epoch = epoch
+        self._known.enter(epoch)
+        self._send_answers(client)
+        self._after(PASS_ON_AFTER, self._send_answers, client)
+        self._after(self._random.uniform(0, EPOCH_SECONDS), self._send_answers, client)
+        for seconds in FETCH_AFTER:
+            self._after(seconds, self._fetch_answers, client)
+
+    def _send_answers(self, client: _Client) -> None:
+        # A client must not answer an epoch that has only reached other clients.
+        if client.epoch == self._known.refresh.epoch:
+            self._send(client, self._known.answers())
+
+    def _fetch_answers(self, client: _Client) -> None:
+        is_missing = client.informed_epoch < client.epoch - 1 or self._known.are_answers_missing()
+        if is_missing and client.epoch == self._known.refresh.epoch:
+            self._send(client, self._known.refresh.request())
+
+    def _receive_answers(self, client: _Client, payload: bytes) -> None:
+        epoch, has_earlier_answers = self._known.read_answers(payload)
+        is_announcement = epoch > client.epoch and not has_earlier_answers
+        self._enter(client, epoch)
+        if not is_announcement:
+            client.states = self._known.states.digest
+            if epoch > client.informed_epoch:
+                client.informed_epoch = epoch
+                self._after(PASS_ON_AFTER, self._send_answers, client)
+
+    def _receive_updates(self, client: _Client, payload: bytes) -> None:
+        report = self._known.read_updates(payload).get(client.key)
+        client.states, self._changed_at = self._known.states.digest, self._now
+        if report is not None and report.state is not MemberState.ALIVE:
+            alive = StateUpdate(client.key, report.incarnation + 1, max(client.epoch, report.epoch), MemberState.ALIVE)
+            refutation = pack(PayloadKind.STATE_UPDATES, [alive.raw])
+            self._send(client, refutation)
+
+    # Documents.
+
+    def _receive_membership(self, client: _Client, payload: bytes) -> None:
+        match payload[:1]:
+            case PayloadKind.CLOCK | PayloadKind.TAKEN_NUMBERS:
+                return
+            case PayloadKind.DOCUMENTS:
+                self._known.read_documents(payload)
+                self._changed_at = self._now
+            case PayloadKind.STATE_PART | PayloadKind.FULL_STATE:
+                if client.introduction is not None:
+                    self._known.read_documents(PayloadKind.DOCUMENTS.value + client.introduction[1:])
+                    client.introduction = None
+            case PayloadKind.ROOT_DIGEST if unpack(payload)[1] == [client.root]:
+                return
+            case PayloadKind.ROOT_DIGEST:
+                # The shared documents may be newer than this client's. So the repair is made to go on in any case.
+                self._answer_repair(client, PayloadKind.ROOT_DIGEST, [EMPTY])
+            case _:
+                self._answer_repair(client, *unpack(payload))
+        client.root = self._known.root
+
+    def _answer_repair(self, client: _Client, kind: PayloadKind, items: list[bytes]) -> None:
+        for answer in self._known.ledger.repair.answer(kind, items):
+            self._send(client, answer, _MEMBERSHIP)
+
+    def _introduce_newcomer(self, client: _Client) -> None:
+        if client.introduction is not None:
+            self._send(client, client.introduction, _JOIN)
+            self._after(INTRODUCTION_INTERVAL, self._introduce_newcomer, client)
+
+    def _begin_repair_round(self, client: _Client) -> None:
+        self._after(REPAIR_INTERVAL * self._random.uniform(0.75, 1.25), self._begin_repair_round, client)
+        is_idle = not self._known.states.offline and self._now > self._changed_at + IDLE_FACTOR * REPAIR_INTERVAL
+        if client.introduction is not None or (is_idle and self._random.randrange(IDLE_FACTOR)):
+            return
+        self._send(client, pack(PayloadKind.ROOT_DIGEST, [client.root]), _MEMBERSHIP)
+        self._send(client, time_payload(int(time.time())), _MEMBERSHIP)
+        if self._random.random() < INTRODUCTION_SHARE:
+            self._send(client, self._known.introduction(client.key, client.root), _JOIN)
 
 
 def main() -> None:
-    mesh, endpoint, key, file = sys.argv[1:]
-    clients = PlayedClients(mesh, parse_endpoint(endpoint), bytes.fromhex(key))
-    for source, secret in map(str.split, Path(file).read_text().splitlines()):
-        clients.connect(source, Secret(bytes.fromhex(secret)))
+    clients = PlayedClients(msgspec.msgpack.decode(Path(CAST).read_bytes(), type=Cast))
+    Path(READY).touch()
     clients.run()
 
 

@@ -1,4 +1,4 @@
-"""Gives the bench the programs of release 3, so that a figure can be shown as a ratio from one run."""
+"""Gives the bench the programs of a release, so that a figure can be shown as a ratio from one run."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from smeg.errors import LocalError
 from tests.released.programs import SOURCES, Environment, install
 
 RELEASE = 3
-NAME = f"release {RELEASE}"
+"""Most parts compare with this release."""
 
 
 @contextmanager
-def released() -> Iterator[Environment]:
+def released(release: int = RELEASE) -> Iterator[Environment]:
     """The environment variables with which a host finds `smeg-node`, `smeg-cli` and `python` of the release.
 
     Both the release and today's code are compiled, as in an installation. Raises `LocalError` without git's history.
     """
     with TemporaryDirectory(prefix="smeg-release-") as name:
         try:
-            environment = install(RELEASE, Path(name))
+            environment = install(release, Path(name))
         except pytest.skip.Exception as reason:
             raise LocalError("no-release", str(reason), "measure in a full clone of the repository") from None
         for folder in (Path(name) / "source", SOURCES / "smeg", SOURCES / "actors"):
@@ -33,7 +33,12 @@ def released() -> Iterator[Environment]:
         yield environment
 
 
-def compared(today: float, before: float, form: str) -> str:
+def launcher(release: Environment) -> list[str]:
+    """The command with which `Node.start` runs the daemon of a release."""
+    return ["env", *(f"{name}={value}" for name, value in release.items())]
+
+
+def compared(today: float, before: float, form: str, release: int = RELEASE) -> str:
     """Both figures and their ratio. `form` shows one figure, like `{:.2f} s`."""
     ratio = f"{today / before:.2f}" if before else "none"
-    return f"{form.format(today)}; {NAME}: {form.format(before)}; ratio {ratio}"
+    return f"{form.format(today)}; release {release}: {form.format(before)}; ratio {ratio}"
