@@ -7,13 +7,13 @@ from functools import partial
 
 from smeg import messages as m
 from smeg.allowance import TokenBucket
+from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.beat_datagrams import BeatDatagrams
 from smeg.edges.gossip.dial_back import Resolve
 from smeg.edges.gossip.sealed_beats import name_of
 from smeg.edges.gossip.transport import Transport
 from smeg.errors import RemoteError
 from smeg.membership.switchboard import ConnectionTarget, Switchboard
-from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, unpack
 
 HEARTBEAT = m.Channel.HEARTBEAT
@@ -32,7 +32,7 @@ class Beats:
         self.counts = self._datagrams.counts
         self._reads = TokenBucket(READS_A_SECOND, READS_A_SECOND)
         self.paused_until: float | None = None
-        """None unless datagrams are left waiting. The owner has to call `act` at this time."""
+        """None unless datagrams are left waiting. The owner has to call `read` at this time."""
 
     def close(self) -> None:
         self._datagrams.close()
@@ -52,27 +52,30 @@ class Beats:
             self._datagrams.pinged(message.curve, now)
         return False
 
-    def read(self, transport: Transport, now: float) -> list[m.Received]:
+    def read(self, transport: Transport, now: float) -> list[m.BeatsReceived]:
         """The heartbeats in all datagrams that have arrived. Empty during a pause."""
-        if self.paused_until is not None:
-            return []
-        found = []
-        for curve, beats, answer in self._datagrams.receive():
-            transport.mark_used(curve, now)
-            meshes = {name_of(mesh): mesh for mesh, _ in self._switchboard.members_with(curve)}
-            in_meshes = [(meshes[name], beat) for name, beat in beats if name in meshes]
-            found += [self._switchboard.receive(curve, mesh, HEARTBEAT.value, beat) for mesh, beat in in_meshes]
-            if answer is not None and in_meshes:
-                transport.send(curve, in_meshes[0][0], HEARTBEAT.value, answer)
-        if found and not self._reads.take(now):
-            self.paused_until = now + 1 / READS_A_SECOND
-            self._datagrams.set_reported(False)
-        return found
+        return [] if self.paused_until is not None and now < self.paused_until else self.read_now(transport, now)
 
-    def act(self, schedule: Schedule) -> None:
-        if schedule.is_due(self.paused_until):
-            self.paused_until = None
-            self._datagrams.set_reported(True)
+    def read_now(self, transport: Transport, now: float) -> list[m.BeatsReceived]:
+        """Like `read`, but also during a pause."""
+        datagrams = self._datagrams.receive()
+        meshes = {name_of(mesh): mesh for mesh in self._switchboard.meshes()} if datagrams else {}
+        senders: dict[tuple[str, bytes], list[NodeKey]] = {}
+        for curve, beats, answer in datagrams:
+            transport.mark_used(curve, now)
+            shared_mesh = None
+            for name, beat in beats:
+                if name in meshes and (sender := self._switchboard.holder(meshes[name], curve)) is not None:
+                    shared_mesh = meshes[name]
+                    senders.setdefault((shared_mesh, beat), []).append(sender)
+            if answer is not None and shared_mesh is not None:
+                transport.send(curve, shared_mesh, HEARTBEAT.value, answer)
+        was_paused = self.paused_until is not None
+        pauses = bool(senders) and (was_paused or not self._reads.take(now))
+        self.paused_until = now + 1 / READS_A_SECOND if pauses else None
+        if pauses != was_paused:
+            self._datagrams.set_reported(not pauses)
+        return [m.BeatsReceived(mesh, beat, tuple(keys)) for (mesh, beat), keys in senders.items()]
 
     def send(
         self, target: ConnectionTarget, message: m.Spread, transport: Transport, resolve: Resolve, now: float

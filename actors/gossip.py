@@ -2,7 +2,10 @@
 messages of these actors to other nodes.
 
 One connection to a node serves all meshes. It is closed when nobody has used it for a while. A node is dialled when
-there is a message for it. A watched node is also dialled when its connection ends. `outbox` sends the messages.
+there is a message for it. A watched node is also dialled when its connection ends.
+
+A message to be sent waits in `send_queue`. When the inbox is empty, the actor sends and reads in turn, a slice at a
+time. `outbox` finds the connection for each message.
 """
 
 from __future__ import annotations
@@ -14,10 +17,11 @@ from random import Random
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.beats import Beats
-from actors.inbox_turn import InboxTurn
+from actors.catch_ups import CatchUps
 from actors.outbox import Outbox
 from actors.own_addresses import OwnAddresses
 from actors.runtime import Runtime
+from actors.send_queue import SendQueue
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
@@ -57,11 +61,11 @@ MEASURE_EVERY = 1.0
 """Seconds between two measurements of the round-trip times of all connections. An upload makes a link slow at once, and
 the other actors have to know that before they give up its tunnel."""
 MAX_TIMER_DELAY = 0.05
-"""Seconds for which waiting messages may delay `act`, unless `act` itself takes long."""
+"""Seconds for which the messages in the inbox may keep the actor from its sockets and timers."""
 MAX_HOSTS = 1024
 """Addresses of other nodes that are remembered for each mesh."""
-BATCHES = 8
-"""Batches that are read in one go before other messages get their turn."""
+BATCHES = 4
+"""Batches that are sent and read in one go before the inbox gets its turn."""
 LIMITS = Limits()
 CLIENT_LIMITS = replace(LIMITS, keepalive=1.0, unacknowledged=2.0)
 """The limits of a client. If its NAT has silently forgotten the connections, the kernel notices within 2 s. The client
@@ -113,7 +117,10 @@ class GossipActor(Actor):
         """Why this actor does not listen at the configured address."""
         self._unknown_senders = 0
         self._counted_at = self._count_at = self._measure_at = 0.0
-        self._inbox_turn = InboxTurn(MAX_TIMER_DELAY)
+        self._queue = SendQueue(self._switchboard.is_peer)
+        self._catch_ups = CatchUps(self._queue)
+        self._inbox_turn_ends_at: float | None = None
+        """None until the first message after a `settle`."""
         self._has_received = False
         """Whether a message has come since the last measurement. On idle connections the kernel measures nothing."""
         self._beats = Beats(self._switchboard)
@@ -147,13 +154,15 @@ class GossipActor(Actor):
             case m.Readable(descriptors) if descriptors == {self._beats.descriptor}:
                 out = self._beats.read(self.transport, now)
                 self._only_datagrams &= self._beats.paused_until is None
-            case m.Spread():
-                self._only_datagrams &= self.outbox.spread(message, now)
+            case m.Spread() | m.SendMember() | m.SendStranger():
+                self._queue.put(message)
             case _:
                 self._only_datagrams = False
                 out = self._handle(message, now)
-        # A busy actor's inbox may not be empty for long, and redials and timeouts must not wait for that.
-        return [*out, *self.settle(now)] if self.address.waiting and self._inbox_turn.is_over(now) else out
+        if self._inbox_turn_ends_at is None:
+            self._inbox_turn_ends_at = now + MAX_TIMER_DELAY
+        # A busy actor's inbox may never be empty, and sockets and timers must not wait for that.
+        return [*out, *self.settle(now)] if now >= self._inbox_turn_ends_at and self.address.waiting else out
 
     def _handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
@@ -161,13 +170,10 @@ class GossipActor(Actor):
                 self._count_at = min(self._count_at, self._counted_at + COUNT_EVERY)
                 self._addresses.check_kernel(now)
                 self._tunnels.forward_packets(now)
-                return self._read(now)
-            case m.SendMember() | m.SendStranger():
-                self.outbox.send(message, now)
             case m.SendToHolders():
                 self.outbox.send_to_holders(message, now)
-            case m.CatchUp(mesh, asked_at):
-                return [*self._read(now), m.CaughtUp(mesh, asked_at, {})]
+            case m.CatchUp():
+                self._catch_ups.ask(message)
             case m.Watched():
                 self._watched.set_watched(message)
             case m.Dial():
@@ -189,6 +195,8 @@ class GossipActor(Actor):
             case m.ListenAt():
                 return self._listen(message)
             case m.MeshStopped(mesh):
+                self._send_all(now)
+                self._catch_ups.mesh_stopped(mesh)
                 self._switchboard.mesh_stopped(mesh)
                 self._watched.mesh_stopped(mesh)
                 self.transport.admit(self._switchboard.curves)
@@ -203,12 +211,19 @@ class GossipActor(Actor):
         return []
 
     def settle(self, now: float) -> Iterable[Message]:
-        self._inbox_turn.end(now, are_messages_waiting=bool(self.address.waiting))
+        self._inbox_turn_ends_at = None
+        self._send_slice(now)
         is_deadline_far = now + SLACK_SECONDS < (self.next_deadline() or now)
-        if self._only_datagrams and is_deadline_far and not self.transport.pending():
+        if self._only_datagrams and is_deadline_far and not self._has_backlog():
             return []
+        # Read before `act`, so that an attempt whose answer has arrived does not time out.
+        out = self._read_and_send(now)
         self._only_datagrams = True
-        return super().settle(now)
+        return [*out, *super().settle(now)]
+
+    def end(self) -> None:
+        self._send_all(self.runtime.now())
+        super().end()
 
     def problems(self) -> Iterable[Problem]:
         return [*self.transport.problems(), *([self._listen_problem] if self._listen_problem is not None else [])]
@@ -228,6 +243,7 @@ class GossipActor(Actor):
         before = {curve: self._switchboard.endpoints_of(curve) for curve in self.transport.dialled()}
         self._switchboard.members_changed(message)
         self._lines.members_changed()
+        self._catch_ups.members_changed(message.mesh, message.with_hidden)
         self.transport.admit(self._switchboard.curves)
         for curve, former in before.items():
             moved = self._switchboard.endpoints_of(curve)
@@ -263,9 +279,27 @@ class GossipActor(Actor):
         self._ask_for_own_address(now)
         return changes
 
-    def _read(self, now: float) -> list[Message]:
+    def _has_backlog(self) -> bool:
+        return bool(self._queue) or self._catch_ups.are_waiting or self.transport.pending()
+
+    def _send_slice(self, now: float) -> None:
+        for message in self._queue.take(self._limits.batch) if self._queue else ():
+            if isinstance(message, m.Spread):
+                self._only_datagrams &= self.outbox.spread(message, now)
+            else:
+                self._only_datagrams = False
+                self.outbox.send(message, now)
+
+    def _send_all(self, now: float) -> None:
+        """The last messages of a mesh or of the daemon say that this node leaves or restarts."""
+        while self._queue:
+            self._send_slice(now)
+
+    def _read_and_send(self, now: float) -> list[Message]:
         out: list[Message] = []
+        answers: list[m.CaughtUp] = []
         for _ in range(BATCHES):
+            self._catch_ups.have_sent(self.transport.fair_round())
             batch = self.transport.receive(now)
             self._has_received |= bool(batch.messages)
             for inbound in batch.messages:
@@ -274,13 +308,19 @@ class GossipActor(Actor):
                 except RemoteError:
                     self._unknown_senders += 1
             out += self._handle_events(batch.events, now)
-            if not batch.more:
+            # Each socket has given a whole batch, or was empty.
+            answers += self._catch_ups.have_read(self._limits.batch, batch.more)
+            if not self._has_backlog():
                 break
-        return [*out, *self._beats.read(self.transport, now)]
+            self._send_slice(now)
+        read_datagrams = self._beats.read_now if answers else self._beats.read
+        return [*out, *read_datagrams(self.transport, now), *answers]
 
     def _route(self, inbound: Inbound, now: float) -> list[m.Received]:
         """The message for the actors of its mesh, unless this actor handles it itself. Raises `RemoteError`."""
         received = self._switchboard.receive(inbound.curve, inbound.mesh, inbound.channel, inbound.payload)
+        if received.sender is not None:
+            self._catch_ups.heard(received.mesh, received.sender, now)
         match received.channel:
             case m.Channel.TUNNEL:
                 if received.sender is not None:
@@ -295,10 +335,8 @@ class GossipActor(Actor):
     def act(self, schedule: Schedule) -> list[Message]:
         """Do everything that is due."""
         now = schedule.now
-        # Read first, so that an attempt whose answer has arrived does not time out.
-        out = self._read(now)
-        self._beats.act(schedule)
-        out += self._handle_events(self.transport.act(schedule), now)
+        schedule.wake_at(self._beats.paused_until)
+        out = [*self._handle_events(self.transport.act(schedule), now)]
         out += self._dial_backs.poll(schedule)
         out += self._key_queries.poll(self.outbox.resolve, schedule)
         self._redial(schedule)
@@ -313,7 +351,7 @@ class GossipActor(Actor):
         if schedule.is_due(self._count_at, SLACK_SECONDS):
             self._counted_at, self._count_at = now, now + QUIET_COUNT_SECONDS
             out.append(self._counters())
-        if self.transport.pending():
+        if self._has_backlog():
             schedule.wake_at(now)
         return [*out, *self._tunnels.changes(schedule), *self._lines.changes()]
 
@@ -332,6 +370,7 @@ class GossipActor(Actor):
         counts["connections"] = counts["connections-in"] + counts["connections-out"]
         counts["dropped-stranger"] = self._unknown_senders + self.outbox.unknown_receivers
         counts["dropped-no-answer"] = self.outbox.unanswered
+        counts["dropped-queue-full"] += self._queue.dropped
         counts["dropped-tunnel"] = self._tunnels.dropped
         return m.GossipCounted(dict(counts))
 

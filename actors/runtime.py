@@ -14,15 +14,16 @@ from actors.wiring import Directory
 from smeg import messages as m
 
 MAX_INBOX_MESSAGES = 20_000
-"""Further messages for an actor are dropped and counted, unless they are states or `NEVER_DROPPED`."""
+"""Further messages for an actor are dropped and counted, unless they are states or `NEVER_DROPPED`. Gossip is counted
+apart: see `inbox_gossip.py`."""
 NEVER_DROPPED = (
     *(Directory, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped),
     *(m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed),
     *(m.Reconfigured, m.SelfConfigured, m.InterfaceConfigured, m.HostConfigured, m.ListenAt),
-    *(m.Publish, m.Published, m.CaughtUp),
+    *(m.Publish, m.Published, m.CaughtUp, m.Reply),
 )
 """The messages that run an actor, begin and end a mesh, change the configuration, publish this node's documents, or
-answer a `CatchUp`. They are few, and nobody would send them again."""
+answer a `CatchUp` or a command. They are few, and nobody would send them again."""
 
 
 class Runtime(Protocol):

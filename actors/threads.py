@@ -42,6 +42,8 @@ class ThreadInbox:
         self._poller = poller
         self._lock = threading.Lock()
         self._inbox = WaitingMessages()
+        self._is_awake = False
+        """Whether the thread will look into the inbox without being woken."""
         self._taken = 0
         self._handling: tuple[str, int] | None = None
         """The type of the message that was taken and is not done, and the processor clock of the actor's thread."""
@@ -68,15 +70,19 @@ class ThreadInbox:
         if self.thread is None or not self.alive:
             return
         with self._lock:
-            has_grown = self._inbox.put(message)
-        if has_grown:
-            # Pykka's own queue only wakes the thread, once for each message in the inbox.
+            self._inbox.put(message)
+            was_awake, self._is_awake = self._is_awake, True
+        if not was_awake:
+            # Pykka's own queue only wakes the thread, once for each burst of messages.
             with suppress(pykka.ActorDeadError):
                 self.thread.tell(None)
 
-    def take(self) -> Message:
-        """The next message, which the actor is about to handle."""
+    def take(self) -> Message | None:
+        """The next message, which the actor is about to handle. After None, the next message wakes the thread."""
         with self._lock:
+            if not self._inbox:
+                self._is_awake = False
+                return None
             message = self._inbox.take()
             self._taken += 1
             self._handling = type(message).__name__, time.pthread_getcpuclockid(threading.get_ident())
@@ -109,18 +115,15 @@ class ActorThread(pykka.ThreadingActor):
 
     def on_receive(self, _: None) -> None:
         inbox = self._inbox
-        if not inbox.alive:
-            # These messages came after the actor had ended, but before pykka ends the thread.
-            return
-        message = inbox.take()
-        try:
-            self._actor.receive(message)
-        finally:
-            inbox.done()
-        if not inbox.alive:
-            self.stop()
-        elif isinstance(message, Readable):
-            self._poller.watch_again(inbox, message.descriptors)
+        while inbox.alive and (message := inbox.take()) is not None:
+            try:
+                self._actor.receive(message)
+            finally:
+                inbox.done()
+            if not inbox.alive:
+                self.stop()
+            elif isinstance(message, Readable):
+                self._poller.watch_again(inbox, message.descriptors)
 
 
 class Poller:

@@ -28,6 +28,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.SendMember: (ActorKind.GOSSIP,),
     m.Spread: (ActorKind.GOSSIP,),
     m.CaughtUp: (ActorKind.HEARTBEAT,),
+    m.BeatsReceived: (ActorKind.HEARTBEAT,),
     m.SendStranger: (ActorKind.GOSSIP,),
     m.SendToHolders: (ActorKind.GOSSIP,),
     m.WitnessesChosen: (ActorKind.NODE,),

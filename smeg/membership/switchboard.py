@@ -96,6 +96,11 @@ class Switchboard:
         members = self._members.get(mesh, Members())
         return {curve: members[members.curves[curve]] for curve in curves if curve in members.curves}
 
+    def holder(self, mesh: str, curve: bytes) -> NodeKey | None:
+        """The member of a mesh that holds this key."""
+        members = self._members.get(mesh)
+        return members.holder(curve) if members is not None else None
+
     def meshes_of(self, curve: bytes) -> list[str]:
         """The meshes for which this key was dialled, or in which a member holds it."""
         dialled = [mesh for mesh, key in self._dialled if key == curve]
@@ -177,8 +182,7 @@ class Switchboard:
             channel = Channel(channel_id)
         except ValueError as error:
             raise RemoteError("malformed", f"the gossip message uses the unknown channel {channel_id!r}") from error
-        members = self._members.get(mesh)
-        sender = members.holder(curve) if members is not None else None
+        sender = self.holder(mesh, curve)
         may_answer = channel in FROM_THE_DIALLED and (mesh, curve) in self._dialled
         may_answer &= channel is Channel.WELCOME or (mesh, curve) not in self._untrusted
         may_answer |= channel is Channel.TWINS and curve in self._witnesses.get(mesh, ())

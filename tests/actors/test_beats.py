@@ -12,7 +12,6 @@ from smeg import messages as m
 from smeg.edges.gossip.sealed_beats import name_of, seal
 from smeg.liveness.beat import Beat
 from smeg.membership.switchboard import Switchboard
-from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, MESH, changed
@@ -41,7 +40,11 @@ def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
             assert read(0.0) == 1
         send(100)
         assert not select([beats.descriptor], [], [], 0)[0]
-        beats.act(waiting := Schedule(0.0))
-        assert waiting.deadline == 1 / READS_A_SECOND
-        beats.act(Schedule(waiting.deadline))
-        assert read(waiting.deadline) == 1
+        assert beats.read(transport, 0.0) == []
+        assert beats.paused_until == 1 / READS_A_SECOND
+        assert beats.read(transport, beats.paused_until) == [m.BeatsReceived(MESH.id, BEAT, (CLIENT,))]
+        send(101)
+        assert len(beats.read_now(transport, 0.06)) == 1
+        assert beats.read(transport, 1.0) == []
+        send(102)
+        assert read(1.0) == 1

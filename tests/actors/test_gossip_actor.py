@@ -5,9 +5,12 @@ from __future__ import annotations
 import time
 from contextlib import ExitStack
 
+import pytest
+
 from smeg import messages as m
 from smeg.documents.keys import x25519_public
-from tests.actors.test_watched_links import HOME, OBSERVER, PEER, Processes, at
+from smeg.replacing import replace
+from tests.actors.test_watched_links import HOME, LIMITS, OBSERVER, PEER, Processes, at
 from tests.edges.transports import Outside
 
 
@@ -37,3 +40,38 @@ def test_the_members_of_a_mesh_that_has_stopped_are_strangers() -> None:
         assert passed_on() == [(m.Channel.MEMBERSHIP, PEER.key), (m.Channel.JOIN, PEER.key)]
         own.handle(m.MeshStopped(HOME.id))
         assert passed_on() == [(m.Channel.JOIN, None)]
+
+
+def test_the_answer_to_a_catch_up_follows_what_was_sent_and_read_and_names_who_was_heard() -> None:
+    with ExitStack() as stack:
+        own, own_key = Processes(stack).observer({PEER: ()}, replace(LIMITS, batch=2)), x25519_public(OBSERVER.curve)
+        peer = Outside(stack).node(curve=PEER.curve)
+        peer.transport.admit({own_key})
+        peer.transport.dial(own_key, at(own.port), time.monotonic())
+        assert own.until(lambda: peer.step() or peer.transport.reaches(own_key))
+        own.stop_clock()
+        assert peer.transport.send(own_key, HOME.id, m.Channel.PATHS.value, b"x")
+        assert own.until(lambda: any(isinstance(each, m.Received) for each in own.sent))
+
+        for number in range(20):
+            own.actor.handle(m.SendMember(HOME.id, m.Channel.HEARTBEAT, PEER.key, b"V%d" % number), own.clock())
+        own.handle(m.CatchUp(HOME.id, 1.0))
+        assert m.CaughtUp(HOME.id, 1.0, {PEER.key: own.clock()}) in own.sent
+        assert own.count("messages-out:heartbeat") == 20
+        own.handle(m.CatchUp(HOME.id, 2.0))
+        assert m.CaughtUp(HOME.id, 2.0, {}) in own.sent
+
+
+@pytest.mark.parametrize("last", [m.MeshStopped(HOME.id), m.Stop()])
+def test_the_last_messages_are_sent_before_the_end(last) -> None:
+    with ExitStack() as stack:
+        own, own_key = Processes(stack).observer({PEER: ()}), x25519_public(OBSERVER.curve)
+        peer = Outside(stack).node(curve=PEER.curve)
+        peer.transport.dial(own_key, at(own.port), time.monotonic())
+        assert own.until(lambda: peer.step() or own.reaches(PEER))
+        own.actor.handle(m.SendMember(HOME.id, m.Channel.HEARTBEAT, PEER.key, b"V"), own.clock())
+        if isinstance(last, m.Stop):
+            own.actor.receive(last)
+        else:
+            own.handle(last)
+        assert own.count("messages-out:heartbeat") == 1

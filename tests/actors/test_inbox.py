@@ -7,6 +7,7 @@ from random import Random
 import pytest
 
 from actors.inbox import WaitingMessages
+from actors.inbox_gossip import MAX_BYTES
 from actors.runtime import MAX_INBOX_MESSAGES
 from actors.wiring import STATES, StateKey, state_key
 from smeg import messages as m
@@ -15,6 +16,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.members import Members
 from smeg.replacing import replace
+from tests.actors.gossip_samples import CLIENTS, EVICTION, HEARTBEAT, MEMBERSHIP, MESH, RUMOUR, beat
 
 SEEDS = range(100)
 NOBODY = Members()
@@ -40,7 +42,7 @@ def played(seed: int) -> tuple[list[Message], list[Message]]:
     sent, got, speed = [drawn(random, number) for number in range(200)], [], random.random()
     for message in sent:
         before = len(inbox)
-        assert inbox.put(message) == (len(inbox) == before + 1), "a thread is woken once for each message"
+        assert inbox.put(message) == (len(inbox) == before + 1)
         if random.random() < speed:
             got.append(inbox.take())
     return sent, got + drained(inbox)
@@ -104,3 +106,48 @@ def test_a_full_inbox_keeps_the_newest_state_of_each_mesh_and_sender() -> None:
     inbox.put(m.MeshStopped("a"))
     assert inbox.dropped == 100
     assert drained(inbox)[MAX_INBOX_MESSAGES:] == [*newest, m.MeshStopped("a")]
+
+
+def received(sender: bytes | None, channel: m.Channel, payload: bytes) -> m.Received:
+    return m.Received(MESH, channel, sender, b"curve", payload)
+
+
+def test_a_flood_of_gossip_leaves_the_newest_heartbeats_evictions_and_the_daemons_own_messages() -> None:
+    inbox, repair, news = WaitingMessages(), b"R".ljust(60_000), RUMOUR.ljust(60_000)
+    eviction, pong = received(CLIENTS[0], MEMBERSHIP, EVICTION), received(CLIENTS[0], HEARTBEAT, b"!")
+    for message in (m.BeatsReceived(MESH, beat(1), CLIENTS), pong, pong, received(CLIENTS[0], MEMBERSHIP, repair)):
+        inbox.put(message)
+    for _ in range(2 * MAX_BYTES // len(news)):
+        inbox.put(received(CLIENTS[0], MEMBERSHIP, news))
+    last = [eviction, received(CLIENTS[0], HEARTBEAT, beat(2)), m.Resolved(), m.Reply(1)]
+    for message in (*last, *[received(CLIENTS[0], MEMBERSHIP, news)] * 200):
+        inbox.put(message)
+    got = drained(inbox)
+    kept_news = [each for each in got if getattr(each, "payload", b"") == news]
+    assert MAX_BYTES / 2 < len(kept_news) * len(news) < MAX_BYTES
+    assert [each for each in got if each not in kept_news] == [m.BeatsReceived(MESH, beat(1), CLIENTS[1:]), pong, *last]
+
+
+def test_batches_of_heartbeats_do_not_pile_up() -> None:
+    inbox = WaitingMessages()
+    for epoch in range(300):
+        inbox.put(m.BeatsReceived(MESH, beat(epoch), CLIENTS))
+    got = drained(inbox)
+    assert len(got) * len(CLIENTS) < 21_000
+    assert got[-1].payload == beat(299)
+
+
+def test_joins_have_a_small_share_which_other_gossip_does_not_take() -> None:
+    inbox, join = WaitingMessages(), received(None, m.Channel.JOIN, bytes(2500))
+    for _ in range(2):
+        for _ in range(600):
+            inbox.put(received(CLIENTS[0], MEMBERSHIP, RUMOUR.ljust(60_000)))
+            inbox.put(join)
+        assert 250 <= drained(inbox).count(join) <= 260
+
+
+def test_a_full_inbox_keeps_the_answer_to_a_command() -> None:
+    inbox = WaitingMessages()
+    for message in (*[m.Resolved()] * MAX_INBOX_MESSAGES, m.Reply(1)):
+        inbox.put(message)
+    assert inbox.dropped == 0

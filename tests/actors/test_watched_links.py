@@ -323,5 +323,6 @@ def test_timeouts_do_not_wait_for_an_empty_inbox(
     processes.black_hole(port)
     monkeypatch.setattr(type(actor.address), "waiting", 1)
     actor.handle(m.SendMember(HOME.id, m.Channel.HEARTBEAT, PEER.key, b"beat"), now)
-    actor.handle(m.Resolved(), now + HELD_FOR + 0.1)
+    for later in (0.1, 0.2, HELD_FOR + 0.3):
+        actor.handle(m.Resolved(), now + later)
     assert actor.outbox.unanswered == 1

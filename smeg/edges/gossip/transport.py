@@ -51,7 +51,8 @@ from smeg.model.round_trip import UNKNOWN, RoundTrip
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-_ZAP_BATCH = 64
+_UNNOTICED_MESSAGES = 100
+"""A socket that is never empty hands out so many messages before it notices that a quiet connection has one."""
 
 
 class Inbound(Struct, frozen=True):
@@ -226,7 +227,7 @@ class Transport:
         if listener.monitor in ready:
             self._read_listener_monitor(now)
         if self._zap.socket in ready:
-            self._zap.serve(now, _ZAP_BATCH)
+            self._zap.serve(now, self._limits.batch)
         if listener.socket in ready:
             self._read_listener(now, messages)
         if dialler.monitor in ready:
@@ -235,6 +236,11 @@ class Transport:
         if dialler.socket in ready:
             self._read_dialler(now, messages)
         return Batch(tuple(messages), self._take_events(), self.pending())
+
+    def fair_round(self) -> int:
+        """After so many messages from each socket, every connection with a waiting message has had its turn, and every
+        waiting handshake is answered."""
+        return max(len(self._listener.connections), len(self._dialler)) + _UNNOTICED_MESSAGES
 
     def problems(self) -> list[Problem]:
         """The reasons why other nodes may not be able to connect at the moment."""
