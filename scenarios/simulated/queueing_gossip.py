@@ -7,7 +7,6 @@ from collections.abc import Iterable
 from math import ceil
 
 from actors.gossip import BATCHES, LIMITS, MAX_TIMER_DELAY
-from actors.inbox_turn import InboxTurn
 from actors.runtime import Runtime
 from scenarios.simulated import costs
 from scenarios.simulated.gossip import LaterGossip, SimulatedGossip
@@ -78,7 +77,7 @@ class QueueingGossip(SimulatedGossip):
         self._unread = UnreadMessages(ceil(DATAGRAMS_IN_BUFFER * size))
         self._batch = ceil(LIMITS.batch * size)
         self._is_readable_waiting = False
-        self._inbox_turn = InboxTurn(MAX_TIMER_DELAY)
+        self._inbox_turn_ends_at: float | None = None
         self._connected: set[bytes] = set()
 
     def arrive(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> None:
@@ -97,10 +96,12 @@ class QueueingGossip(SimulatedGossip):
                 out = [*self._read(), *super().handle(message, now)]
             case _:
                 out = super().handle(message, now)
-        return [*out, *self.settle(now)] if self.address.waiting and self._inbox_turn.is_over(now) else out
+        if self._inbox_turn_ends_at is None:
+            self._inbox_turn_ends_at = now + MAX_TIMER_DELAY
+        return [*out, *self.settle(now)] if now >= self._inbox_turn_ends_at and self.address.waiting else out
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        self._inbox_turn.end(schedule.now, are_messages_waiting=bool(self.address.waiting))
+        self._inbox_turn_ends_at = None
         out = self._read()
         if self._unread:
             schedule.wake_at(schedule.now)
