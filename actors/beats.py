@@ -8,7 +8,7 @@ from functools import partial
 from smeg import messages as m
 from smeg.allowance import TokenBucket
 from smeg.documents.keys import NodeKey
-from smeg.edges.gossip.beat_datagrams import BeatDatagrams
+from smeg.edges.gossip.beat_datagrams import BeatDatagrams, Way
 from smeg.edges.gossip.dial_back import Resolve
 from smeg.edges.gossip.sealed_beats import name_of
 from smeg.edges.gossip.transport import Transport
@@ -83,11 +83,16 @@ class Beats:
         """If this is a heartbeat, try to send it as a datagram. Returns whether that was done."""
         if message.payload[:1] != PayloadKind.BEAT.value:
             return False
-        endpoints = partial(resolve, target.endpoints, now)
-        if not self._datagrams.send(target.curve, message.mesh, message.payload, endpoints, now):
+        ways = partial(self._ways, target, resolve, now)
+        if not self._datagrams.send(target.curve, message.mesh, message.payload, ways, now):
             return False
         transport.mark_used(target.curve, now)
         return True
+
+    def _ways(self, target: ConnectionTarget, resolve: Resolve, now: float) -> list[Way]:
+        """Only clients are reached by the way back. Between two peers it may be unused for long, and then closes."""
+        is_client = not self._switchboard.endpoints_of(target.curve)
+        return [*(self._datagrams.ways_back(target.curve) if is_client else ()), *resolve(target.endpoints, now)]
 
     def disconnected(self, curve: bytes) -> None:
         """A connection with the holder of this CURVE key has ended."""

@@ -67,9 +67,9 @@ MAX_HOSTS = 1024
 BATCHES = 4
 """Batches that are sent and read in one go before the inbox gets its turn."""
 LIMITS = Limits()
-CLIENT_LIMITS = replace(LIMITS, keepalive=1.0, unacknowledged=2.0)
-"""The limits of a client. If its NAT has silently forgotten the connections, the kernel notices within 2 s. The client
-then dials again before any member suspects it."""
+CLIENT_LIMITS = replace(LIMITS, keepalive=30.0, unacknowledged=1.5)
+"""The limits of a client. If its NAT has silently forgotten it, its peers' heartbeats stop, and it pings the peers. The
+kernel ends the connections 1.5 s later, so the client has dialled again before its peers time out."""
 OUTCOMES = {
     Reason.REFUSED: Outcome.REFUSED,
     Reason.UNREACHABLE: Outcome.SILENT,

@@ -145,6 +145,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.EndpointsWorked: (ActorKind.STORE,),
     m.PeerStatsNeeded: (ActorKind.WIREGUARD_DEVICE,),
     m.HostProbeNeeded: (ActorKind.WIREGUARD_DEVICE,),
+    m.PeerMissed: (ActorKind.WIREGUARD_DEVICE,),
     m.HostProbeAnswered: (ActorKind.HEARTBEAT,),
     m.PeerStatsRead: (ActorKind.PATHS, ActorKind.CONTROL),
     m.TunnelsUsed: (ActorKind.PATHS,),

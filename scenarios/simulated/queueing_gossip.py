@@ -14,7 +14,7 @@ from scenarios.simulated.network import BEAT, Network, Station
 from scenarios.simulated.processor import Processor
 from smeg import messages as m
 from smeg.core import Message
-from smeg.edges.gossip.beat_datagrams import RECEIVE_BUFFER
+from smeg.edges.gossip.beat_sockets import RECEIVE_BUFFER
 from smeg.schedule import Schedule
 
 DATAGRAMS_IN_BUFFER = 2 * RECEIVE_BUFFER // 1024

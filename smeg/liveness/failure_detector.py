@@ -161,6 +161,9 @@ class FailureDetector:
         witnesses = self._probes.witnesses(silent, now) if self._recipients.is_peer else []
         out = self._recipients.send_all([*silent, *witnesses], pack(PayloadKind.PING, []))
         out += [m.HostProbeNeeded(self._recipients.mesh, key) for key in silent if not members.rings.is_peer(key)]
+        if not self._recipients.is_peer and not all(self._probes.watched[key].is_missed(now) for key in silent):
+            # Only the first ping of a silence comes before the member counts as missed.
+            out.append(m.PeerMissed(self._recipients.mesh))
         for key in silent:
             if self._probes.needs_alert(key, now) and not members.with_release_1:
                 milliseconds = round(1000 * self._probes.watched[key].silence(now)).to_bytes(4, "big")

@@ -68,6 +68,12 @@ class HostProbeNeeded(Struct, frozen=True):
     member: NodeKey
 
 
+class PeerMissed(Struct, frozen=True):
+    """This client has missed a heartbeat of one of its peers. Its NAT may have forgotten it."""
+
+    mesh: str
+
+
 class HostProbeAnswered(Struct, frozen=True):
     """The host from a `HostProbeNeeded` answers."""
 

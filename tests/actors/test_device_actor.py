@@ -24,6 +24,7 @@ from smeg.model.interface import (
     AddRoute,
     Backend,
     InterfaceSpec,
+    PeerStats,
     RemovePeer,
     SetPeer,
     Table,
@@ -166,6 +167,17 @@ def test_a_client_whose_link_is_restored_sends_a_keepalive_over_every_open_tunne
         # The endpoint is set again, so that wireguard-go forgets its old source address, which may be gone.
         assert next(peer for peer in bench.device.set if peer.public_key == key).endpoint == THERE
     assert bench.device.read().peers == roamed
+
+
+def test_a_client_that_misses_a_peer_sends_a_keepalive_only_over_tunnels_with_a_session() -> None:
+    bench = Bench(4, client=True)
+    open_one, ended, *_ = sorted(bench.device.read().peers)
+    stats = {open_one: PeerStats(None, 5.0, 0, 0), ended: PeerStats(None, 500.0, 0, 0)}
+    bench.device.handshakes = lambda: stats
+    bench.forget()
+    bench.on_message(m.PeerMissed(HOME.id))
+    bench.run(0.1)
+    assert {peer.public_key for peer in bench.device.set} == {open_one}
 
 
 def test_a_client_pings_a_member_that_is_back_to_test_their_session() -> None:

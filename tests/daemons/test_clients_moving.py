@@ -5,7 +5,9 @@ from __future__ import annotations
 
 import pytest
 
+from actors.wireguard_device import WireGuardDeviceActor
 from scenarios.simulated.simulation import Host, World
+from smeg import messages as m
 from smeg.errors import LocalError
 
 PEERS = 5
@@ -37,6 +39,32 @@ def test_a_client_uses_its_spare_relay_while_the_daemon_of_its_relay_is_down_and
     relay.start()
     assert world.run(30.0, lambda: all(set(host.members("demo").values()) == {"alive"} for host in others))
     assert {relay_of(client, host) for host in others} == {relay.name}
+
+
+def test_a_client_wakes_its_tunnels_once_and_soon_when_the_heartbeats_of_its_peer_stop(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    handled, handle = [], WireGuardDeviceActor.handle
+
+    def recording(actor: WireGuardDeviceActor, message: object, now: float) -> object:
+        handled.append(type(message))
+        return handle(actor, message, now)
+
+    monkeypatch.setattr(WireGuardDeviceActor, "handle", recording)
+    world = World(3, 2)
+    peer, client = world.hosts
+    peer.start(role="peer")
+    client.start(role="client")
+    world.run(1.0)
+    world.form()
+    world.run(20.0)
+    handled.clear()
+    world.run(10.0)
+    assert m.PeerMissed not in handled
+    peer.stall(10.0)
+    assert world.run(1.3, lambda: m.PeerMissed in handled)
+    world.run(5.0)
+    assert handled.count(m.PeerMissed) == 1
 
 
 def test_a_client_cannot_make_a_mesh() -> None:

@@ -3,8 +3,9 @@ connection."""
 
 from __future__ import annotations
 
+import socket
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 from select import select
@@ -20,12 +21,13 @@ from smeg.edges.gossip.beat_datagrams import (
     MAX_ATTEMPTS,
     OFFER_FIRST_WAIT,
     OFFER_MAX_WAIT,
-    PINGS_UNTIL_FALLBACK,
+    WAY_BACK_EVERY,
     BeatDatagrams,
 )
+from smeg.edges.gossip.lost_beats import PINGS_UNTIL_FALLBACK
 from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, NUMBER, name_of, seal, unseal
 from smeg.errors import RemoteError
-from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY
+from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.model.interface import DIRECT_MARK
 from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
@@ -33,7 +35,8 @@ from tests.nodes import make_world
 
 SENDER, RECEIVER = b"s" * 32, b"h" * 32
 BEAT = PayloadKind.BEAT.value + bytes(BEAT_BYTES - 1)
-OTHER = PayloadKind.BEAT.value + b"x" * (BEAT_BYTES - 1)
+OTHER = Beat(7, b"x" * 8, 7, 0.0).pack(PayloadKind.BEAT.value)
+STALLED = Beat(0, bytes(8), 0, 6.0).pack(PayloadKind.BEAT.value)
 PATIENCE = 60.0
 FULL = len(seal(bytes(NUMBER), bytes(KEY), 0, [(name_of("home"), BEAT)]))
 BRIEF = len(seal(bytes(NUMBER), bytes(KEY), 0, [(name_of("home"), BEAT)], brief=True))
@@ -128,7 +131,7 @@ def test_a_member_that_pings_gets_full_beats(pair: Pair) -> None:
     for _ in range(FULL_REPEATS):
         assert pair.beat(beat=OTHER)
         assert select([pair.receiver.descriptor], [], [], PATIENCE)[0]
-        assert list(pair.receiver._read_socket()), "it is lost"
+        assert list(pair.receiver._sockets.read()), "it is lost"
     assert pair.beat(beat=OTHER)
     assert pair.heard() == []
     pair.sender.pinged(RECEIVER, pair.now)
@@ -158,21 +161,40 @@ def test_where_no_datagram_arrives_all_beats_go_by_the_connection(pair: Pair) ->
     assert 0 < sent <= 10 * MAX_ATTEMPTS, "it is tried less and less often"
 
 
-def test_a_member_that_keeps_pinging_gets_beats_by_the_connection(pair: Pair) -> None:
+def ping(pair: Pair) -> None:
+    pair.sender.pinged(RECEIVER, pair.now + 0.1)
+
+
+@pytest.mark.parametrize(
+    ("heartbeats", "beats_per_ping"), [([BEAT], 1), ([BEAT], 2), ([STALLED], 4), ([STALLED, BEAT], 4)]
+)
+def test_a_member_that_keeps_pinging_gets_beats_by_the_connection(
+    pair: Pair, heartbeats: list[bytes], beats_per_ping: int
+) -> None:
+    """A member that was told of a stall pings less often, also when the stall is over and it cannot know that."""
     pair.agree()
-    assert pair.beat()
-    for _ in range(PINGS_UNTIL_FALLBACK):
-        pair.now += 1.5
-        pair.sender.pinged(RECEIVER, pair.now)
+    for turn in range(PINGS_UNTIL_FALLBACK):
+        for _ in range(beats_per_ping):
+            assert pair.beat(beat=heartbeats[-1 if turn else 0])
+        ping(pair)
     assert not pair.beat()
 
 
 def test_an_occasional_ping_changes_nothing(pair: Pair) -> None:
     pair.agree()
     for _ in range(3 * PINGS_UNTIL_FALLBACK):
-        pair.now += 10.0
-        pair.sender.pinged(RECEIVER, pair.now)
+        assert all(pair.beat() for _ in range(4))
+        ping(pair)
+
+
+@pytest.mark.parametrize("late", [0.4, 1.0, 5.0])
+def test_the_pings_for_heartbeats_that_were_sent_late_change_nothing(pair: Pair, late: float) -> None:
+    pair.agree()
+    for _ in range(3 * PINGS_UNTIL_FALLBACK):
+        pair.now += late
         assert pair.beat()
+        for _ in range(PINGS_UNTIL_FALLBACK):
+            ping(pair)
 
 
 def test_a_sender_that_has_started_anew_is_soon_heard_by_datagram_again(pair: Pair) -> None:
@@ -248,12 +270,122 @@ def test_random_bytes_are_refused(datagram: bytes, key: bytes) -> None:
         unseal(datagram, key)
 
 
-def test_a_datagram_counts_once(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
-    pair.agree()
-    pair.beat()
-    repeated: Callable[[], Iterator[bytes]] = pair.receiver._read_socket
-    assert select([pair.receiver.descriptor], [], [], PATIENCE)[0]
-    datagram = next(repeated())
-    monkeypatch.setattr(pair.receiver, "_read_socket", lambda: iter([datagram, datagram]))
-    assert len(pair.receiver.receive()) == 1
-    assert pair.receiver.receive() == []
+class Router:
+    """Stands between a client and its peer, as a NAT does: each port of the client has a port of its own outside. The
+    client sends to `inside`, and the router sends on to `peer`."""
+
+    def __init__(self, stack: ExitStack, peer: Endpoint) -> None:
+        self._stack, self._peer = stack, (peer.host, peer.port)
+        self._inside = self.new_port()
+        self.inside = Endpoint(*self._inside.getsockname())
+        self.outside: dict[tuple[str, int], socket.socket] = {}
+
+    def new_port(self) -> socket.socket:
+        made = self._stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        made.bind((HOST, 0))
+        made.settimeout(PATIENCE)
+        return made
+
+    def let_out(self) -> tuple[bytes, socket.socket]:
+        datagram, source = self._inside.recvfrom(2000)
+        if source not in self.outside:
+            self.outside[source] = self.new_port()
+        self.outside[source].sendto(datagram, self._peer)
+        return datagram, self.outside[source]
+
+    def let_in(self) -> None:
+        """Wait for a datagram at the first port outside. It has to come from where the client has sent to."""
+        client, port = next(iter(self.outside.items()))
+        datagram, source = port.recvfrom(2000)
+        assert source == self._peer
+        self._inside.sendto(datagram, client)
+
+
+class Behind:
+    """A client behind a router, and its peer. They have agreed on datagrams in both directions."""
+
+    def __init__(self, stack: ExitStack, listens_at: str = HOST, dialled_at: str = HOST) -> None:
+        self.client, self.peer, self.port = BeatDatagrams(), BeatDatagrams(), free_port()
+        stack.callback(self.client.close)
+        stack.callback(self.peer.close)
+        self.router = Router(stack, Endpoint(dialled_at, self.port))
+        for offer in self.peer.offer(SENDER, (listens_at, self.port), 0.0):
+            self.client.negotiate(RECEIVER, *unpack(offer))
+        self.first, self.way_back = self.up()
+        self.offer_to_peer(0.0)
+        assert not self.down()
+        assert self.down()
+
+    def offer_to_peer(self, now: float) -> None:
+        for offer in self.client.offer(RECEIVER, (HOST, free_port()), now):
+            self.peer.negotiate(SENDER, *unpack(offer))
+
+    def up(self) -> tuple[bytes, socket.socket]:
+        """One heartbeat of the client arrives. Returns its datagram, and its port outside."""
+        self.client.send(RECEIVER, "home", BEAT, lambda: [self.router.inside], 0.0)
+        passed = self.router.let_out()
+        assert deliver(self.peer, self.client, RECEIVER) == 1
+        return passed
+
+    def down(self) -> bool:
+        """One heartbeat of the peer arrives. Returns whether it went by datagram only."""
+        is_enough = self.peer.send(SENDER, "home", BEAT, lambda: self.peer.ways_back(SENDER), 0.0)
+        self.router.let_in()
+        assert deliver(self.client, self.peer, SENDER) == 1
+        return is_enough
+
+
+def deliver(receiver: BeatDatagrams, sender: BeatDatagrams, receiver_key: bytes) -> int:
+    """Wait for datagrams, and pass on the answers to them. Returns how many were accepted."""
+    assert select([receiver.descriptor], [], [], PATIENCE)[0], "a datagram arrives"
+    accepted = receiver.receive()
+    for answer in filter(None, (answer for _, _, answer in accepted)):
+        sender.negotiate(receiver_key, *unpack(answer))
+    return len(accepted)
+
+
+@pytest.fixture
+def stack() -> Iterator[ExitStack]:
+    with ExitStack() as made:
+        yield made
+
+
+@pytest.mark.parametrize("listens_at", ["*", "0.0.0.0", "127.0.0.9"])
+def test_a_client_gets_datagrams_from_the_address_of_its_peer_to_which_it_sends(
+    stack: ExitStack, listens_at: str
+) -> None:
+    assert Behind(stack, listens_at, dialled_at="127.0.0.9").down()
+
+
+def test_a_client_uses_the_way_back_often_enough_to_keep_it_open_and_too_rarely_to_hide_that_it_was_closed(
+    stack: ExitStack,
+) -> None:
+    behind = Behind(stack)
+    ports = [behind.up()[1] for _ in range(3 * WAY_BACK_EVERY)]
+    assert ports.count(behind.way_back) == 3
+    behind.offer_to_peer(OFFER_FIRST_WAIT)
+    assert not behind.down()
+    assert behind.down()
+
+
+def test_a_replayed_or_forged_datagram_is_not_counted_and_redirects_nothing(stack: ExitStack) -> None:
+    behind = Behind(stack)
+    forged = seal(behind.first[:NUMBER], bytes(KEY), 5 * WAY_BACK_EVERY, [(name_of("home"), BEAT)])
+    for datagram in (behind.first, forged):
+        behind.router.new_port().sendto(datagram, (HOST, behind.port))
+        assert deliver(behind.peer, behind.client, RECEIVER) == 0
+    behind.offer_to_peer(OFFER_FIRST_WAIT)
+    assert not behind.down()
+    assert behind.down()
+
+
+def test_fresh_datagrams_from_another_port_do_not_move_a_way_back_that_the_client_has_confirmed(
+    stack: ExitStack,
+) -> None:
+    behind = Behind(stack)
+    confirmed = dict(behind.router.outside)
+    behind.router.outside.clear()
+    for _ in range(WAY_BACK_EVERY):
+        behind.up()
+    behind.router.outside = confirmed
+    assert behind.down()

@@ -8,6 +8,11 @@ If no datagrams arrive, because a firewall lets in only TCP, the heartbeats stay
 arriving later, the node pings the member again and again over the connection. So the member notices that it has to
 return to the connection, and its pongs keep it alive meanwhile.
 
+A client has no endpoint, so its peer tries the *way back*: the source of the client's own datagrams. The peer keeps a
+way that the client has confirmed, so nobody can redirect heartbeats by sending the copy of a datagram from elsewhere.
+Only a few of the client's datagrams use the port of the way back. If all did, they would at once reopen a NAT that has
+forgotten the client, and the client would not notice that its tunnels and connections are forgotten, too.
+
 Heartbeats that have not changed are left out of a datagram if the receiver understands that. It says so with its offer.
 
 One datagram serves all meshes that two nodes share.
@@ -16,21 +21,18 @@ One datagram serves all meshes that two nodes share.
 from __future__ import annotations
 
 import os
-import select
-import socket
 from collections import Counter, OrderedDict
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterable
 
 from msgspec import Struct, field
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.gossip.beat_sockets import BeatSockets, Origin
 from smeg.edges.gossip.frames import count_traffic
-from smeg.edges.gossip.listener import ANY
-from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, MAX_DATAGRAM_BYTES, NUMBER, name_of, number_of, seal, unseal
-from smeg.edges.system.sockets import set_receive_buffer, underlay_socket
+from smeg.edges.gossip.lost_beats import LostBeats
+from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, NUMBER, name_of, number_of, seal, unseal
 from smeg.errors import RemoteError
-from smeg.liveness.beat import BEAT_EVERY
+from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.messages import Channel
 from smeg.wire import PayloadKind, expect, pack
 
@@ -45,21 +47,17 @@ OFFER_FIRST_WAIT = 5.0
 OFFER_MAX_WAIT = 600.0
 """Seconds until the next offer to a member whose datagrams do not arrive. The wait begins with `OFFER_FIRST_WAIT` and
 doubles each time, up to `OFFER_MAX_WAIT`."""
-PINGS_UNTIL_FALLBACK = 3
-PING_GAP = 2.5
-"""If a member pings this node `PINGS_UNTIL_FALLBACK` times, each time at most `PING_GAP` seconds after the time before,
-datagrams do not reach it."""
+WAY_BACK_EVERY = 20
+"""Every so many datagrams, one keeps the way back open. Many NATs count only outgoing packets as use. Both ends have to
+agree on this number."""
 FULL_REPEATS = 3
 """Times that a heartbeat is sent in full before it is left out, because some datagrams may be lost. A member that pings
 this node may have got none of them, so the count starts again."""
 PIGGYBACK_TIME = 0.6 * BEAT_EVERY
 """Seconds for which a heartbeat is not sent again if it has already gone along with one of another mesh."""
-BATCH = MAX_SENDERS
-"""Datagrams that are read before others get their turn. The next turn may come only after a heartbeat was sent to each
-of the senders."""
-RECEIVE_BUFFER = MAX_SENDERS * 1024
-"""In bytes. The kernel counts nearly a kilobyte for each datagram and doubles this number, so the heartbeats of two
-seconds fit."""
+
+Way = Endpoint | Origin
+"""Where datagrams go: to an endpoint of the member, or back to where its own datagram came from."""
 
 
 class _Inbound(Struct):
@@ -74,6 +72,7 @@ class _Inbound(Struct):
     """The highest counter received so far."""
     contents: bytes = b""
     """The contents of the datagram with that counter."""
+    way_back: Origin | None = None
 
 
 class _Outbound(Struct):
@@ -82,10 +81,10 @@ class _Outbound(Struct):
     number: bytes
     key: bytes
     counter: int = 0
-    tried: dict[int, Endpoint] = field(default_factory=dict)
-    """The endpoint to which each datagram went, by its counter."""
-    endpoint: Endpoint | None = None
-    """The endpoint at which datagrams arrive, once it is known."""
+    tried: dict[int, Way] = field(default_factory=dict)
+    """The way that each datagram took, by its counter."""
+    way: Way | None = None
+    """The way by which datagrams arrive, once it is known."""
     beats: dict[bytes, tuple[bytes, float]] = field(default_factory=dict)
     """The newest heartbeat of each mesh and when it was handed in, by the name of the mesh."""
     sent_at: float = 0.0
@@ -94,19 +93,16 @@ class _Outbound(Struct):
     last: list[tuple[bytes, bytes]] = field(default_factory=list)
     repeats: int = 0
     """`last` is what was sent last, and `repeats` how often in a row."""
-    pings: int = 0
-    pinged_at: float = 0.0
+    stall: float = 0.0
+    """The longest stall that the heartbeats in `last` report, in seconds."""
+    lost: LostBeats = field(default_factory=LostBeats)
 
 
 class BeatDatagrams:
     """For one daemon. Belongs to one thread. Times are monotonic seconds, and members are named by their CURVE keys."""
 
     def __init__(self) -> None:
-        # The descriptor of the epoll object stays the same when the socket is opened or moved.
-        self._epoll = select.epoll()
-        self._socket: socket.socket | None = None
-        self._send_socket: socket.socket | None = None
-        self._bound_to: tuple[str, int] | None = None
+        self._sockets = BeatSockets()
         self._inbound: OrderedDict[bytes, _Inbound] = OrderedDict()
         """By the number that was offered."""
         self._offered: dict[bytes, bytes] = {}
@@ -117,18 +113,14 @@ class BeatDatagrams:
     @property
     def descriptor(self) -> int:
         """Readable when datagrams have come."""
-        return self._epoll.fileno()
+        return self._sockets.descriptor
 
     def set_reported(self, is_reported: bool) -> None:
         """Set whether `descriptor` reports the datagrams that wait."""
-        if self._socket is not None:
-            self._epoll.modify(self._socket, select.EPOLLIN if is_reported else 0)
+        self._sockets.set_reported(is_reported)
 
     def close(self) -> None:
-        self._close_socket()
-        if self._send_socket is not None:
-            self._send_socket.close()
-        self._epoll.close()
+        self._sockets.close()
 
     # Incoming.
 
@@ -141,7 +133,7 @@ class BeatDatagrams:
             return []
         # The socket is not opened earlier, because this port may belong to a WireGuard interface. By now these have
         # their ports.
-        if not self._listen(at):
+        if not self._sockets.listen(at):
             return []
         wait = OFFER_FIRST_WAIT if before is None or before.newest else min(OFFER_MAX_WAIT, 2 * before.wait)
         if before is not None:
@@ -158,7 +150,7 @@ class BeatDatagrams:
         """Returns for each datagram the member that sent it, its heartbeats with the names of their meshes, and the
         answer to send over the connection, if there is one."""
         found: list[tuple[bytes, list[tuple[bytes, bytes]], bytes | None]] = []
-        for datagram in self._read_socket():
+        for datagram, origin in self._sockets.read():
             inbound = self._inbound.get(number_of(datagram))
             if inbound is None:
                 self.counts["dropped-datagram"] += 1
@@ -171,6 +163,8 @@ class BeatDatagrams:
             if counter <= inbound.newest:
                 continue
             inbound.newest, inbound.contents = counter, contents
+            if origin is not None and _opens_way_back(counter):
+                inbound.way_back = origin.for_answers()
             count_traffic(self.counts, "in", Channel.HEARTBEAT.value, len(datagram))
             acknowledgement = (
                 pack(PayloadKind.UDP_BEAT_ACK, [counter.to_bytes(4, "big")]) if counter <= MAX_ATTEMPTS else None
@@ -178,11 +172,10 @@ class BeatDatagrams:
             found.append((inbound.curve, beats, acknowledgement))
         return found
 
-    def _read_socket(self) -> Iterator[bytes]:
-        if self._socket is not None:
-            with suppress(OSError):
-                for _ in range(BATCH):
-                    yield self._socket.recv(MAX_DATAGRAM_BYTES + 1)
+    def ways_back(self, curve: bytes) -> list[Way]:
+        """The way back to a member, if its datagrams have opened any."""
+        inbound = self._inbound.get(self._offered.get(curve, b""))
+        return [] if inbound is None or inbound.way_back is None else [inbound.way_back]
 
     # Outgoing.
 
@@ -199,22 +192,21 @@ class BeatDatagrams:
                 outbound.brief = True
             return
         (counter,) = expect(items, 4)
-        if outbound is not None and outbound.endpoint is None:
-            outbound.endpoint = outbound.tried.get(int.from_bytes(counter, "big"))
+        if outbound is not None and outbound.way is None:
+            outbound.way = outbound.tried.get(int.from_bytes(counter, "big"))
             outbound.counter, outbound.repeats = MAX_ATTEMPTS, 0
 
-    def send(
-        self, curve: bytes, mesh: str, beat: bytes, endpoints: Callable[[], Iterable[Endpoint]], now: float
-    ) -> bool:
-        """Send a heartbeat to a member that receives datagrams. Returns whether it need not go over the connection."""
+    def send(self, curve: bytes, mesh: str, beat: bytes, ways: Callable[[], Iterable[Way]], now: float) -> bool:
+        """Send a heartbeat to a member that receives datagrams. Returns whether it need not go over the connection.
+        `ways` gives the ways to try while none is known to work."""
         outbound = self._outbound.get(curve)
         if outbound is None:
             return False
         name = name_of(mesh)
-        if outbound.endpoint is None:
-            for endpoint in list(endpoints())[:MAX_ENDPOINTS] if outbound.counter < MAX_ATTEMPTS else ():
-                self._send(outbound, endpoint, [(name, beat)])
-                outbound.tried[outbound.counter] = endpoint
+        if outbound.way is None:
+            for way in list(ways())[:MAX_ENDPOINTS] if outbound.counter < MAX_ATTEMPTS else ():
+                self._send(outbound, way, [(name, beat)])
+                outbound.tried[outbound.counter] = way
             return False
         before = outbound.beats.get(name)
         outbound.beats[name] = beat, now
@@ -223,8 +215,9 @@ class BeatDatagrams:
             return True
         outbound.beats = {name: last for name, last in outbound.beats.items() if last[1] > now - 2 * BEAT_EVERY}
         beats = [(name, beat) for name, (beat, _) in outbound.beats.items()]
-        self._send(outbound, outbound.endpoint, beats[-MAX_BEATS:])
+        self._send(outbound, outbound.way, beats[-MAX_BEATS:])
         outbound.sent_at = now
+        outbound.lost.sent(outbound.stall, now)
         return True
 
     def pinged(self, curve: bytes, now: float) -> None:
@@ -232,9 +225,8 @@ class BeatDatagrams:
         outbound = self._outbound.get(curve)
         if outbound is None:
             return
-        outbound.pings = outbound.pings + 1 if now < outbound.pinged_at + PING_GAP else 1
-        outbound.pinged_at, outbound.repeats = now, 0
-        if outbound.pings >= PINGS_UNTIL_FALLBACK:
+        outbound.repeats = 0
+        if outbound.lost.pinged(now):
             self.forget(curve)
 
     def forget(self, curve: bytes) -> None:
@@ -242,60 +234,22 @@ class BeatDatagrams:
         offer."""
         self._outbound.pop(curve, None)
 
-    def _send(self, outbound: _Outbound, endpoint: Endpoint, beats: list[tuple[bytes, bytes]]) -> None:
+    def _send(self, outbound: _Outbound, way: Way, beats: list[tuple[bytes, bytes]]) -> None:
         outbound.counter += 1
-        outbound.repeats = outbound.repeats + 1 if beats == outbound.last else 1
-        outbound.last = beats
-        brief = outbound.brief and outbound.endpoint is not None and outbound.repeats > FULL_REPEATS
+        if beats != outbound.last:
+            outbound.last, outbound.repeats = beats, 0
+            outbound.stall = max(Beat.unpack(beat).stall for _, beat in beats)
+        outbound.repeats += 1
+        brief = outbound.brief and outbound.way is not None and outbound.repeats > FULL_REPEATS
         datagram = seal(outbound.number, outbound.key, outbound.counter, beats, brief)
-        if self._send_socket is None:
-            self._send_socket = _any_family()
-        needs_mapping = self._send_socket.family is socket.AF_INET6 and ":" not in endpoint.host
-        host = f"::ffff:{endpoint.host}" if needs_mapping else endpoint.host
-        # A datagram that cannot be sent is lost like any other.
-        with suppress(OSError):
-            self._send_socket.sendto(datagram, (host, endpoint.port))
+        if isinstance(way, Origin):
+            self._sockets.send_back(datagram, way)
+        elif _opens_way_back(outbound.counter):
+            self._sockets.send_and_open_way_back(datagram, way)
+        else:
+            self._sockets.send(datagram, way)
         count_traffic(self.counts, "out", Channel.HEARTBEAT.value, len(datagram))
 
-    # Sockets.
 
-    def _listen(self, at: tuple[str, int]) -> bool:
-        """Open the socket at this address and port, unless it is open there. Returns whether it is open."""
-        if at != self._bound_to:
-            self._close_socket()
-            self._bound_to = at
-            address, port = at
-            self._socket = _bound("" if address == ANY else address, port)
-            if self._socket is not None:
-                self._epoll.register(self._socket, select.EPOLLIN)
-        return self._socket is not None
-
-    def _close_socket(self) -> None:
-        if self._socket is not None:
-            self._epoll.unregister(self._socket)
-            self._socket.close()
-            self._socket = None
-
-
-def _any_family() -> socket.socket:
-    """A socket that sends to IPv6 and, by mapped addresses, to IPv4. If this host has no IPv6, the socket is for IPv4
-    only. Heartbeats show whether an exit is alive, so they must not go through it."""
-    try:
-        made = underlay_socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-        made.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-    except OSError:
-        made = underlay_socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-    return made
-
-
-def _bound(address: str, port: int) -> socket.socket | None:
-    """None if another program has the port. Then heartbeats go over connections."""
-    made = _any_family() if not address or ":" in address else underlay_socket(socket.AF_INET, socket.SOCK_DGRAM)
-    made.setblocking(False)
-    set_receive_buffer(made, RECEIVE_BUFFER)
-    try:
-        made.bind((address, port))
-    except OSError:
-        made.close()
-        return None
-    return made
+def _opens_way_back(counter: int) -> bool:
+    return counter <= MAX_ATTEMPTS or counter % WAY_BACK_EVERY == 0

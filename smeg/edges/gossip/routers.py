@@ -164,7 +164,7 @@ def set_keepalive(socket: zmq.Socket[bytes], limits: Limits) -> None:
     answer."""
     socket.setsockopt(zmq.TCP_KEEPALIVE, 1)
     socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, round(limits.keepalive))
-    socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, max(1, round(limits.unacknowledged / 2)))
+    socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, max(1, round(min(limits.keepalive, UNMEASURED_TIMEOUT) / 2)))
     # This option also counts while a connection is being made, when nothing is known of the link yet.
     socket.setsockopt(zmq.TCP_MAXRT, milliseconds(max(limits.unacknowledged, UNMEASURED_TIMEOUT)))
 

@@ -21,6 +21,7 @@ RETURN_LENGTH = 0x06
 Instruction = tuple[int, int, int, int]
 """The operation, the instructions to skip if a comparison is true and if it is false, and the operand."""
 _SO_ATTACH_FILTER = 26
+_SO_SNDBUFFORCE = 32
 _SO_RCVBUFFORCE = 33
 _ICMP6_FILTER = 1
 _MAX_DRAINED = 64
@@ -56,6 +57,14 @@ def set_receive_buffer(receiver: socket.socket, size: int) -> None:
         receiver.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, size)
     except PermissionError:
         receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, size)
+
+
+def set_send_buffer(sender: socket.socket, size: int) -> None:
+    """Let so many bytes wait to be sent. Without the capability NET_ADMIN, `net.core.wmem_max` is the limit."""
+    try:
+        sender.setsockopt(socket.SOL_SOCKET, _SO_SNDBUFFORCE, size)
+    except PermissionError:
+        sender.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, size)
 
 
 def attach_filter(receiver: socket.socket, program: Sequence[Instruction]) -> None:
