@@ -44,17 +44,13 @@ class Processor:
         self._total += seconds
         self.used += seconds
 
-    def paid_after(self, actor: Addressable) -> float:
-        """The seconds until the actor has paid if no actor gets more work. 0 if it need not wait for that."""
+    def wait_of(self, actor: Addressable) -> float:
         self._pay()
         if self._total < SHORTEST_WAIT * self._share:
             return 0.0
         own = self._debts.get(actor, 0.0)
         wait = sum(min(own, debt) for debt in self._debts.values()) / self._share
-        return wait if wait >= SHORTEST_WAIT else 0.0
-
-    def wait_of(self, actor: Addressable) -> float:
-        return min(self.paid_after(actor), LONGEST_WAIT)
+        return min(wait, LONGEST_WAIT) if wait >= SHORTEST_WAIT else 0.0
 
     def _pay(self) -> None:
         """Divide the time since the last call among the actors that owe any."""

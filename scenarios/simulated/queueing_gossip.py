@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from math import ceil
 
-from actors.gossip import BATCHES, LIMITS, MAX_TIMER_DELAY
+from actors.catch_ups import CatchUps
+from actors.gossip import LIMITS, MAX_TIMER_DELAY
 from actors.runtime import Runtime
+from actors.send_queue import SendQueue
 from scenarios.simulated import costs
 from scenarios.simulated.gossip import LaterGossip, SimulatedGossip
 from scenarios.simulated.network import BEAT, Network, Station
 from scenarios.simulated.processor import Processor
 from smeg import messages as m
 from smeg.core import Message
+from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.beat_sockets import RECEIVE_BUFFER
 from smeg.schedule import Schedule
 
@@ -36,6 +39,11 @@ class UnreadMessages:
 
     def __bool__(self) -> bool:
         return bool(self._datagrams or self._connections)
+
+    @property
+    def connections(self) -> int:
+        """The number of connections on which messages wait."""
+        return len(self._connections)
 
     def add(self, arrival: Arrival) -> None:
         curve, _, channel, payload = arrival
@@ -77,8 +85,12 @@ class QueueingGossip(SimulatedGossip):
         self._unread = UnreadMessages(ceil(DATAGRAMS_IN_BUFFER * size))
         self._batch = ceil(LIMITS.batch * size)
         self._is_readable_waiting = False
+        self._queue = SendQueue(self._switchboard.is_peer)
+        self._catch_ups = CatchUps(self._queue)
         self._inbox_turn_ends_at: float | None = None
+        """None until the first message after a `settle`."""
         self._connected: set[bytes] = set()
+        """The CURVE keys for whose handshakes this actor has paid."""
 
     def arrive(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> None:
         self._unread.add((curve, mesh, channel, payload))
@@ -87,13 +99,21 @@ class QueueingGossip(SimulatedGossip):
             self.address.tell(m.Readable())
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        out: Iterable[Message]
+        out: Iterable[Message] = ()
         match message:
             case m.Readable():
                 self._is_readable_waiting = False
-                out = self._read()
+            case m.Spread() | m.SendMember() | m.SendStranger():
+                self._queue.put(message)
             case m.CatchUp():
-                out = [*self._read(), *super().handle(message, now)]
+                self._catch_ups.ask(message)
+            case m.MembersChanged():
+                self._catch_ups.members_changed(message.mesh, message.with_hidden)
+                out = super().handle(message, now)
+            case m.MeshStopped():
+                self._send_all(now)
+                self._catch_ups.mesh_stopped(message.mesh)
+                out = super().handle(message, now)
             case _:
                 out = super().handle(message, now)
         if self._inbox_turn_ends_at is None:
@@ -101,39 +121,58 @@ class QueueingGossip(SimulatedGossip):
         return [*out, *self.settle(now)] if now >= self._inbox_turn_ends_at and self.address.waiting else out
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
+        """Read a batch and send a slice. The next round begins when the processor has done this work."""
         self._inbox_turn_ends_at = None
-        out = self._read()
-        if self._unread:
+        self._catch_ups.have_sent(self._unread.connections)
+        out = self._read(schedule.now) if self._unread else []
+        out += self._catch_ups.have_read(self._batch, is_more_waiting=bool(self._unread))
+        if self._queue:
+            self._send_slice(schedule.now)
+        if self._unread or self._queue or self._catch_ups.are_waiting:
             schedule.wake_at(schedule.now)
         return out
 
-    def _read(self) -> list[Message]:
-        if not self._unread:
-            return []
-        messages, datagrams = self._unread.take_messages(BATCHES * self._batch), self._unread.take_datagrams()
+    def end(self) -> None:
+        self._send_all(self.runtime.now())
+        super().end()
+
+    def _read(self, now: float) -> list[Message]:
+        messages, datagrams = self._unread.take_messages(self._batch), self._unread.take_datagrams()
         self._processor.charge(self, costs.TRANSFER * len(messages) + costs.DATAGRAM * len(datagrams))
-        for curve, *_ in (*messages, *datagrams):
-            self._connect(curve)
-        return [received for arrival in (*messages, *datagrams) if (received := self._identify(*arrival))]
+        out: list[Message] = []
+        for received in self._accept(messages):
+            out.append(received)
+            if received.sender is not None:
+                self._catch_ups.heard(received.mesh, received.sender, now)
+        senders: dict[tuple[str, bytes], list[NodeKey]] = {}
+        for beat in self._accept(datagrams):
+            if beat.sender is not None:
+                senders.setdefault((beat.mesh, beat.payload), []).append(beat.sender)
+        return out + [m.BeatsReceived(mesh, payload, tuple(keys)) for (mesh, payload), keys in senders.items()]
+
+    def _accept(self, arrivals: list[Arrival]) -> Iterator[m.Received]:
+        for arrival in arrivals:
+            self._connect(arrival[0])
+            if (received := self._identify(*arrival)) is not None:
+                yield received
 
     def _connect(self, curve: bytes) -> None:
         if curve not in self._connected:
             self._connected.add(curve)
             self._processor.charge(self, costs.HANDSHAKE)
 
+    def _send_slice(self, now: float) -> None:
+        for message in self._queue.take(self._batch):
+            super().handle(message, now)
+
+    def _send_all(self, now: float) -> None:
+        while self._queue:
+            self._send_slice(now)
+
     def _transmit(self, target: Station, mesh: str, channel: m.Channel, payload: bytes) -> None:
-        """The message leaves when the work for it, and for all before it, is done."""
         self._connect(target.curve)
         self._processor.charge(self, costs.TRANSFER)
-        if wait := self._processor.paid_after(self):
-            runtime = self._network.runtime
-            runtime.call(runtime.time + wait, self._leave, (target, mesh, channel, payload))
-        else:
-            super()._transmit(target, mesh, channel, payload)
-
-    def _leave(self, message: tuple[Station, str, m.Channel, bytes]) -> None:
-        if self.address.alive:
-            super()._transmit(*message)
+        super()._transmit(target, mesh, channel, payload)
 
 
 class LaterQueueingGossip(LaterGossip, QueueingGossip):
