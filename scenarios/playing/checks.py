@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field
 from itertools import groupby
 from math import comb
@@ -169,14 +169,14 @@ class Checks:
         if undone:
             return undone
         hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.stage.now)]
-        wrong = [] if hosts else [NO_OBSERVER]
-        one_of_each_side = {self._side(host): host for host in hosts}
-        dead = {side: self.truth.expected_dead(mesh, host) for side, host in one_of_each_side.items()}
-        for host in hosts:
-            unnoticed = self._unnoticed(host, mesh, action, subjects, dead[self._side(host)])
-            if unnoticed:
-                wrong.append(f"{host} has not noticed it for {_names(unnoticed)}")
-        return _summary(wrong)
+        if not hosts:
+            return NO_OBSERVER
+        wrong = [(host, missed) for host, missed in self._unnoticed(hosts, mesh, action, subjects) if missed]
+        if (len(hosts) - len(wrong)) / len(hosts) >= check.at_least:
+            return ""
+        return _summary(
+            [f"{host} has not noticed it for {_names(missed)}" for host, missed in wrong[:NAMED]], len(wrong)
+        )
 
     def _undone(self, index: int, action: a.Action, subjects: tuple[str, ...]) -> str:
         """Why the result of an event cannot be known any more: it has been undone. Empty if it has not."""
@@ -195,18 +195,21 @@ class Checks:
         return "it is healed" if healed else ""
 
     def _unnoticed(
-        self, host: str, mesh: str, action: a.Action, subjects: tuple[str, ...], dead: frozenset[str]
-    ) -> list[str]:
-        """The hosts of an event whose new state this host does not know yet. It should think the `dead` ones dead."""
+        self, hosts: list[str], mesh: str, action: a.Action, subjects: tuple[str, ...]
+    ) -> Iterator[tuple[str, Set[str]]]:
+        """Each of these hosts, with the hosts of an event whose new state it does not know yet."""
         if action.news is News.MEMBERSHIP:
             new = isinstance(action, a.Join)
-            return [one for one in subjects if self.stage.is_member(host, mesh, one) is not new and one != host]
-        view = self.stage.seen(host, mesh)
-        if view is None:
-            return [host]
+            for host in hosts:
+                yield host, {one for one in subjects if self.stage.is_member(host, mesh, one) is not new} - {host}
+            return
         about = self.truth.members[mesh] & set(subjects) if subjects else self.truth.members[mesh]
-        either = self.truth.uncertain() - dead
-        return sorted(about & (view.silent ^ dead) - either - {host})
+        one_of_each_side = {self._side(host): host for host in hosts}
+        dead = {side: about & self.truth.expected_dead(mesh, host) for side, host in one_of_each_side.items()}
+        certain = {side: (about - self.truth.uncertain()) | dead[side] for side in dead}
+        for host in hosts:
+            view, side = self.stage.seen(host, mesh), self._side(host)
+            yield host, {host} if view is None else ((view.silent & certain[side]) ^ dead[side]) - {host}
 
     def _one_leader(self, mesh: str) -> str:
         followed: dict[int, Counter[str]] = {}
@@ -368,9 +371,10 @@ def _names(hosts: Iterable[str]) -> str:
     return ", ".join(names[:NAMED]) + more
 
 
-def _summary(wrong: list[str]) -> str:
-    """The first few of these, in one line."""
-    more = f"; and {len(wrong) - NAMED} more" if len(wrong) > NAMED else ""
+def _summary(wrong: list[str], count: int = 0) -> str:
+    """The first few of these, in one line. `count` is the number of all, if `wrong` has only the first few."""
+    count = count or len(wrong)
+    more = f"; and {count - NAMED} more" if count > NAMED else ""
     return "; ".join(wrong[:NAMED]) + more
 
 

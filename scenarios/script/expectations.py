@@ -10,9 +10,21 @@ from ipaddress import IPv6Network
 from typing import Annotated, Literal
 
 from scenarios.script.selectors import EVERYONE, Selection
-from scenarios.script.values import FIRST, Count, EventName, Factor, Mebibytes, Mesh, ProblemCode, Seconds, by_word
+from scenarios.script.values import (
+    FIRST,
+    Count,
+    EventName,
+    Factor,
+    Mebibytes,
+    Mesh,
+    ProblemCode,
+    Seconds,
+    Share,
+    by_word,
+)
 
 PathKind = Literal["direct", "relay", "tcp"]
+ALL = Share(1.0)
 LAST = EventName("")
 RATE_WINDOW = 10.0
 """In seconds. The message rate of a host is measured over at least this time."""
@@ -35,6 +47,7 @@ class KnownByAll:
 
     event: Annotated[EventName, "the event, by its `as` or its verb; by default the last one"] = LAST
     mesh: Mesh = FIRST
+    at_least: Annotated[Share, "the share of the members that is enough"] = ALL
 
 
 @dataclass(frozen=True, slots=True)

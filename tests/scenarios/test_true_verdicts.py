@@ -398,3 +398,16 @@ expect: {{eventually: [{{converged: , within: 15 s, after: {last}}}, {{converged
 """)
     assert failed(done) == []
     assert done.series.after["peers-2"].state == becomes
+
+
+def test_a_share_of_the_members_is_enough_if_the_script_says_so() -> None:
+    """One of the five survivors gets every message three seconds late."""
+    done = played("""
+timeline: [{delay: {hosts: clients-1, by: 3 s}}, {kill: peers-2}]
+expect:
+  eventually:
+    - {known-by-all: {at-least: 80 %}, within: 2 s}
+    - {known-by-all: {at-least: 81 %}, within: 2 s}
+lasts: 0
+""")
+    assert [one.held for one in done.verdicts] == [True, False]
