@@ -27,6 +27,8 @@ NAME_SERVICES = (ActorKind.DNS, ActorKind.HOSTS)
 LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.SendMember: (ActorKind.GOSSIP,),
     m.Spread: (ActorKind.GOSSIP,),
+    m.CatchUp: (ActorKind.GOSSIP,),
+    m.OverloadChanged: (ActorKind.CONTROL,),
     m.CaughtUp: (ActorKind.HEARTBEAT,),
     m.BeatsReceived: (ActorKind.HEARTBEAT,),
     m.SendStranger: (ActorKind.GOSSIP,),
@@ -230,6 +232,8 @@ STATES = frozenset(
         m.DeathsDated,
         m.FirstContact,
         m.HearingChanged,
+        m.CatchUp,
+        m.OverloadChanged,
         m.Watched,
         m.WitnessesChosen,
         m.DigestChanged,
@@ -286,10 +290,13 @@ STATES = frozenset(
 """Messages that describe a state completely. An actor may emit one as often as it likes: it is sent if it differs from
 the last one of its kind, and again to an actor that replaces another. No inbox drops one (`inbox.py`)."""
 UNCOMPARED = frozenset(
-    {m.MembersChanged, m.AnnexesChanged, m.AuthorityChanged, m.InterfaceApplied, m.InterfaceReady, m.PathsChanged}
+    {
+        *(m.MembersChanged, m.AnnexesChanged, m.AuthorityChanged, m.InterfaceApplied),
+        *(m.InterfaceReady, m.PathsChanged, m.CatchUp),
+    }
 )
 """States that are sent whenever they are emitted. The first four grow with the mesh, so comparing them would cost too
-much. The other two are also news if they are equal, because the interface has been opened again."""
+much. The others are also news if they are equal: the interface was opened again, or an answer is needed again."""
 
 StateKey = tuple[type[Message], str, str]
 

@@ -14,6 +14,7 @@ TOP = Path(__file__).parents[1]
 PYTHON = """#!{real} -S
 import platform, sys
 sys.base_prefix, sys._base_executable, platform.machine = "/usr", "/usr/bin/python3", lambda: "x86_64"
+sys.version_info = 3, 11
 {difference}
 if sys.argv[1] == "--version":
     print("Python %d.%d" % sys.version_info[:2])

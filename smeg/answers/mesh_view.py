@@ -99,6 +99,7 @@ class MeshView(Struct):
     hears_nobody: bool = False
     """Whether this node is a client that has stopped hearing any member."""
     wireguard_version: str = ""
+    is_overloaded: bool = False
 
     def update(self, message: Message, node: NodeKey, wall: int = 0) -> None:
         """Store a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970."""
@@ -113,6 +114,8 @@ class MeshView(Struct):
                 self.has_contact, self.hears_nobody = True, False
             case m.HearingChanged():
                 self.hears_nobody = message.hears_nobody
+            case m.OverloadChanged():
+                self.is_overloaded = message.is_overloaded
             case m.MeshStarted():
                 self.started = message
                 self.phase = "started"

@@ -199,6 +199,8 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
         lambda daemon: daemon.process.cpu,
     Family("smegmesh_healthy", "gauge", "1 while `status` shows no problem, else 0."):
         lambda daemon: daemon.status["healthy"],
+    Family("smegmesh_overloaded", "gauge", "1 while the daemon keeps being late with a mesh, else 0.", labels=_MESH):
+        lambda daemon: daemon.by_mesh(lambda view: view.is_overloaded),
     Family("smegmesh_problems", "gauge", "Problems that `status` shows now, by code.", labels=("code",)):
         lambda daemon: Counter(problem["code"] for problem in daemon.status["problems"]),
     Family("smegmesh_notes", "gauge", "Notes that `status` shows now, by code.", labels=("code",)):

@@ -21,6 +21,7 @@ from smeg.model.members import keeps_the_past
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.versions import is_older
 from smeg.paths.choice import Reason
+from smeg.problems.daemon import OVERLOADED
 from smeg.problems.exits import EXIT_IPV6_ONLY, EXIT_PAUSED
 from smeg.problems.interfaces import PORT_TAKEN
 from smeg.problems.members import ADMIN_KEY_ONLY_HERE, OLDER_VERSION, PAST_IS_KEPT, RULES_ON_TRIAL
@@ -36,6 +37,8 @@ def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, po
     notes = [*_keys_without_backup(views, keys), *_ipv6_only_exits(views, policy), *_paused_exit(policy)]
     if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views):
         notes.append(_NO_ML_KEM)
+    if any(view.is_overloaded for view in views):
+        notes.append(OVERLOADED.problem("this daemon keeps being late with its work, and so notices changes later"))
     for view in views:
         notes += _relays_can_read(view)
         notes += _port_busy(view)

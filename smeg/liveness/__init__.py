@@ -12,4 +12,6 @@ A peer loses power. `core.py` passes messages and time to these parts:
 
 If all that fails, the refresh finds it: the leader starts epochs (`leader.py`), and `epochs.py` prunes a member that
 has answered none of the last three.
+
+A node that is short of processor time first catches up (`lateness.py`), and limits its work (`work_budget.py`).
 """

@@ -15,19 +15,21 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import Beat
 from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.member_states import MemberStates
-from smeg.liveness.probes import Probes
+from smeg.liveness.probes import MAX_TIMEOUT, Probes
 from smeg.liveness.recipients import Recipients
+from smeg.liveness.work_budget import Cost
 
 EMPTY_ROOT = bytes(8)
 """The digest of an empty replica."""
 REPAIR_AFTER = 0.9
-"""Seconds for which a digest may differ before a repair, because news may be on its way."""
+"""Seconds for which a digest may differ before a repair, because news may be on its way. The stalls of both
+nodes are added."""
 REPAIR_INTERVAL = 5.0
 """Seconds between two repairs with one member."""
 LOST_CLIENT_INTERVAL = 0.5
 """Seconds between two repairs with a lost client."""
 MAX_UNWATCHED = 1024
-"""Unwatched members whose last repair is remembered."""
+"""Unwatched members whose last repair is remembered. The budget limits the repairs with all members together."""
 
 
 class Mismatches:
@@ -39,12 +41,12 @@ class Mismatches:
     def __contains__(self, key: NodeKey) -> bool:
         return key in self._repair_at
 
-    def needs_repair(self, key: NodeKey, is_equal: bool, now: float) -> bool:
-        """Record the result of a comparison."""
+    def needs_repair(self, key: NodeKey, is_equal: bool, wait: float, now: float) -> bool:
+        """Record the result of a comparison. `wait`: the seconds for which a new difference may last."""
         if is_equal:
             self._repair_at.pop(key, None)
             return False
-        if now < self._repair_at.setdefault(key, now + REPAIR_AFTER):
+        if now < self._repair_at.setdefault(key, now + wait):
             return False
         self._repair_at[key] = now + REPAIR_INTERVAL
         return True
@@ -78,20 +80,25 @@ class AntiEntropy:
         self._root_mismatches.keep_only(self._probes.watched)
         self._state_mismatches.keep_only(self._probes.watched)
 
-    def compare(self, sender: NodeKey, beat: Beat, now: float) -> list[Message]:
+    def compare(self, sender: NodeKey, beat: Beat, own_stall: float, now: float) -> list[Message]:
+        wait = REPAIR_AFTER + min(beat.stall + own_stall, MAX_TIMEOUT)
         if sender in self._probes.watched:
-            repair_root = self._root_mismatches.needs_repair(sender, beat.root == self.root, now)
-            repair_states = self._state_mismatches.needs_repair(sender, beat.states == self._states.digest, now)
+            repair_root = self._root_mismatches.needs_repair(sender, beat.root == self.root, wait, now)
+            repair_states = self._state_mismatches.needs_repair(sender, beat.states == self._states.digest, wait, now)
         elif sender in self._recipients.members:
             # The sender believes that this node watches it, so it has missed some members or some deaths.
-            differs = beat.root != self.root and now > self._root_changed_at + REPAIR_AFTER
+            differs = beat.root != self.root and now > self._root_changed_at + wait
             repair_root = differs and self._root_repairs.take(sender, now)
             lacks_deaths = self._recipients.is_lost_client(sender) and beat.states != self._states.digest
             repair_states = lacks_deaths and self._state_repairs.take(sender, now)
         else:
             return []
-        out = self._dissemination.repair(sender) if repair_states else []
-        return [*out, m.DigestDiffers(self._recipients.mesh, sender)] if repair_root else out
+        out: list[Message] = []
+        if repair_states and self._recipients.may_work_for(sender, self._dissemination.repair_cost, now):
+            out += self._dissemination.repair(sender)
+        if repair_root and self._recipients.may_work_for(sender, Cost.REPAIR, now):
+            out.append(m.DigestDiffers(self._recipients.mesh, sender))
+        return out
 
     def report(self, now: float) -> list[Message]:
         """Report which of the live watched members have the same replica."""

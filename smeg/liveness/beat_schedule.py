@@ -8,12 +8,15 @@ the beat of the last epoch, which has reached all peers at about the same time, 
 heartbeat that is nearly due goes out when another one arrives. Clients keep their own beat, because the heartbeats of
 thousands must not reach a peer at once.
 
+A peer with hundreds of clients, or a crowded peer that is late, sends each client only every second or third heartbeat.
+The stall in these heartbeats makes the clients of all releases wait longer.
+
 Times are monotonic seconds.
 """
 
 from __future__ import annotations
 
-from math import remainder
+from math import ceil, remainder
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import BEAT_EVERY, METERED_EVERY
@@ -30,7 +33,11 @@ TO_ALL_FOR = 2.5 * BEAT_EVERY
 """Seconds after a change for which all observers get heartbeats, so that they notice if they have missed it."""
 TO_ALL_EVERY = 120.0
 """Seconds without a change after which all observers get a heartbeat, because idle connections are closed."""
-STALL_REPORTED_SECONDS = 60.0
+CLIENTS_A_TURN = 400
+MAX_TURNS = 3
+"""The clients take turns to get a heartbeat. There is one more turn for each `CLIENTS_A_TURN` clients."""
+STALL_A_TURN = 2.0 * BEAT_EVERY
+"""With this stall for each turn, a client pings its peer only when a heartbeat is really missing."""
 
 
 class BeatSchedule:
@@ -42,9 +49,11 @@ class BeatSchedule:
         self._second_half: tuple[NodeKey, ...] = ()
         self._second_half_at: float | None = None
         self._last: object = None
-        """The digests in the last heartbeat, and the observers at that time."""
+        """The digests and the stall in the last heartbeat, and the observers at that time."""
         self._to_all_until = 0.0
-        self._stall = self._stalled_at = 0.0
+        self._turn = 0
+        self._turns = 1
+        """The turns that the clients were last told of."""
         self._epoch = 0
         self._epoch_began: float | None = None
 
@@ -62,13 +71,15 @@ class BeatSchedule:
         """Whether it is time for `first_half`."""
         return self._is_nearly_due(schedule, self.next_at)
 
-    def first_half(self, digests: tuple[bytes, int], now: float) -> list[NodeKey]:
-        """A heartbeat is due. Returns the observers that get it at once, and schedules the rest and the next one."""
-        is_quiet = self._is_quiet(digests, now)
+    def first_half(self, digests: tuple[bytes, int], stall: float, now: float) -> list[NodeKey]:
+        """A heartbeat is due. Returns the observers that get it at once, and schedules the rest and the next one. The
+        clients of a crowded peer are left to `next_of_crowd`."""
+        is_quiet = self._is_quiet((digests, ceil(stall)), now)
         planned = max(now, self.next_at or now)
         planned += self._shift(planned)
         self.next_at = planned + (METERED_EVERY if is_quiet and self._recipients.is_metered else BEAT_EVERY)
-        receivers = self._recipients.for_quiet_heartbeats() if is_quiet else self._recipients.for_heartbeats()
+        observers = self._recipients.for_quiet_heartbeats() if is_quiet else self._recipients.for_heartbeats()
+        receivers = self._recipients.without_crowd(observers)
         staggered = self._recipients.staggered_observers
         self._second_half = tuple(key for key in receivers if key in staggered)
         self._second_half_at = planned + STAGGER if self._second_half else None
@@ -90,9 +101,9 @@ class BeatSchedule:
             return 0.0
         return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, remainder(self._epoch_began - planned, BEAT_EVERY)))
 
-    def _is_quiet(self, digests: tuple[bytes, int], now: float) -> bool:
+    def _is_quiet(self, contents: object, now: float) -> bool:
         is_metered = self._recipients.is_metered
-        current = (None if is_metered else digests, self._recipients.observers)
+        current = (None if is_metered else contents, self._recipients.observers)
         if current != self._last:
             self._last = current
             self._to_all_until = now + TO_ALL_FOR
@@ -101,11 +112,14 @@ class BeatSchedule:
         # Observers that run release 1 expect every heartbeat.
         return now > self._to_all_until and not self._recipients.members.with_release_1
 
-    def stalled(self, seconds: float, now: float) -> None:
-        if seconds >= self.longest_stall(now):
-            self._stall = seconds
-            self._stalled_at = now
+    def next_of_crowd(self, stall: float) -> list[NodeKey]:
+        """The clients whose turn it is. When their heartbeats become rarer, all clients first get the longer stall."""
+        clients = self._recipients.own_clients if self._recipients.crowd else ()
+        is_late = bool(clients) and stall >= STALL_A_TURN
+        before, self._turns = self._turns, MAX_TURNS if is_late else min(MAX_TURNS, 1 + len(clients) // CLIENTS_A_TURN)
+        self._turn += 1
+        turns = 1 if self._turns > before else self._turns
+        return self._recipients.without_metered(key for key in clients if (key[-1] + self._turn) % turns == 0)
 
-    def longest_stall(self, now: float) -> float:
-        """In seconds. Heartbeats report it, so that observers use a longer timeout for this node."""
-        return self._stall if now <= self._stalled_at + STALL_REPORTED_SECONDS else 0.0
+    def stall_for_crowd(self, stall: float) -> float:
+        return max(stall, self._turns * STALL_A_TURN) if self._turns > 1 else stall

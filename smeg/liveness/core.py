@@ -4,14 +4,16 @@
   epochs in a row is pruned.
 - The failure detector: `beat_schedule` sends heartbeats, `probes` pings the members whose heartbeats are missing, and
   `failure_detector` declares a member dead when enough of its observers suspect it.
+- Under overload: `lateness` has this node catch up before either of the two judges anybody, and `work_budget` limits
+  the work that failures cause.
 
-Both write their results into `member_states`. `reports` passes these on to the other actors, together with the
-ephemeral members that `hiding` hides.
+The refresh and the failure detector write their results into `member_states`. `reports` passes these on to the other
+actors, together with the ephemeral members that `hiding` hides.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from random import Random
 
 from immutables import Map
@@ -27,15 +29,18 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.epochs import Epochs
 from smeg.liveness.failure_detector import FailureDetector
-from smeg.liveness.hiding import Hiding
+from smeg.liveness.hiding import ASKED_MEMBERS, Hiding
 from smeg.liveness.isolation import SILENT_AFTER, Isolation
+from smeg.liveness.lateness import Lateness
 from smeg.liveness.leader import Leadership
 from smeg.liveness.local_health import LocalHealth
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.probes import Probes
+from smeg.liveness.pruning import Pruning
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
 from smeg.liveness.reports import LivenessReports
+from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.rings import NOBODY
 from smeg.schedule import Schedule, Scheduled
 from smeg.wire import PayloadKind, pack, unpack
@@ -48,6 +53,8 @@ UPDATE_PAUSE_PER_MEMBER = 0.0003
 """Further seconds between two such updates, for each watched member: see `Probes.pause`."""
 STALL = 1.4
 """Seconds that a timer may be late. If it is later, this node has stalled: it was stopped, suspended or overloaded."""
+MAX_TIMER_DELAY = 0.05
+"""Seconds for which waiting messages may delay a timer. The inbox of an overloaded node is never empty."""
 
 
 class Heartbeat(Scheduled):
@@ -61,15 +68,18 @@ class Heartbeat(Scheduled):
         self._random = random
         self._states = states = MemberStates(detection.restart_grace)
         self._refresh = refresh = Refresh(own, detection.interval)
-        self._probes = probes = Probes(own, detection.suspect_after, states)
+        self._lateness = lateness = Lateness(mesh)
+        budget = WorkBudget(lateness)
+        self._probes = probes = Probes(own, detection.suspect_after, states, budget)
         self._local_health = LocalHealth()
         self._isolation = isolation = Isolation(random)
-        self._recipients = recipients = Recipients(mesh, own, states, isolation, probes)
-        self._leadership = Leadership(own, refresh, states, isolation, recipients, random, detection.fast)
+        self._recipients = recipients = Recipients(mesh, own, states, isolation, probes, budget)
+        self._pruning = pruning = Pruning(refresh, states, probes)
+        self._leadership = Leadership(own, refresh, states, isolation, recipients, pruning, random, detection.fast)
         self._hiding = Hiding(own, detection.hide_after, dead_for, refresh, states, recipients, random)
-        self._epochs = Epochs(own, refresh, states, self._leadership, recipients, random)
-        self._dissemination = Dissemination(own, refresh, states, recipients, self._epochs)
-        self._detector = FailureDetector(own, states, probes, recipients, self._dissemination)
+        self._epochs = Epochs(own, refresh, states, self._leadership, recipients, probes, pruning, lateness, random)
+        self._dissemination = Dissemination(own, refresh, states, recipients, self._epochs, budget)
+        self._detector = FailureDetector(own, states, probes, recipients, self._dissemination, lateness, budget)
         self._beats = BeatSchedule(recipients)
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
         self._reports = LivenessReports(mesh, states)
@@ -84,16 +94,20 @@ class Heartbeat(Scheduled):
         return []
 
     def handle(self, message: Message, now: float) -> list[Message]:
+        is_overdue = self._deadline is not None and now > self._deadline + MAX_TIMER_DELAY
+        if is_overdue:
+            self._excuse_own_stall(now)
+        out = self._handle(message, now)
+        return [*out, *self.settle(now)] if is_overdue else out
+
+    def _handle(self, message: Message, now: float) -> list[Message]:
         match message:
             case m.Received() if message.sender is not None:
-                try:
-                    out = self._receive(message.sender, message.payload, now)
-                    return out + self._hiding.ask(message.sender, now) + self._reports.member_heard(now)
-                except RemoteError:
-                    return []
-            case m.BeatsReceived(mesh, payload, senders):
-                each = (m.Received(mesh, m.Channel.HEARTBEAT, sender, b"", payload) for sender in senders)
-                return [sent for received in each for sent in self.handle(received, now)]
+                return self._receive_from((message.sender,), message.payload, now)
+            case m.BeatsReceived():
+                return self._receive_from(message.senders, message.payload, now)
+            case m.CaughtUp() if self._lateness.caught_up(message, now):
+                return self._judge(message, now)
             case m.MembersChanged():
                 self._set_members(message, now)
                 return [] if message.arrival.is_awaited else self._hiding.documents_complete(now)
@@ -121,10 +135,19 @@ class Heartbeat(Scheduled):
 
     # Messages from other members.
 
+    def _receive_from(self, senders: Sequence[NodeKey], payload: bytes, now: float) -> list[Message]:
+        try:
+            if payload[:1] == PayloadKind.BEAT.value:
+                out = self._receive_beats(senders, Beat.unpack(payload), now) if self._fast else []
+            else:
+                out = [message for sender in senders for message in self._receive(sender, payload, now)]
+        except RemoteError:
+            return []
+        out += [message for sender in senders[:ASKED_MEMBERS] for message in self._hiding.ask(sender, now)]
+        return out + self._reports.member_heard(now)
+
     def _receive(self, sender: NodeKey, payload: bytes, now: float) -> list[Message]:
         """Raises `RemoteError`."""
-        if payload[:1] == PayloadKind.BEAT.value:
-            return self._receive_beat(sender, Beat.unpack(payload), now) if self._fast else []
         kind, items = unpack(payload)
         match kind:
             case PayloadKind.REFRESH:
@@ -139,27 +162,49 @@ class Heartbeat(Scheduled):
                 self._detector.receive_missed(sender, items, now)
                 return []
             case PayloadKind.PING:
-                self._isolation.add_contact(sender)
-                return [self._recipients.send(sender, pack(PayloadKind.PONG, []))]
+                return self._answer_ping(sender, now)
             case PayloadKind.PONG:
-                self._local_health.pong_received(now)
+                self._local_health.pong_received(self._lateness.working_time(now))
                 self._detector.receive_pong(sender, now)
                 self._isolation.add_contact(sender)
                 return []
         raise RemoteError("malformed", f"{kind.name} is not a message about liveness")
 
-    def _receive_beat(self, sender: NodeKey, beat: Beat, now: float) -> list[Message]:
+    def _answer_ping(self, sender: NodeKey, now: float) -> list[Message]:
+        self._isolation.add_contact(sender)
+        pong = self._recipients.send(sender, pack(PayloadKind.PONG, []))
+        if sender in self._recipients.crowd:
+            # If thousands of clients ping at once, the next heartbeat answers most of them.
+            return [pong] if self._recipients.may_work_for(sender, Cost.PING, now) else []
+        # The sender may have missed a heartbeat because this node is late. Catching up measures the delay.
+        return [pong, *self._lateness.catch_up(now)]
+
+    def _receive_beats(self, senders: Sequence[NodeKey], beat: Beat, now: float) -> list[Message]:
+        """Raises `RemoteError`."""
         self._refresh.check(beat.epoch)
         out = self._epochs.enter_if_new(beat.epoch, now)
-        if sender in self._states.offline:
-            out += self._dissemination.ask_to_refute(sender, now)
+        stall = self._lateness.stall(now)
+        stall_for_crowd, crowd = self._beats.stall_for_crowd(stall), self._recipients.crowd
+        for sender in senders:
+            if sender not in crowd:
+                self._epochs.heartbeat_received(sender, beat.epoch, now)
+            out += self._receive_beat(sender, beat, stall_for_crowd if sender in crowd else stall, now)
+        return out
+
+    def _receive_beat(self, sender: NodeKey, beat: Beat, own_stall: float, now: float) -> list[Message]:
+        out = self._dissemination.ask_to_refute(sender, now) if sender in self._states.offline else []
         self._detector.receive_beat(sender, beat.stall, now)
-        out += self._anti_entropy.compare(sender, beat, now)
+        out += self._anti_entropy.compare(sender, beat, own_stall, now)
         is_metered = self._recipients.is_metered_client(sender)
-        if is_metered and beat.states != self._states.digest:
+        if (
+            is_metered
+            and beat.states != self._states.digest
+            and self._recipients.may_work_for(sender, Cost.HISTORY, now)
+        ):
             # A metered client gets no answers to epochs otherwise, and so would not learn that a member is back.
             out.append(self._epochs.send_history(sender))
-        if is_metered or self._recipients.is_lost_client(sender):
+        is_lost = self._recipients.is_lost_client(sender)
+        if is_metered or (is_lost and self._recipients.may_work_for(sender, Cost.PING, now)):
             # These clients get no regular heartbeats from this node. The reply brings them the current epoch.
             out.append(self._recipients.send(sender, self._own_beat(now)))
         return out
@@ -230,37 +275,56 @@ class Heartbeat(Scheduled):
 
     def _excuse_own_stall(self, now: float) -> None:
         """If this node has stalled, do not count that time as silence of others. Their messages wait to be read."""
-        late = now - self._deadline if self._deadline is not None else 0.0
+        if self._deadline is None:
+            return
+        late, self._deadline = now - self._deadline, None
+        self._lateness.timer_was_late(late, now)
         if late > min(STALL, SILENT_EPOCHS * self._refresh.interval):
             self._refresh.stalled(late)
             self._leadership.stalled(late, now)
-        if late > STALL:
-            self._detector.stalled(now)
-            self._beats.stalled(late, now)
 
     def _is_cut_off(self, now: float) -> bool:
         """Whether the silence of others may be the fault of this peer's own link."""
-        return self._recipients.is_peer and not self._local_health.works(now)
+        return self._recipients.is_peer and not self._local_health.works(self._lateness.working_time(now))
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Do everything that is due."""
-        out: list[Message] = []
+        out = self._lateness.update(schedule.now)
         if self._fast:
             out += self._send_beats(schedule)
-            out += self._detector.act(schedule, self._is_cut_off(schedule.now))
             out += self._search_for_contacts(schedule)
         out += self._epochs.act(schedule, self._hiding.hidden)
         out += self._hiding.dial(schedule)
-        self._states.expire(schedule)
         out += self._dissemination.act(schedule)
         probes = self._probes
         are_silent = not self._recipients.is_peer and 0 < len(probes.watched) == len(probes.timed_out)
         out += self._reports.silence(are_silent, schedule)
-        return out + self._update_recipients(schedule)
+        out += self._update_recipients(schedule)
+        if not self._lateness.is_catching_up and self._is_judging_due(schedule):
+            out += self._lateness.catch_up(schedule.now)
+        return out
+
+    def _is_judging_due(self, schedule: Schedule) -> bool:
+        times = (self._pruning.due_at, self._states.next_expiry, self._dissemination.crowd_due_at)
+        if any(map(schedule.is_due, times)):
+            return True
+        return self._fast and self._detector.is_check_due(schedule, self._is_cut_off(schedule.now))
+
+    def _judge(self, answer: m.CaughtUp, now: float) -> list[Message]:
+        """Do the work that needs this node to have sent and read everything."""
+        read_until = answer.asked_at
+        self._epochs.caught_up(read_until)
+        self._probes.others_received(answer.heard, read_until)
+        self._states.expire(read_until)
+        self._pruning.carry_out(read_until, self._lateness.stall(now), now)
+        out = self._detector.check(read_until, self._is_cut_off(now), now) if self._fast else []
+        return out + self._dissemination.flood_crowd(now)
 
     def _own_beat(self, now: float) -> bytes:
-        beat = Beat(self._refresh.epoch, self._anti_entropy.root, self._states.digest, self._beats.longest_stall(now))
-        return beat.pack(PayloadKind.BEAT.value)
+        return self._beat(self._refresh.epoch, self._lateness.stall(now))
+
+    def _beat(self, epoch: int, stall: float) -> bytes:
+        return Beat(epoch, self._anti_entropy.root, self._states.digest, stall).pack(PayloadKind.BEAT.value)
 
     def _send_beats(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
@@ -268,10 +332,18 @@ class Heartbeat(Scheduled):
         if not self._beats.is_due(schedule):
             second_half = self._beats.second_half(schedule)
             return self._recipients.send_all(second_half, self._own_beat(now)) if second_half else []
-        first_half = self._beats.first_half((self._anti_entropy.root, self._states.digest), now)
-        is_member = self._own in self._recipients.members
-        out = self._recipients.send_all(first_half, self._own_beat(now)) if is_member else []
-        self._isolation.update(self._probes.silent_share(now, SILENT_AFTER), now)
+        stall, out = self._lateness.stall(now), list[Message]()
+        first_half = self._beats.first_half((self._anti_entropy.root, self._states.digest), stall, now)
+        clients = self._beats.next_of_crowd(stall)
+        if self._own in self._recipients.members:
+            out += self._recipients.send_all(first_half, self._own_beat(now))
+            # A client that learned of an epoch before the answers have left would soon prune everybody.
+            beat = self._beat(self._epochs.sent_to_crowd, self._beats.stall_for_crowd(stall))
+            out += self._recipients.send_all(clients, beat)
+        self._isolation.update(self._probes.silent_share(self._lateness.read_until(now), SILENT_AFTER), now)
+        if stall or self._recipients.crowd:
+            # This measures the delay even while nobody is silent.
+            out += self._lateness.catch_up(now)
         return out + self._anti_entropy.report(now)
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:

@@ -17,6 +17,7 @@ from smeg.liveness.member_states import MAX_INCARNATION, MemberState, MemberStat
 from smeg.liveness.probes import METERED_TIMEOUT
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import KEPT_EPOCHS, Refresh
+from smeg.liveness.work_budget import RESERVE, Cost, WorkBudget
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks
 
@@ -26,12 +27,21 @@ RECENT_FOR = 2.0
 """Seconds for which an update is also sent to new neighbours."""
 PARTITION_DEATHS = 8
 """If more members than this are offline, the cause is probably a partition."""
+REPORTS_A_UNIT = 4
+"""Reports of deaths in a repair that cost one unit of the budget."""
 
 
 class Dissemination:
     def __init__(
-        self, own: NodeKey, refresh: Refresh, states: MemberStates, recipients: Recipients, epochs: Epochs
+        self,
+        own: NodeKey,
+        refresh: Refresh,
+        states: MemberStates,
+        recipients: Recipients,
+        epochs: Epochs,
+        budget: WorkBudget,
     ) -> None:
+        self._budget = budget
         self._own = own
         self._refresh = refresh
         self._states = states
@@ -40,6 +50,9 @@ class Dissemination:
         self._queue: dict[NodeKey, tuple[StateUpdate, NodeKey | None]] = {}
         """By member: the update to flood, and the neighbour from which it came."""
         self._flooded_at = -FLOOD_EVERY
+        self._for_crowd: dict[NodeKey, StateUpdate] = {}
+        """By member: the update that the clients of this crowded peer still have to get."""
+        self._crowd_paused_until = 0.0
         self._recent: dict[NodeKey, tuple[float, StateUpdate]] = {}
         """By member: when its latest update came, and the update. The oldest is the first."""
         self._partition_until = 0.0
@@ -171,13 +184,33 @@ class Dissemination:
         self._queue = {}
         self._flooded_at = now
         sources = {source for _, source in queued}
-        to = [key for key in self._recipients.for_news() if sources != {key}]
+        if self._recipients.crowd:
+            self._for_crowd.update((update.member, update) for update, _ in queued)
+        to = [key for key in self._recipients.without_crowd(self._recipients.for_news()) if sources != {key}]
         return self._send(to, [update for update, _ in queued])
+
+    @property
+    def crowd_due_at(self) -> float | None:
+        """When to call `flood_crowd`."""
+        return self._crowd_paused_until if self._for_crowd else None
+
+    def flood_crowd(self, now: float) -> list[Message]:
+        """The more clients a peer has, the longer it collects updates for them."""
+        if not self._for_crowd or now < self._crowd_paused_until:
+            return []
+        updates, self._for_crowd = list(self._for_crowd.values()), {}
+        clients = self._recipients.own_clients
+        self._crowd_paused_until = now + self._budget.spend(Cost.MESSAGE * len(clients), now)
+        return self._send(clients, updates)
 
     def send_recent(self, new_neighbours: Sequence[NodeKey], now: float) -> list[Message]:
         """When many members die at once, a node may have no live neighbour for a moment, and miss the flood."""
         self._expire_recent(now)
         return self._send(new_neighbours, [update for _, update in self._recent.values()]) if new_neighbours else []
+
+    @property
+    def repair_cost(self) -> float:
+        return Cost.REPAIR + min(len(self._states.death_reports) / REPORTS_A_UNIT, RESERVE / 2)
 
     def repair(self, to: NodeKey) -> list[Message]:
         """A member disagrees on who is dead. It may lack a death, or the answer that has cleared one."""

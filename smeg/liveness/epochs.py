@@ -3,8 +3,11 @@
 1. A node that learns of a new epoch answers it, and floods it to its neighbours at once.
 2. It collects answers for a short time, and passes them on to two peers. Clients get them once, when most are in.
 3. If answers of live members are missing, it asks two peers for them.
-4. When the time for answers is over, it prunes the members that have missed three epochs in a row.
+4. When the time for answers is over, `pruning` prunes the members that have missed three epochs in a row.
 5. Every two seconds a few nodes send each offline peer the newest epoch, so that it can answer and come back.
+
+An answer may be late although its member lives. So a heartbeat counts as an answer, and a peer answers on behalf of the
+members whose heartbeats it gets, if the peer is crowded or if either of the two is late.
 
 `refresh` stores and encodes the answers, and `leader` decides when an epoch starts. Times are monotonic seconds.
 """
@@ -17,10 +20,13 @@ from random import Random
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
+from smeg.liveness.lateness import Lateness
 from smeg.liveness.leader import Leadership
 from smeg.liveness.member_states import MemberStates
+from smeg.liveness.probes import Probes
+from smeg.liveness.pruning import Pruning
 from smeg.liveness.recipients import Recipients
-from smeg.liveness.refresh import FAN_OUT, Refresh, read
+from smeg.liveness.refresh import FAN_OUT, SILENT_EPOCHS, Refresh, read
 from smeg.schedule import Schedule
 
 RECONNECT_EVERY = 2.0
@@ -43,6 +49,9 @@ class Epochs:
         states: MemberStates,
         leadership: Leadership,
         recipients: Recipients,
+        probes: Probes,
+        pruning: Pruning,
+        lateness: Lateness,
         random: Random,
     ) -> None:
         self._own = own
@@ -50,7 +59,12 @@ class Epochs:
         self._states = states
         self._leadership = leadership
         self._recipients = recipients
+        self._probes = probes
+        self._pruning = pruning
+        self._lateness = lateness
         self._random = random
+        self.sent_to_crowd = 0
+        """The newest epoch whose messages have certainly left this node."""
         self._unsent: set[int] = set()
         """The epochs with answers that have not been passed on yet."""
         self._pass_on_at: float | None = None
@@ -70,14 +84,23 @@ class Epochs:
         """Merge the answers that another member has collected. Raises `RemoteError`."""
         epoch, tag, answers = read(items)
         self._refresh.check(epoch)
-        is_behind = epoch < self._refresh.epoch
+        is_behind = epoch < (self.sent_to_crowd if sender in self._recipients.crowd else self._refresh.epoch)
         out = self.enter_if_new(epoch, now)
-        for answered, bits in [*self._refresh.merge(sender, tag, answers), *self._refresh.add_answer(sender, epoch)]:
-            self._pass_on_soon(answered, now)
-            self._revive(answered, bits)
+        self._add_news([*self._refresh.merge(sender, tag, answers), *self._refresh.add_answer(sender, epoch)], now)
         if (is_behind or not answers) and self._recipients.may_correct(sender, now):
             out += [self.send_history(sender)] if is_behind else self._send_last_two([sender])
         return out
+
+    def heartbeat_received(self, sender: NodeKey, epoch: int, now: float) -> None:
+        self._add_news(self._refresh.add_answer(sender, epoch), now)
+
+    def _add_news(self, news: list[tuple[int, int]], now: float) -> None:
+        for epoch, bits in news:
+            self._pass_on_soon(epoch, now)
+            self._revive(epoch, bits)
+
+    def caught_up(self, read_until: float) -> None:
+        self.sent_to_crowd = max(self.sent_to_crowd, self._refresh.epoch_at(read_until))
 
     def enter_if_new(self, epoch: int, now: float) -> list[Message]:
         """Another member is in this epoch."""
@@ -86,16 +109,46 @@ class Epochs:
     def enter(self, epoch: int, now: float) -> list[Message]:
         """Answer a new epoch, and flood it."""
         self._leadership.epoch_began(epoch, now)
-        self._refresh.enter(epoch, now, self._recipients.live_metered_clients())
+        self._refresh.enter(epoch, now, self._vouched_for(now))
         self._states.answered(self._own, epoch)
         seen = m.EpochSeen(self._recipients.mesh, epoch)
         if self._recipients.is_metered:
             return [seen]
         self._pass_on_soon(epoch, now)
+        self._fetch_at = now + FETCH_AFTER * self._refresh.grace
+        recipients = self._recipients
+        out = [seen, *self._send(recipients.without_metered(recipients.without_crowd(recipients.for_news())), {epoch})]
+        if recipients.crowd:
+            # The clients get one message in each epoch: it has the answers to the epochs before.
+            out += self._send(recipients.clients(), range(epoch - SILENT_EPOCHS + 1, epoch + 1))
+            is_next_soon = self._leadership.epoch_interval(now + 2 * self._refresh.interval) == self._refresh.interval
+            if is_next_soon and not self._missing_twice():
+                return out
+        self._send_to_clients_soon(now)
+        return out
+
+    def _vouched_for(self, now: float) -> list[NodeKey]:
+        """The members on whose behalf this node answers the next epoch."""
+        recipients, watched = self._recipients, self._probes.watched
+        if not recipients.is_peer:
+            return []
+        vouched = [*recipients.live_metered_clients(), *self._probes.late_and_just_heard(now)]
+        if recipients.crowd or self._lateness.stall(now):
+            # A client that was never heard may be long dead, so this peer waits until others would prune the client.
+            in_danger = set(self._refresh.keys(self._missing_twice()))
+            clients = (key for key in recipients.own_clients if key not in self._states.offline)
+            vouched += [
+                key for key in clients if not watched[key].timed_out and (watched[key].was_heard or key in in_danger)
+            ]
+        return vouched
+
+    def _missing_twice(self) -> int:
+        """The members that are thought alive and have missed the last two epochs, as bits by rank."""
+        return self._refresh.missing_twice() & ~self._offline_bits()
+
+    def _send_to_clients_soon(self, now: float) -> None:
         if self._to_clients_at is None and self._recipients.clients():
             self._to_clients_at = now + TO_CLIENTS_AFTER * self._refresh.grace
-        self._fetch_at = now + FETCH_AFTER * self._refresh.grace
-        return [seen, *self._send(self._recipients.without_metered(self._recipients.for_news()), {epoch})]
 
     def _revive(self, epoch: int, bits: int) -> None:
         """These members have answered an epoch. Some of them may be offline."""
@@ -122,7 +175,7 @@ class Epochs:
         now = schedule.now
         out = self.enter(self._refresh.epoch + 1, now) if self._leadership.is_epoch_due(schedule) else []
         if schedule.is_due(self._pass_on_at):
-            out += self._pass_on()
+            out += self._pass_on(now)
         if schedule.is_due(self._to_clients_at):
             self._to_clients_at = None
             out += self._send_last_two(self._recipients.clients())
@@ -131,18 +184,16 @@ class Epochs:
         if schedule.is_due(self._announce_at):
             out += self._announce(now)
         if schedule.is_due(self._refresh.next_check_at()):
-            self._prune_silent(now)
+            self._find_silent(now)
         return out + self._reconnect(schedule, hidden)
 
-    def _prune_silent(self, now: float) -> None:
+    def _find_silent(self, now: float) -> None:
         epoch = self._refresh.take_epoch_to_check(now)
         silent = self._refresh.silent(epoch)
         if not self._recipients.is_peer and self._refresh.is_unanswered(epoch):
             # This client reaches no peer, and only peers could send it the answers of other clients.
             silent = [key for key in silent if self._recipients.members.rings.is_peer(key)]
-        for key in silent:
-            if key not in self._states.offline:
-                self._states.prune(key, epoch, now)
+        self._pruning.add(silent, epoch - SILENT_EPOCHS + 1, epoch, now)
 
     # Sending.
 
@@ -151,19 +202,22 @@ class Epochs:
         if self._pass_on_at is None:
             self._pass_on_at = now + self._refresh.batch_time
 
-    def _pass_on(self) -> list[Message]:
+    def _pass_on(self, now: float) -> list[Message]:
         epochs, self._unsent = self._unsent, set()
         self._pass_on_at = None
         to = self._recipients.for_answers()
         if self._pass_on_to_all:
             self._pass_on_to_all = False
+            if self._recipients.crowd:
+                self._send_to_clients_soon(now)
+                return self._send(to, epochs)
             return self._send([*to, *self._recipients.without_metered(self._recipients.own_clients)], epochs)
         return self._send(self._random_few(to), epochs)
 
     def _fetch(self, now: float) -> list[Message]:
         """Request the missing answers of live members, as long as they would still come in time."""
         refresh = self._refresh
-        is_missing = refresh.missing_twice() & ~self._offline_bits() or self._leadership.is_challenge_open()
+        is_missing = self._missing_twice() or self._leadership.is_challenge_open()
         if not is_missing:
             self._fetch_at = None
             return []

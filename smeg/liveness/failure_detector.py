@@ -23,9 +23,11 @@ from smeg.core import Message
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.dissemination import Dissemination
+from smeg.liveness.lateness import LATE, Lateness
 from smeg.liveness.member_states import MemberState, MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
+from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, expect, pack
 
@@ -38,7 +40,7 @@ HOST_UP_FOR = 1.5
 RESEND_EVERY = 1.0
 """Seconds after which this node sends its suspicion again, because it may have been lost."""
 SUSPICION_LIFETIME = 2.5
-"""Seconds for which the suspicion of another observer counts."""
+"""Seconds for which a suspicion counts unless it is repeated."""
 CHECK_PAUSE_PER_MEMBER = 0.00005
 """Seconds between two checks of all timers, for each watched member: see `Probes.pause`."""
 
@@ -64,8 +66,13 @@ class Suspicions:
     def add_received(self, suspicion: Suspicion, observer: NodeKey, now: float) -> None:
         self._received.setdefault(suspicion, {})[observer] = now
 
-    def to_resend(self, schedule: Schedule) -> list[Suspicion]:
-        return [suspicion for suspicion, at in self.own.items() if schedule.is_due(at)]
+    def to_resend(self, now: float) -> list[Suspicion]:
+        """The suspicions that have waited longest come first."""
+        return sorted((suspicion for suspicion, at in self.own.items() if at <= now), key=self.own.__getitem__)
+
+    def is_own(self, suspicion: Suspicion, now: float) -> bool:
+        """A node repeats its suspicion only when it has read everything. An old suspicion may have been disproved."""
+        return now < self.own.get(suspicion, -inf) - RESEND_EVERY + SUSPICION_LIFETIME
 
     def confirmations(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
         """The other observers that have this suspicion."""
@@ -83,8 +90,17 @@ class Suspicions:
 
 class FailureDetector:
     def __init__(
-        self, own: NodeKey, states: MemberStates, probes: Probes, recipients: Recipients, dissemination: Dissemination
+        self,
+        own: NodeKey,
+        states: MemberStates,
+        probes: Probes,
+        recipients: Recipients,
+        dissemination: Dissemination,
+        lateness: Lateness,
+        budget: WorkBudget,
     ) -> None:
+        self._lateness = lateness
+        self._budget = budget
         self._own = own
         self._states = states
         self._probes = probes
@@ -129,44 +145,47 @@ class FailureDetector:
         if self._probes.watched[key].timed_out:
             self._suspicions.drop(key)
 
-    def stalled(self, now: float) -> None:
-        """This node has stalled, so all silences count from now on."""
-        for member in self._probes.watched.values():
-            member.reset(max(member.last_seen, now))
-        self._suspicions = Suspicions()
-
     # This node's own evidence.
 
-    def act(self, schedule: Schedule, is_cut_off: bool) -> list[Message]:
+    def is_check_due(self, schedule: Schedule, is_cut_off: bool) -> bool:
         now = schedule.now
         if now < self._paused_until:
             schedule.wake_at(self._paused_until)
-            return []
+            return False
         self._paused_until = now + self._probes.pause(CHECK_PAUSE_PER_MEMBER)
-        out = self._ping(schedule)
-        for key in self._probes.time_out(schedule, is_cut_off):
-            is_host_up = self._probes.watched[key].host_last_seen > now - HOST_UP_FOR
+        return schedule.is_due(min([self._probes.next_check_at(is_cut_off), *self._suspicions.own.values()]))
+
+    def check(self, read_until: float, is_cut_off: bool, now: float) -> list[Message]:
+        """Ping, suspect and decide. This node has sent and read everything up to the time `read_until`."""
+        timed_out = self._probes.time_out(read_until, is_cut_off)
+        out = self._ping(read_until, now)
+        for key in timed_out:
+            is_host_up = self._probes.watched[key].host_last_seen > read_until - HOST_UP_FOR
             out += self._suspect(Suspicion(key, MemberState.DAEMON_DOWN if is_host_up else MemberState.DEAD), now)
-        for suspicion in self._suspicions.to_resend(schedule):
-            out += self._suspect(suspicion, now)
+        for suspicion in self._suspicions.to_resend(now):
+            if self._budget.allows(Cost.PING, now, is_needed=True):
+                out += self._suspect(suspicion, now)
+        if self._budget.is_used_up(now):
+            self._paused_until = now + LATE
         return out
 
-    def _ping(self, schedule: Schedule) -> list[Message]:
-        """Ping the silent members, and alert their other observers."""
-        now = schedule.now
+    def _ping(self, read_until: float, now: float) -> list[Message]:
+        """Ping the silent members, and alert the other observers of silent peers. Both observers of a client get its
+        heartbeats."""
         members = self._recipients.members
-        silent = self._probes.to_ping(schedule)
+        silent = self._probes.to_ping(read_until, now)
         if not silent:
             return []
         witnesses = self._probes.witnesses(silent, now) if self._recipients.is_peer else []
-        out = self._recipients.send_all([*silent, *witnesses], pack(PayloadKind.PING, []))
-        out += [m.HostProbeNeeded(self._recipients.mesh, key) for key in silent if not members.rings.is_peer(key)]
-        if not self._recipients.is_peer and not all(self._probes.watched[key].is_missed(now) for key in silent):
-            # Only the first ping of a silence comes before the member counts as missed.
+        out = self._recipients.send_all([*witnesses, *silent], pack(PayloadKind.PING, []))
+        if not self._recipients.is_peer and any(self._probes.watched[key].pings == 1 for key in silent):
             out.append(m.PeerMissed(self._recipients.mesh))
         for key in silent:
-            if self._probes.needs_alert(key, now) and not members.with_release_1:
-                milliseconds = round(1000 * self._probes.watched[key].silence(now)).to_bytes(4, "big")
+            if not members.rings.is_peer(key):
+                if self._budget.allows(Cost.HOST_PROBE, now, is_needed=False):
+                    out.append(m.HostProbeNeeded(self._recipients.mesh, key))
+            elif self._probes.needs_alert(key, read_until) and not members.with_release_1:
+                milliseconds = round(1000 * self._probes.watched[key].silence(read_until)).to_bytes(4, "big")
                 out += self._send_to_observers(key, pack(PayloadKind.MISSED, [key, milliseconds]))
         return out
 
@@ -207,7 +226,7 @@ class FailureDetector:
         """Raises `RemoteError`."""
         key, milliseconds = expect(items, KEY_BYTES, 4)
         member = NodeKey(key)
-        if member in self._probes.watched and self._is_observer(sender, member, now):
+        if self._is_watched_peer(member) and self._is_observer(sender, member, now):
             self._probes.missed_by_other(member, int.from_bytes(milliseconds, "big") / 1000, now)
 
     def receive_suspicion(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
@@ -223,9 +242,12 @@ class FailureDetector:
         if not (is_watched or member in self._watched_hosts) or not self._is_observer(sender, member, now):
             return []
         self._suspicions.add_received(Suspicion(member, MemberState(state)), sender, now)
-        if is_watched and state == MemberState.DEAD:
+        if self._is_watched_peer(member) and state == MemberState.DEAD:
             self._probes.missed_by_other(member, inf, now)
         return self._decide(member, now)
+
+    def _is_watched_peer(self, key: NodeKey) -> bool:
+        return key in self._probes.watched and self._recipients.members.rings.is_peer(key)
 
     def _observers(self, member: NodeKey) -> list[NodeKey]:
         return self._recipients.members.rings.observers(member, self._states.offline)
@@ -261,8 +283,8 @@ class FailureDetector:
         return len(suspecting | died) >= min(QUORUM, (len(observers) + 1) // 2)
 
     def _suspecting(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
-        others = self._suspicions.confirmations(suspicion, now)
-        return others | {self._own} if suspicion in self._suspicions.own else others
+        others = self._suspicions.confirmations(suspicion, now - self._lateness.stall(now))
+        return others | {self._own} if self._suspicions.is_own(suspicion, now) else others
 
     def _are_enough(self, suspecting: set[NodeKey], member: NodeKey) -> bool:
         return self._own in suspecting and len(suspecting) >= min(MIN_SUSPECTING, len(self._observers(member)))

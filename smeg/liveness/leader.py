@@ -16,6 +16,7 @@ from random import Random
 from smeg.documents.keys import NodeKey
 from smeg.liveness.isolation import Isolation
 from smeg.liveness.member_states import MemberStates
+from smeg.liveness.pruning import Pruning
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
 from smeg.schedule import Schedule
@@ -36,6 +37,7 @@ class Leadership:
         states: MemberStates,
         isolation: Isolation,
         recipients: Recipients,
+        pruning: Pruning,
         random: Random,
         has_heartbeats: bool,
     ) -> None:
@@ -45,6 +47,7 @@ class Leadership:
         self._states = states
         self._isolation = isolation
         self._recipients = recipients
+        self._pruning = pruning
         self._random = random
         self._has_heartbeats = has_heartbeats
         self.leader: NodeKey | None = None
@@ -137,7 +140,7 @@ class Leadership:
         return not self._refresh.answered_after(self.leader, self._challenge - 1)
 
     def is_epoch_due(self, schedule: Schedule) -> bool:
-        """Whether this node has to start an epoch now. Also prunes a leader that has failed its challenge."""
+        """Whether this node has to start an epoch now. Also has a leader pruned that has failed its challenge."""
         if self.leader in (None, self._own) or self.leader in self._states.offline:
             return schedule.is_due(self._next_epoch_at)
         if not schedule.is_due(self._timeout_at()):
@@ -145,6 +148,6 @@ class Leadership:
         if self._challenge is None:
             return True
         if self.is_challenge_open():
-            self._states.prune(self.leader, self._refresh.epoch, schedule.now)
+            self._pruning.add([self.leader], self._challenge, self._refresh.epoch, schedule.now)
         self._challenge = None
         return False

@@ -22,10 +22,10 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import lru_cache
 from hashlib import blake2b
+from typing import Any
 
 from smeg.documents.keys import KEY_BYTES, NodeKey, interned
 from smeg.errors import RemoteError
-from smeg.schedule import Schedule
 
 RECENT_DEATH = 30.0
 """Seconds for which a death counts as recent."""
@@ -85,6 +85,15 @@ def read_update(raw: bytes) -> StateUpdate:
         raise RemoteError("malformed", f"the state update of {len(raw)} bytes cannot be read") from error
 
 
+class _OfflineBefore(Container[NodeKey]):
+    def __init__(self, offline_since: dict[NodeKey, float], time: float) -> None:
+        self._offline_since = offline_since
+        self._time = time
+
+    def __contains__(self, key: Any) -> bool:
+        return self._offline_since.get(key, self._time) < self._time
+
+
 class MemberStates:
     """`restart_grace` is how many seconds a daemon may be down. The owner has to call `expire`."""
 
@@ -123,8 +132,12 @@ class MemberStates:
     def is_pruned(self, key: NodeKey) -> bool:
         return key in self.offline and key not in self._down_until
 
-    def long_offline(self, now: float) -> set[NodeKey]:
-        return {key for key, since in self._offline_since.items() if since < now - RECENT_DEATH}
+    def long_offline(self, now: float) -> Container[NodeKey]:
+        return _OfflineBefore(self._offline_since, now - RECENT_DEATH)
+
+    @property
+    def next_expiry(self) -> float | None:
+        return min(self._down_until.values(), default=None)
 
     def refutation_of(self, update: StateUpdate) -> StateUpdate | None:
         """The update by which a member has refuted this report of its death, if it has."""
@@ -186,9 +199,9 @@ class MemberStates:
         self._mark_alive(key)
         return True
 
-    def expire(self, schedule: Schedule) -> None:
+    def expire(self, now: float) -> None:
         """Prune the members whose daemons have been down for too long."""
-        for key in [key for key, until in self._down_until.items() if schedule.is_due(until)]:
+        for key in [key for key, until in self._down_until.items() if until <= now]:
             del self._down_until[key]
             self.version += 1
 

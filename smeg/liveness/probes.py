@@ -5,17 +5,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from heapq import nlargest
+from math import inf
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import METERED_EVERY
 from smeg.liveness.local_health import WITNESSES
 from smeg.liveness.member_states import MemberStates
-from smeg.liveness.watched_member import MISSED_AFTER, PRIMARY_OBSERVERS, WatchedMember
+from smeg.liveness.watched_member import MISSED_AFTER, PING_INTERVAL, PRIMARY_OBSERVERS, WatchedMember
+from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.members import Members
 from smeg.model.rings import NOBODY
 from smeg.model.slack import Slack
-from smeg.schedule import Schedule
 
 MAX_TIMEOUT = 12.0
 METERED_TIMEOUT = 4 * METERED_EVERY
@@ -25,8 +27,12 @@ STALL_FACTOR = 1.5
 NEWCOMER_GRACE = 10.0
 """Seconds before the timeout of a new or restarted member begins: it has to find out which nodes watch it. The same
 holds for all members after this node's own start, and for its clients when it gets another address."""
-PING_INTERVAL = 0.35
-"""In seconds. Four pings fit into the second half of the usual timeout, because a ping or its answer may be lost."""
+ARRIVAL_GRACE = 5.0
+MAX_START_GRACE = 120.0
+"""Thousands of clients need long to connect to a peer that has started. So each client that arrives gives the others
+`ARRIVAL_GRACE` seconds more, until `MAX_START_GRACE` seconds after the start."""
+ORPHAN_GRACE = 6.0
+"""Seconds for a client of a large mesh that has lost both of its peers. Their heartbeats may have been rare."""
 TIMED_OUT_PING_INTERVAL = 1.0
 FEW_WATCHED = 50
 """So many watched members can be looked at after every message."""
@@ -35,22 +41,27 @@ FEW_WATCHED = 50
 class Probes:
     """`suspect_after` is the shortest timeout."""
 
-    def __init__(self, own: NodeKey, suspect_after: float, states: MemberStates) -> None:
+    def __init__(self, own: NodeKey, suspect_after: float, states: MemberStates, budget: WorkBudget) -> None:
         self._own = own
         self._suspect_after = suspect_after
         self._states = states
         self.watched: dict[NodeKey, WatchedMember] = {}
+        self._pinged: dict[NodeKey, WatchedMember] = {}
+        """The watched members that were pinged. Some of them may have answered since."""
+        self._budget = budget
         self.slack = Slack[NodeKey]()
         self._metered = NOBODY
         self._offline_at_last_update: set[NodeKey] = set()
         self._grace_until: dict[NodeKey, float] = {}
         self._grace_for_all_until = 0.0
+        self._arrivals_end_at = -inf
 
     # Which members are watched.
 
     def grant_grace_to_all(self, now: float, is_peer: bool) -> None:
         """For the first list of members. A client waits less: it suspects nobody, and only looks for other peers."""
         self._grace_for_all_until = now + (NEWCOMER_GRACE if is_peer else self._suspect_after)
+        self._arrivals_end_at = now + MAX_START_GRACE if is_peer else -inf
 
     def grant_grace(self, newcomers: Iterable[NodeKey], now: float) -> None:
         self._grace_until = {key: until for key, until in self._grace_until.items() if until > now}
@@ -73,13 +84,21 @@ class Probes:
             member = before.get(key)
             is_primary = self._is_primary_for(key, members)
             if member is None:
-                last_seen = max(now, self._grace_for_all_until, self._grace_until.get(key, now))
+                earliest = now + ORPHAN_GRACE if self._is_orphan(key, members, now) else now
+                last_seen = max(earliest, self._grace_for_all_until, self._grace_until.get(key, now))
                 member = WatchedMember(last_seen, self._timeout(key), is_primary)
             else:
                 member.set_primary(is_primary, now)
                 if self.is_metered(key) != (member.timeout == METERED_TIMEOUT):
                     member.set_timeout(self._timeout(key))
             self.watched[key] = member
+        self._pinged = {key: member for key, member in self._pinged.items() if key in self.watched}
+
+    def _is_orphan(self, key: NodeKey, members: Members, now: float) -> bool:
+        rings, offline = members.rings, self._states.offline
+        if not offline or len(rings.clients) <= FEW_WATCHED or rings.is_peer(key):
+            return False
+        return all(peer in offline for peer in rings.observers(key, self._states.long_offline(now)))
 
     def pause(self, per_member: float) -> float:
         """Seconds between two runs of work that looks at all watched members. A peer with thousands of clients gets
@@ -87,7 +106,7 @@ class Probes:
         return per_member * max(0, len(self.watched) - FEW_WATCHED)
 
     def _is_primary_for(self, key: NodeKey, members: Members) -> bool:
-        if members.with_release_1 or not members.rings.is_peer(self._own):
+        if members.with_release_1 or not (members.rings.is_peer(self._own) and members.rings.is_peer(key)):
             return True
         return self._own in members.rings.observers(key, self._states.offline)[:PRIMARY_OBSERVERS]
 
@@ -105,12 +124,42 @@ class Probes:
 
     def beat_received(self, key: NodeKey, stall: float, now: float) -> None:
         member = self.watched[key]
-        member.timeout = self._timeout(key, stall)
+        member.stall, member.timeout = stall, self._timeout(key, stall)
+        if not member.was_heard and key not in self._grace_until:
+            self._arrived(now)
+        member.was_heard = True
         member.reset(now)
+
+    def _arrived(self, now: float) -> None:
+        if now < min(self._grace_for_all_until + self._suspect_after, self._arrivals_end_at):
+            self._grace_for_all_until = max(self._grace_for_all_until, now + ARRIVAL_GRACE)
+
+    def others_received(self, heard: Mapping[NodeKey, float], read_until: float) -> None:
+        """Any message counts like the answer to a ping. `heard` has the time of each member's last message."""
+        for key, at in heard.items():
+            member = self.watched.get(key)
+            if member is None or member.silent_since is None or member.timed_out:
+                continue
+            if at > member.last_seen and (member.pings or member.ping_at <= read_until):
+                member.reset(at)
 
     def host_answered(self, key: NodeKey, now: float) -> None:
         if key in self.watched:
             self.watched[key].host_last_seen = now
+
+    def longest_stall(self) -> float:
+        return min(MAX_TIMEOUT, max((member.stall for member in self.watched.values()), default=0.0))
+
+    def is_only_late(self, key: NodeKey) -> bool:
+        """Whether a member says that it is late, and its heartbeats still arrive."""
+        member = self.watched.get(key)
+        return member is not None and member.is_primary and member.stall > 0 and not member.timed_out
+
+    def late_and_just_heard(self, now: float) -> list[NodeKey]:
+        """The late members that were heard so recently that no observer can have declared them dead."""
+        since = now - MISSED_AFTER * self._suspect_after
+        late = (key for key, member in self.watched.items() if member.stall and since <= member.last_seen <= now)
+        return list(filter(self.is_only_late, late))
 
     # Silence.
 
@@ -126,21 +175,39 @@ class Probes:
         for member in self.watched.values():
             member.expect_answer(MISSED_AFTER * member.timeout, now)
 
-    def to_ping(self, schedule: Schedule) -> list[NodeKey]:
-        """The silent members that have to be pinged now."""
-        now = schedule.now
-        due = self._pings_due(schedule)
-        if any(self.needs_alert(key, now) for key in due):
+    def next_check_at(self, is_cut_off: bool) -> float:
+        """When the next ping or timeout is due."""
+        pings = [member.ping_at for member in self.watched.values() if member.silent_since is not None]
+        return min([*pings, *(member.timeout_at() for _, member in self._may_time_out(is_cut_off))], default=inf)
+
+    def to_ping(self, read_until: float, now: float) -> list[NodeKey]:
+        """The silent members to ping now, as far as the budget goes. The longest waiting come first."""
+        if read_until < self._grace_for_all_until:
+            self._extend_start_grace()
+        due = self._pings_due(read_until, now)
+        if any(self.needs_alert(key, read_until) for key in due):
             self._expect_answers_from_all(now)
-            due = self._pings_due(schedule)
+            due = self._pings_due(read_until, now)
+        due.sort(key=lambda key: self.watched[key].ping_at)
+        due = [key for key in due if self._budget.allows(Cost.PING, now, is_needed=True)]
         for key in due:
-            member = self.watched[key]
+            member = self._pinged[key] = self.watched[key]
+            member.count_ping(now)
             member.ping_at = now + self._ping_interval(key) if member.is_missed(now) else member.missed_at()
         return due
 
-    def _pings_due(self, schedule: Schedule) -> list[NodeKey]:
-        watched = self.watched.items()
-        return [key for key, member in watched if member.silent_since is not None and schedule.is_due(member.ping_at)]
+    def _extend_start_grace(self) -> None:
+        for member in self.watched.values():
+            if not member.was_heard and not member.timed_out and member.last_seen < self._grace_for_all_until:
+                member.reset(self._grace_for_all_until)
+
+    def _pings_due(self, read_until: float, now: float) -> list[NodeKey]:
+        """The first ping waits until the missing heartbeat cannot be among the unread messages."""
+        return [
+            key
+            for key, member in self.watched.items()
+            if member.ping_at <= (now if member.pings else read_until) and member.silent_since is not None
+        ]
 
     def _ping_interval(self, key: NodeKey) -> float:
         if self.is_metered(key):
@@ -157,24 +224,26 @@ class Probes:
         works."""
         if not any(self.watched[key].is_missed(now) for key in pinged):
             return []
-        last_seen = {key: member.last_seen for key, member in self.watched.items() if member.last_seen <= now}
         silent = set(pinged)
-        others = [key for key in last_seen if key not in silent and not self.is_metered(key)]
-        return sorted(others, key=lambda key: last_seen[key])[-WITNESSES:]
+        last_seen = {key: member.last_seen for key, member in self.watched.items() if member.last_seen <= now}
+        others = (key for key in reversed(last_seen) if key not in silent and not self.is_metered(key))
+        return nlargest(WITNESSES, others, key=last_seen.__getitem__)[::-1]
 
-    def time_out(self, schedule: Schedule, is_cut_off: bool) -> list[NodeKey]:
-        """Mark and return the members whose timeout is over. While this node may be cut off, it waits for witnesses."""
-        found = []
-        for key, member in self.watched.items():
-            if member.timed_out or member.silent_since is None:
-                continue
-            timeout_at = member.silent_since + member.timeout
-            if is_cut_off and schedule.now >= timeout_at and self._can_have_witness(key):
-                continue
-            if schedule.is_due(timeout_at):
-                member.timed_out = True
-                found.append(key)
+    def time_out(self, read_until: float, is_cut_off: bool) -> list[NodeKey]:
+        """Mark and return the members whose timeout is over."""
+        self._pinged = {key: member for key, member in self._pinged.items() if member.pings}
+        found = [key for key, member in self._may_time_out(is_cut_off) if member.timeout_at() <= read_until]
+        for key in found:
+            self.watched[key].timed_out = True
         return found
+
+    def _may_time_out(self, is_cut_off: bool) -> list[tuple[NodeKey, WatchedMember]]:
+        """While this node may be cut off, it waits for witnesses."""
+        return [
+            (key, member)
+            for key, member in self._pinged.items()
+            if member.pings and not member.timed_out and not (is_cut_off and self._can_have_witness(key))
+        ]
 
     def _can_have_witness(self, key: NodeKey) -> bool:
         return not self.is_metered(key) and any(other != key and not self.is_metered(other) for other in self.watched)
@@ -184,6 +253,7 @@ class Probes:
         return frozenset(key for key, member in self.watched.items() if member.timed_out)
 
     def silent_share(self, now: float, share_of_timeout: float) -> float:
-        """The share of the watched members that have been silent for this share of their timeout."""
-        silent = sum(member.silence(now) > share_of_timeout * member.timeout for member in self.watched.values())
+        """The share of the watched members that have been silent for this share of their timeout, despite a ping."""
+        pinged = (member for member in self._pinged.values() if member.pings)
+        silent = sum(member.silence(now) > share_of_timeout * member.timeout for member in pinged)
         return silent / len(self.watched) if self.watched else 0.0

@@ -13,8 +13,9 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.liveness.isolation import Isolation
 from smeg.liveness.member_states import MemberStates
-from smeg.liveness.probes import Probes
+from smeg.liveness.probes import FEW_WATCHED, Probes
 from smeg.liveness.watched_member import PRIMARY_OBSERVERS
+from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.members import Members
 from smeg.model.rings import NOBODY
 
@@ -25,7 +26,10 @@ CLIENT_CONTACTS = 4
 
 
 class Recipients:
-    def __init__(self, mesh: str, own: NodeKey, states: MemberStates, isolation: Isolation, probes: Probes) -> None:
+    def __init__(
+        self, mesh: str, own: NodeKey, states: MemberStates, isolation: Isolation, probes: Probes, budget: WorkBudget
+    ) -> None:
+        self._budget = budget
         self.mesh = mesh
         self._own = own
         self._states = states
@@ -43,6 +47,8 @@ class Recipients:
         """The members to which this node floods news."""
         self.own_clients: tuple[NodeKey, ...] = ()
         """The clients that are connected to this peer."""
+        self.crowd: frozenset[NodeKey] = NOBODY
+        """The same clients if they are so many that this peer is *crowded*. Otherwise empty."""
         self._metered_clients: frozenset[NodeKey] = NOBODY
         self._connected_peers: list[NodeKey] = []
         self._corrected_at: dict[NodeKey, float] = {}
@@ -58,6 +64,7 @@ class Recipients:
     def update(self) -> None:
         rings, offline, own = self.members.rings, self._states.offline, self._own
         self.own_clients = tuple(rings.clients_of(own, offline)) if self.is_peer else ()
+        self.crowd = frozenset(self.own_clients) if len(self.own_clients) > FEW_WATCHED else NOBODY
         self._metered_clients = self.members.metered.intersection(self.own_clients)
         observers = rings.observers(own, offline)
         clients = self.without_metered(self.own_clients)
@@ -104,13 +111,23 @@ class Recipients:
     def is_metered_client(self, key: NodeKey) -> bool:
         return key in self._metered_clients
 
+    def without_crowd(self, keys: Iterable[NodeKey]) -> list[NodeKey]:
+        crowd = self.crowd
+        return [key for key in keys if key not in crowd]
+
     def live_metered_clients(self) -> frozenset[NodeKey]:
         """This peer answers epochs on their behalf."""
-        return self._metered_clients - self._probes.timed_out
+        return self._metered_clients - self._probes.timed_out if self._metered_clients else NOBODY
+
+    def may_work_for(self, key: NodeKey, units: float, now: float) -> bool:
+        """Whether the budget allows this work for a member. Peers come first, because many clients depend on them."""
+        return self._budget.allows(units, now, is_needed=self.members.rings.is_peer(key))
 
     def may_correct(self, key: NodeKey, now: float) -> bool:
         """The rate limit for replies to a member that is out of date. If this returns True, the reply is counted."""
         if key not in self.members or now < self._corrected_at.get(key, -CORRECT_EVERY) + CORRECT_EVERY:
+            return False
+        if not self.may_work_for(key, Cost.HISTORY, now):
             return False
         self._corrected_at[key] = now
         return True

@@ -138,6 +138,16 @@ class Refresh:
         rank = self.ranks.rank(key)
         return rank is not None and any(bits >> rank & 1 for at, bits in self._answers.items() if at > epoch)
 
+    def is_silent_since(self, key: NodeKey, epoch: int) -> bool:
+        """Whether a member should have answered this epoch or a later one, and has not."""
+        rank = self.ranks.rank(key)
+        heard = (bits | self._excused[at] for at, bits in self._answers.items() if at >= epoch)
+        return rank is not None and bool(self._expected >> rank & 1) and not any(bits >> rank & 1 for bits in heard)
+
+    def epoch_at(self, time: float) -> int:
+        """The epoch in which this node was at an earlier time; 0 if that epoch is forgotten."""
+        return max((epoch for epoch, at in self._seen_at.items() if at <= time), default=0)
+
     def is_unanswered(self, epoch: int) -> bool:
         """Whether no other member is known to have answered an epoch."""
         return self._answers[epoch] == self.ranks.bits((self._own,))

@@ -21,10 +21,17 @@ MISSED_AFTER = 0.5
 """The share of the timeout after which a member is missed."""
 FIRST_PING_AHEAD = 0.25
 """Seconds before a member is missed."""
+PING_INTERVAL = 0.35
+"""In seconds. Four pings fit into the second half of the usual timeout, because a ping or its answer may be lost."""
+MIN_PINGS = 4
+"""Only unanswered pings prove a silence: a late observer may have dropped the heartbeats."""
 
 
 class WatchedMember:
-    __slots__ = ("host_last_seen", "is_primary", "last_seen", "ping_at", "silent_since", "timed_out", "timeout")
+    __slots__ = (
+        *("host_last_seen", "is_primary", "last_seen", "ping_at", "ping_left_at", "pings", "silent_since", "stall"),
+        *("timed_out", "timeout", "was_heard"),
+    )
 
     def __init__(self, last_seen: float, timeout: float, is_primary: bool = True) -> None:
         self.last_seen = last_seen
@@ -35,7 +42,14 @@ class WatchedMember:
         self.silent_since = last_seen if is_primary else None
         """None while no heartbeat is expected."""
         self.ping_at = self._first_ping_at()
+        self.pings = 0
+        """The pings in the present silence."""
+        self.ping_left_at = inf
+        """The time by which the first of these pings had certainly left this node."""
         self.timed_out = False
+        self.was_heard = False
+        self.stall = 0.0
+        """The stall that its last heartbeat has reported, in seconds."""
         self.host_last_seen = -inf
         """When its host last answered through the tunnel while its daemon was silent."""
 
@@ -50,7 +64,7 @@ class WatchedMember:
             if self.silent_since is None:
                 self.silent_since = self.last_seen
         elif self.is_primary and not is_primary and now < self.ping_at:
-            self.silent_since = None
+            self.silent_since, self.pings = None, 0
         self.is_primary = is_primary
 
     def reset(self, now: float) -> None:
@@ -58,7 +72,20 @@ class WatchedMember:
         self.last_seen = now
         self.silent_since = now if self.is_primary else None
         self.ping_at = self._first_ping_at()
+        self.pings = 0
         self.timed_out = False
+
+    def count_ping(self, now: float) -> None:
+        """A node pings only when all of its earlier messages have left."""
+        self.pings += 1
+        if self.pings == 2:
+            self.ping_left_at = now
+
+    def timeout_at(self) -> float:
+        """When the silence is proven. If the pings have left late, the member still gets its usual time to answer."""
+        if self.silent_since is None or self.pings < MIN_PINGS:
+            return inf
+        return max(self.silent_since + self.timeout, self.ping_left_at + MISSED_AFTER * self.timeout - PING_INTERVAL)
 
     def expect_answer(self, silence: float, now: float) -> None:
         """Start the timers, because another observer has missed the member for `silence` seconds. The member gets

@@ -114,3 +114,9 @@ HELPER_FAILED = ProblemKind(
     "The helper process, which does the work that needs root, has not carried out a request of the daemon.",
     "run `smeg-cli service restart`",
 )
+OVERLOADED = ProblemKind(
+    "overloaded",
+    Gravity.NOTE,
+    "The daemon has been late for much of the last 20 seconds. It takes longer to notice deaths and to admit members.",
+    "give the daemon more processor time; on a peer with many clients, add more peers to the mesh",
+)

@@ -109,6 +109,9 @@ class OneCore:
         self.now = 100.0
         self.emitted: list[Message] = []
         self.liveness: m.LivenessChanged | None = None
+        self.catch_up: m.CatchUp | None = None
+        """The question that the Gossip actor has not answered yet."""
+        self.is_gossip_late = False
         self._take(self.core.begin(self.now))
         self.deliver(changed(known))
 
@@ -117,12 +120,20 @@ class OneCore:
             self.emitted.append(message)
             if isinstance(message, m.LivenessChanged):
                 self.liveness = message
+            elif isinstance(message, m.CatchUp):
+                self.catch_up = message
 
     def deliver(self, *messages: Message) -> None:
         """Deliver these messages together, as an actor does with everything in its inbox."""
         for message in messages:
             self._take(self.core.handle(message, self.now))
         self._take(self.core.settle(self.now))
+        if self.catch_up is not None and not self.is_gossip_late:
+            self.answer_catch_up()
+
+    def answer_catch_up(self, heard: Mapping[NodeKey, float] = {}) -> None:
+        asked, self.catch_up = self.catch_up, None
+        self.deliver(m.CaughtUp(MESH.id, asked.asked_at, heard))
 
     def receive(self, payload: bytes, sender: NodeKey = FIRST) -> None:
         self.deliver(received(sender, payload))
@@ -355,6 +366,8 @@ class Bench:
                 self.views[key] = message
                 for subject in message.offline:
                     self.thought_dead.setdefault((key, subject), self.now)
+            elif isinstance(message, m.CatchUp):
+                self._at(self.now, key, m.CaughtUp(MESH.id, message.asked_at, {}))
             elif isinstance(message, m.Watched):
                 self._watched[key] = message.members
             elif isinstance(message, m.HostProbeNeeded) and message.member in self.hosts:

@@ -32,7 +32,7 @@ def test_the_timeout_grows_with_the_stall_that_a_member_reports(stall: float, ti
     assert observer.suspected[0] == (pytest.approx(silent_since + timeout, abs=STEP), SUBJECT)
 
 
-def test_heartbeats_report_the_longest_stall_for_a_minute() -> None:
+def test_heartbeats_report_a_multiple_of_the_longest_delay_for_a_minute() -> None:
     observer = Observer()
 
     def reported_after(seconds: float) -> float:
@@ -41,19 +41,21 @@ def test_heartbeats_report_the_longest_stall_for_a_minute() -> None:
         observer.pass_time(BEAT_EVERY)
         return Beat.unpack(observer.sent(PayloadKind.BEAT)[-1][1]).stall
 
-    for stall in (5.0, 2.0):
-        observer.now += stall
-        assert reported_after(1.0) == pytest.approx(5.0, abs=BEAT_EVERY)
-    assert reported_after(50.0) > 4.0
-    assert reported_after(5.0) == 0.0
+    for delay in (2.0, 1.0):
+        observer.now = observer.core.next_deadline() + delay
+        assert reported_after(1.0) == pytest.approx(6.0)
+    assert reported_after(50.0) == pytest.approx(6.0)
+    assert reported_after(10.0) == 0.0
 
 
-def test_a_node_that_has_stalled_suspects_nobody_for_that_time() -> None:
+def test_a_node_that_has_stalled_gives_a_silent_member_the_usual_time_to_answer_pings() -> None:
     observer = Observer()
-    observer.run(TIMEOUT - STEP, SUBJECT)
+    observer.run(BEAT_EVERY, SUBJECT)
     observer.now += 2 * TIMEOUT
-    observer.run(TIMEOUT - STEP, SUBJECT)
+    observer.run(TIMEOUT / 2 - 2 * STEP, SUBJECT)
     assert observer.suspected == []
+    observer.run(TIMEOUT / 2, SUBJECT)
+    assert {key for _, key in observer.suspected} == {SUBJECT}
 
 
 def test_a_newcomer_has_ten_seconds_until_its_first_heartbeat() -> None:

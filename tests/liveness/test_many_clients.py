@@ -34,7 +34,7 @@ def count_calls(monkeypatch: pytest.MonkeyPatch, method: str) -> list[object]:
 
 def test_the_timers_of_all_clients_are_not_checked_after_each_heartbeat(monkeypatch: pytest.MonkeyPatch) -> None:
     peer, clients = peer_with_clients()
-    checks = count_calls(monkeypatch, "time_out")
+    checks = count_calls(monkeypatch, "next_check_at")
     for client in clients:
         peer.receive(BEAT, client)
         peer.pass_time(0.1 / CLIENTS)

@@ -25,7 +25,6 @@ from smeg.liveness.member_states import (
 )
 from smeg.liveness.refresh import KEPT_EPOCHS
 from smeg.model.rings import Rings
-from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 from tests.builders import QUICK
 from tests.liveness.liveness_bench import (
@@ -181,10 +180,8 @@ def test_another_refusal_does_not_begin_the_grace_anew() -> None:
     states = MemberStates(GRACE)
     states.merge(StateUpdate(ONE, 0, 5, MemberState.DAEMON_DOWN), 0.0, outdated=False)
     states.merge(StateUpdate(ONE, 0, 6, MemberState.DAEMON_DOWN), GRACE - 1.0, outdated=False)
-    early = Schedule(0.0)
-    states.expire(early)
-    assert early.deadline == GRACE
-    states.expire(Schedule(GRACE))
+    assert states.next_expiry == GRACE
+    states.expire(GRACE)
     states.merge(StateUpdate(ONE, 0, 7, MemberState.DAEMON_DOWN), GRACE, outdated=False)
     assert ONE in states.pruned
 
@@ -201,7 +198,7 @@ def test_a_death_is_recent_for_half_a_minute() -> None:
     states = MemberStates(GRACE)
     states.merge(StateUpdate(ONE, 0, 1, MemberState.DEAD), 0.0, outdated=False)
     states.merge(StateUpdate(OTHER, 0, 1, MemberState.DEAD), 10.0, outdated=False)
-    assert set(states.long_offline(RECENT_DEATH + 1.0)) == {ONE}
+    assert [key in states.long_offline(RECENT_DEATH + 1.0) for key in (ONE, OTHER)] == [True, False]
 
 
 def test_a_member_that_left_leaves_nothing_behind() -> None:

@@ -12,6 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.detection import Detection
 from smeg.liveness.epochs import Epochs
+from smeg.liveness.lateness import MAX_STALL
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import EPOCHS_AT_ONCE, GRACE, SILENT_EPOCHS, Refresh, read
 from smeg.model.members import Ranks
@@ -133,13 +134,13 @@ def test_a_member_that_answers_again_is_excused_for_the_epochs_of_its_absence() 
 def test_missing_answers_are_fetched_before_anybody_is_pruned(monkeypatch: pytest.MonkeyPatch) -> None:
     """Answers may not reach every node, because gossip can die out and messages are lost."""
     lacking: list[int] = []
-    prune_silent = Epochs._prune_silent
+    find_silent = Epochs._find_silent
 
     def noted(epochs: Epochs, now: float) -> None:
         lacking.append(epochs._refresh.missing_twice().bit_count())
-        prune_silent(epochs, now)
+        find_silent(epochs, now)
 
-    monkeypatch.setattr(Epochs, "_prune_silent", noted)
+    monkeypatch.setattr(Epochs, "_find_silent", noted)
     Bench(members(30), SLOW, loss=0.2).run(40.0)
     assert len(lacking) > 100
     assert sum(lacking) == 0
@@ -180,7 +181,9 @@ def test_a_stall_shorter_than_the_leaders_time_is_added_to_it() -> None:
     node.pass_time(0.0)
     assert node.leader == FIRST
     node.pass_time(SILENT_EPOCHS * HB)
-    assert FIRST in node.pruned, "nor is it waited for any longer than that"
+    assert FIRST not in node.pruned, "a node that was late puts its verdict off"
+    node.pass_time(MAX_STALL)
+    assert FIRST in node.pruned
 
 
 def test_epochs_that_arrive_at_once_prune_nobody() -> None:

@@ -1,0 +1,96 @@
+"""Measures how late this node is, and finds out up to which time it has really sent and read.
+
+A node that is short of processor time must not take its own delay for the silence of others. So before it pings or
+prunes anybody, it sends a `CatchUp` through the Gossip actor. When the answer arrives, everything that the node has
+sent before has left, and everything that had arrived has been handled.
+
+A *delay* is the time that such an answer takes, or the time by which a timer is late. Times are monotonic seconds.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+
+from smeg import messages as m
+from smeg.core import Message
+
+LATE = 0.25
+"""Seconds. Shorter delays are ignored."""
+REMEMBERED_SECONDS = 60.0
+STALL_FACTOR = 3.0
+"""The stall that a node reports, as a multiple of its longest delay, because the next delay may be longer."""
+MAX_STALL = 8.0
+"""In seconds. This stall gives a node the longest timeout that observers grant."""
+OVERLOAD_WINDOW = 20.0
+OVERLOAD_BEGINS = 8.0
+OVERLOAD_ENDS = 2.0
+"""A node is overloaded when the delays of the last `OVERLOAD_WINDOW` seconds add up to `OVERLOAD_BEGINS` seconds, and
+until they add up to less than `OVERLOAD_ENDS` seconds."""
+MAX_COUNTED_DELAY = 2.0
+"""Seconds that one delay adds at most, because a machine that was paused once is not overloaded."""
+
+
+class Lateness:
+    def __init__(self, mesh: str) -> None:
+        self._mesh = mesh
+        self._asked_at: float | None = None
+        self._delays: deque[tuple[float, float]] = deque()
+        """When each remembered delay has ended, and its length."""
+        self._longest = 0.0
+        self._lost = 0.0
+        """The seconds that `working_time` has left out."""
+        self._is_overloaded: bool | None = None
+
+    @property
+    def is_catching_up(self) -> bool:
+        return self._asked_at is not None
+
+    def catch_up(self, now: float) -> list[Message]:
+        """Ask the Gossip actor for a `CaughtUp`, unless an answer is awaited already."""
+        if self.is_catching_up:
+            return []
+        self._asked_at = now
+        return [m.CatchUp(self._mesh, now)]
+
+    def caught_up(self, answer: m.CaughtUp, now: float) -> bool:
+        """Returns whether this is the awaited answer. An actor that has restarted may repeat an earlier answer."""
+        if answer.asked_at != self._asked_at:
+            return False
+        self._asked_at = None
+        self._add_delay(now - answer.asked_at, now)
+        return True
+
+    def timer_was_late(self, seconds: float, now: float) -> None:
+        # Otherwise the delay of the answer will contain this time.
+        if not self.is_catching_up:
+            self._add_delay(seconds, now)
+
+    def _add_delay(self, seconds: float, now: float) -> None:
+        if seconds > LATE:
+            self._delays.append((now, seconds))
+            self._longest = max(self._longest, seconds)
+            self._lost += seconds - LATE
+
+    def update(self, now: float) -> list[Message]:
+        """Forget old delays, and report when an overload begins or ends."""
+        delays = self._delays
+        while delays and delays[0][0] < now - REMEMBERED_SECONDS:
+            if delays.popleft()[1] == self._longest:
+                self._longest = max((seconds for _, seconds in delays), default=0.0)
+        total = sum(min(seconds, MAX_COUNTED_DELAY) for at, seconds in delays if at > now - OVERLOAD_WINDOW)
+        was_overloaded = self._is_overloaded
+        self._is_overloaded = total >= (OVERLOAD_ENDS if was_overloaded else OVERLOAD_BEGINS)
+        return [m.OverloadChanged(self._mesh, self._is_overloaded)] if self._is_overloaded != was_overloaded else []
+
+    def stall(self, now: float) -> float:
+        """The seconds of patience that this node needs from others. Zero unless the node was late within a minute."""
+        waiting = now - self.read_until(now)
+        return min(MAX_STALL, STALL_FACTOR * max(self._longest, waiting if waiting > LATE else 0.0))
+
+    def read_until(self, now: float) -> float:
+        """Messages that have arrived after this time may still wait to be read."""
+        return now if self._asked_at is None else self._asked_at
+
+    def working_time(self, now: float) -> float:
+        """A clock that stands still during each delay, except for the delay's first `LATE` seconds."""
+        return min(now, self.read_until(now) + LATE) - self._lost

@@ -1,0 +1,53 @@
+"""Prunes the members that have not answered the refresh, once it is certain that their answers are not merely late.
+
+A verdict waits until this node has read everything (`lateness`). If this node or a member that it watches is late, the
+verdict then waits longer, because the epochs may have left only just now. Times are monotonic seconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from smeg.documents.keys import NodeKey
+from smeg.liveness.member_states import MemberStates
+from smeg.liveness.probes import Probes
+from smeg.liveness.refresh import Refresh
+
+
+class Verdict(Struct):
+    first_missed: int
+    last_missed: int
+    """Epochs."""
+    due_at: float
+    was_put_off: bool = False
+
+
+class Pruning:
+    def __init__(self, refresh: Refresh, states: MemberStates, probes: Probes) -> None:
+        self._refresh = refresh
+        self._states = states
+        self._probes = probes
+        self._open: dict[NodeKey, Verdict] = {}
+
+    def add(self, silent: Iterable[NodeKey], first_missed: int, last_missed: int, now: float) -> None:
+        for key in silent:
+            if key not in self._states.offline:
+                self._open.setdefault(key, Verdict(first_missed, last_missed, now))
+
+    @property
+    def due_at(self) -> float | None:
+        return min((verdict.due_at for verdict in self._open.values()), default=None)
+
+    def carry_out(self, read_until: float, own_stall: float, now: float) -> None:
+        due = {key: verdict for key, verdict in self._open.items() if verdict.due_at <= read_until}
+        stall = max(own_stall, self._probes.longest_stall()) if due else 0.0
+        for key, verdict in due.items():
+            if stall and not verdict.was_put_off:
+                verdict.due_at, verdict.was_put_off = now + self._refresh.grace + stall, True
+                continue
+            del self._open[key]
+            is_silent = self._refresh.is_silent_since(key, verdict.first_missed)
+            if is_silent and key not in self._states.offline and not self._probes.is_only_late(key):
+                self._states.prune(key, verdict.last_missed, now)

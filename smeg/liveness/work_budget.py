@@ -1,0 +1,48 @@
+"""Limits all work that failures cause, so that an overload cannot feed itself.
+
+The budget is refilled in the node's working time (`lateness`), so a late node gets less. The unit is about the work
+of sending one small message. Times are monotonic seconds.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+
+from smeg.allowance import TokenBucket
+from smeg.liveness.lateness import Lateness
+
+UNITS_A_SECOND = 4000.0
+BURST = 2000.0
+RESERVE = BURST / 2
+"""Units that only needed work may use."""
+
+
+class Cost(IntEnum):
+    """In units, with the work for the answers."""
+
+    MESSAGE = 1
+    PING = 2
+    HISTORY = 20
+    REPAIR = 40
+    HOST_PROBE = 50
+
+
+class WorkBudget:
+    def __init__(self, lateness: Lateness) -> None:
+        self._lateness = lateness
+        self._units = TokenBucket(UNITS_A_SECOND, BURST)
+
+    def allows(self, units: float, now: float, *, is_needed: bool) -> bool:
+        """Take the units if there are enough. Pings and all work for peers are needed. Other work can be left out,
+        because a later heartbeat asks for it again."""
+        time = self._lateness.working_time(now)
+        return self._units.has(time, units + (0.0 if is_needed else RESERVE)) and self._units.take(time, units)
+
+    def is_used_up(self, now: float) -> bool:
+        return not self._units.has(self._lateness.working_time(now), Cost.PING)
+
+    def spend(self, units: float, now: float) -> float:
+        """Take the units for work that cannot be left out, even if that leaves a debt. Returns the seconds after which
+        such work may be done again, so that it takes at most half of the budget."""
+        self._units.spend(self._lateness.working_time(now), min(units, BURST))
+        return 2 * units / UNITS_A_SECOND

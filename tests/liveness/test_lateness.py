@@ -1,0 +1,226 @@
+"""A node judges silence only up to what it has really sent and read, and limits the work that failures cause."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+from smeg import messages as m
+from smeg.documents.keys import NodeKey
+from smeg.liveness import beat_schedule
+from smeg.liveness.anti_entropy import EMPTY_ROOT
+from smeg.liveness.beat import Beat
+from smeg.liveness.detection import Detection
+from smeg.liveness.lateness import MAX_STALL
+from smeg.liveness.member_states import MemberState, StateUpdate
+from smeg.liveness.probes import NEWCOMER_GRACE
+from smeg.liveness.refresh import read
+from smeg.liveness.work_budget import BURST, Cost
+from smeg.wire import PayloadKind, pack, unpack
+from tests.liveness.liveness_bench import (
+    EVERYBODY,
+    FIRST,
+    HB,
+    LAST,
+    MESH,
+    SECOND,
+    THIRD,
+    OneCore,
+    all_but,
+    members,
+    received,
+    refresh,
+    refresh_of,
+    run_epochs,
+)
+
+PING, PONG = pack(PayloadKind.PING, []), pack(PayloadKind.PONG, [])
+
+
+def beat(epoch: int = 0, stall: float = 0.0, root: bytes = EMPTY_ROOT) -> bytes:
+    return Beat(epoch, root, 0, stall).pack(PayloadKind.BEAT.value)
+
+
+class Peer(OneCore):
+    """The only peer of a mesh. Its clients answer no epoch."""
+
+    def __init__(self, clients: int) -> None:
+        self.known = members(1, clients)
+        self.clients = self.known.rings.clients
+        super().__init__(self.known.rings.peers[0], self.known, Detection())
+        self.ever_pruned: set[NodeKey] = set()
+        self._answered = 0
+
+    def _take(self, out) -> None:
+        super()._take(out)
+        if self.liveness is not None and self.liveness.pruned:
+            self.ever_pruned |= self.liveness.pruned
+
+    def hear(self, senders, payload: bytes = beat()) -> None:
+        self.deliver(m.BeatsReceived(MESH.id, payload, tuple(senders)))
+
+    def run(self, seconds: float, beating=None, answering=None, delay: float = 0.0) -> None:
+        """`beating` send heartbeats, and `answering` answer pings. The Gossip actor takes `delay` for everything,
+        so the last client misses the heartbeats of this peer and pings it."""
+        beating = self.clients if beating is None else beating
+        answering = set(beating if answering is None else answering)
+        self.is_gossip_late = bool(delay)
+        for _ in range(round(seconds / (delay or 0.5))):
+            before = self._answered
+            if delay:
+                self.receive(PING, self.clients[-1])
+            self.pass_time(delay or 0.5)
+            pings = [each for each in self.emitted[before:] if isinstance(each, m.Spread) and each.payload == PING]
+            self._answered = len(self.emitted)
+            self.deliver(*(received(key, PONG) for each in pings for key in each.to if key in answering))
+            self.hear(beating)
+            if self.catch_up is not None:
+                self.answer_catch_up()
+
+    def answered(self, payload: bytes) -> set[NodeKey]:
+        """The members that have answered the newest epoch according to a message of the refresh."""
+        epoch, tag, answers = read(unpack(payload)[1])
+        reader = refresh_of(self.known.ranks, epoch=epoch)
+        return {key for _, bits in reader.merge(FIRST, tag, answers) for key in reader.keys(bits)}
+
+
+@pytest.mark.parametrize("clients", [3, 60])
+def test_nobody_is_pinged_or_pruned_while_the_gossip_actor_has_not_caught_up(clients: int) -> None:
+    peer = Peer(clients)
+    peer.run(2.0)
+    peer.is_gossip_late = True
+    peer.pass_time(60.0)
+    assert peer.sent(PayloadKind.PING) == []
+    assert len(peer.epochs) > 6, "a late leader still starts epochs"
+    peer.hear(peer.clients)
+    peer.answer_catch_up()
+    peer.run(30.0)
+    assert peer.ever_pruned == set()
+
+
+@pytest.mark.parametrize("clients", [3, 60])
+def test_members_whose_heartbeats_were_dropped_stay_alive_by_answering_pings(clients: int) -> None:
+    peer = Peer(clients)
+    peer.run(2.0)
+    peer.run(60.0, beating=(), answering=peer.clients, delay=4.0)
+    assert peer.ever_pruned == set()
+
+
+def test_a_message_on_any_channel_is_a_sign_of_life() -> None:
+    peer = Peer(1)
+    peer.run(2.0)
+    peer.is_gossip_late = True
+    for _ in range(40):
+        peer.pass_time(0.2)
+        if peer.catch_up is not None:
+            peer.answer_catch_up({peer.clients[0]: peer.now})
+    assert peer.ever_pruned == set()
+
+
+@pytest.mark.parametrize("delay", [1.0, 4.0])
+@pytest.mark.parametrize("clients", [3, 60])
+def test_a_node_that_is_always_late_finds_a_death(clients: int, delay: float) -> None:
+    peer = Peer(clients)
+    peer.run(20.0, delay=delay)
+    dead, *living = peer.clients
+    peer.run(4.0 + 10 * delay, beating=living, delay=delay)
+    assert peer.ever_pruned == {dead}
+
+
+def test_a_late_peer_answers_epochs_for_the_clients_that_it_hears() -> None:
+    peer = Peer(3)
+    peer.run(2 * HB - 1.0)
+    assert peer.answered(peer.sent(PayloadKind.REFRESH)[-1][1]).isdisjoint(peer.clients)
+    peer.run(HB + 1.0, delay=1.0)
+    assert peer.answered(peer.sent(PayloadKind.REFRESH)[-1][1]).issuperset(peer.clients)
+
+
+@pytest.mark.parametrize(("stall", "pruned"), [(0.0, True), (4.0, False)])
+def test_a_member_that_says_that_it_is_late_may_miss_epochs(stall: float, pruned: bool) -> None:
+    observer = OneCore(EVERYBODY.rings.observers(LAST)[0], detection=Detection())
+    for step in range(30):
+        epoch = 10 + step // 5
+        observer.receive(refresh(epoch, {epoch: all_but(LAST)}), next(iter(all_but(LAST))))
+        observer.deliver(*(received(key, beat(1, stall if key == LAST else 0.0)) for key in EVERYBODY))
+        observer.pass_time(1.0)
+    assert (LAST in observer.pruned) == pruned
+
+
+def test_a_late_node_waits_for_answers_to_epochs_that_have_left_late() -> None:
+    node = OneCore(SECOND)
+    run_epochs(node, [1])
+    node.is_gossip_late = True
+    run_epochs(node, [2, 3, 4], THIRD, LAST)
+    node.is_gossip_late = False
+    node.answer_catch_up()
+    node.pass_time(1.0)
+    assert node.pruned == set()
+    node.receive(refresh(4, {4: [THIRD]}), THIRD)
+    node.pass_time(MAX_STALL + 1.5)
+    assert node.pruned == {LAST}
+
+
+def test_heartbeats_leave_although_the_inbox_is_never_empty() -> None:
+    peer = Peer(3)
+    out = [each for step in range(50) for each in peer.core.handle(received(FIRST, PONG), peer.now + step / 10)]
+    assert sum(isinstance(each, m.Spread) and each.payload[:1] == PayloadKind.BEAT.value for each in out) >= 4
+
+
+def test_clients_that_keep_arriving_after_a_start_give_the_others_time() -> None:
+    peer = Peer(60)
+    for arrived in range(2, 60, 2):
+        peer.run(1.0, beating=peer.clients[:arrived])
+    assert peer.ever_pruned == set()
+    peer.run(NEWCOMER_GRACE, beating=peer.clients[:-1])
+    assert peer.ever_pruned == {peer.clients[-1]}
+
+
+def test_repairs_for_all_clients_together_stay_within_the_budget() -> None:
+    peer = Peer(60)
+    peer.run(1.0)
+    for _ in range(3):
+        peer.pass_time(1.0)
+        peer.emitted.clear()
+        peer.hear(peer.clients, beat(root=b"differs!"))
+        if repairs := sum(isinstance(each, m.DigestDiffers) for each in peer.emitted):
+            break
+    assert 0 < repairs <= BURST / 2 / Cost.REPAIR < len(peer.clients)
+
+
+def test_deaths_reach_the_clients_of_a_crowded_peer_in_few_floods() -> None:
+    peer = Peer(250)
+    peer.run(1.0)
+    for key in peer.clients[:12]:
+        peer.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(key, 0, 1, MemberState.DEAD).raw]), FIRST)
+        peer.pass_time(0.05)
+    peer.pass_time(0.3)
+    floods = [unpack(payload)[1] for to, payload in peer.sent(PayloadKind.STATE_UPDATES) if to == peer.clients[-1]]
+    assert sum(map(len, floods)) == 12
+    assert len(floods) <= 7
+
+
+def test_a_peer_with_many_clients_announces_a_stall_before_it_leaves_out_heartbeats(monkeypatch) -> None:
+    monkeypatch.setattr(beat_schedule, "CLIENTS_A_TURN", 30)
+    peer = Peer(60)
+    peer.run(7.0)
+    beats = peer.sent(PayloadKind.BEAT)
+    assert {to for to, _ in beats[:60]} == set(peer.clients)
+    assert {Beat.unpack(payload).stall for _, payload in beats} == {6.0}
+    assert set(Counter(to for to, _ in beats).values()) == {3}
+
+
+def test_overload_is_reported_while_it_lasts_and_not_for_one_pause() -> None:
+    peer = Peer(3)
+
+    def reports() -> list[bool]:
+        return [each.is_overloaded for each in peer.emitted if isinstance(each, m.OverloadChanged)]
+
+    peer.run(2.0)
+    peer.now += 600.0
+    peer.run(25.0)
+    assert reports() == [False]
+    peer.run(15.0, delay=1.5)
+    assert reports() == [False, True]
+    peer.run(20.0)
+    assert reports() == [False, True, False]
