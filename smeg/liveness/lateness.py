@@ -10,6 +10,7 @@ A *delay* is the time that such an answer takes, or the time by which a timer is
 from __future__ import annotations
 
 from collections import deque
+from heapq import nlargest
 
 from smeg import messages as m
 from smeg.core import Message
@@ -18,7 +19,8 @@ LATE = 0.25
 """Seconds. Shorter delays are ignored."""
 REMEMBERED_SECONDS = 60.0
 STALL_FACTOR = 3.0
-"""The stall that a node reports, as a multiple of its longest delay, because the next delay may be longer."""
+"""A node reports its longest delay as its stall, or this multiple of its second longest delay if that is more. A node
+that was late twice will probably be late again, and for longer."""
 MAX_STALL = 8.0
 """In seconds. This stall gives a node the longest timeout that observers grant."""
 OVERLOAD_WINDOW = 20.0
@@ -36,7 +38,8 @@ class Lateness:
         self._asked_at: float | None = None
         self._delays: deque[tuple[float, float]] = deque()
         """When each remembered delay has ended, and its length."""
-        self._longest = 0.0
+        self._longest = [0.0, 0.0]
+        """The two longest of these delays."""
         self._lost = 0.0
         """The seconds that `working_time` has left out."""
         self._is_overloaded: bool | None = None
@@ -68,15 +71,15 @@ class Lateness:
     def _add_delay(self, seconds: float, now: float) -> None:
         if seconds > LATE:
             self._delays.append((now, seconds))
-            self._longest = max(self._longest, seconds)
+            self._longest = nlargest(2, [*self._longest, seconds])
             self._lost += seconds - LATE
 
     def update(self, now: float) -> list[Message]:
         """Forget old delays, and report when an overload begins or ends."""
         delays = self._delays
         while delays and delays[0][0] < now - REMEMBERED_SECONDS:
-            if delays.popleft()[1] == self._longest:
-                self._longest = max((seconds for _, seconds in delays), default=0.0)
+            if delays.popleft()[1] in self._longest:
+                self._longest = nlargest(2, [0.0, 0.0, *(seconds for _, seconds in delays)])
         total = sum(min(seconds, MAX_COUNTED_DELAY) for at, seconds in delays if at > now - OVERLOAD_WINDOW)
         was_overloaded = self._is_overloaded
         self._is_overloaded = total >= (OVERLOAD_ENDS if was_overloaded else OVERLOAD_BEGINS)
@@ -85,7 +88,8 @@ class Lateness:
     def stall(self, now: float) -> float:
         """The seconds of patience that this node needs from others. Zero unless the node was late within a minute."""
         waiting = now - self.read_until(now)
-        return min(MAX_STALL, STALL_FACTOR * max(self._longest, waiting if waiting > LATE else 0.0))
+        longest, second = nlargest(2, [*self._longest, waiting]) if waiting > LATE else self._longest
+        return min(MAX_STALL, max(longest, STALL_FACTOR * second))
 
     def read_until(self, now: float) -> float:
         """Messages that have arrived after this time may still wait to be read."""

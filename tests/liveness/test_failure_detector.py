@@ -32,7 +32,7 @@ def test_the_timeout_grows_with_the_stall_that_a_member_reports(stall: float, ti
     assert observer.suspected[0] == (pytest.approx(silent_since + timeout, abs=STEP), SUBJECT)
 
 
-def test_heartbeats_report_a_multiple_of_the_longest_delay_for_a_minute() -> None:
+def test_heartbeats_report_a_single_delay_and_a_multiple_of_repeated_delays_for_a_minute() -> None:
     observer = Observer()
 
     def reported_after(seconds: float) -> float:
@@ -41,11 +41,11 @@ def test_heartbeats_report_a_multiple_of_the_longest_delay_for_a_minute() -> Non
         observer.pass_time(BEAT_EVERY)
         return Beat.unpack(observer.sent(PayloadKind.BEAT)[-1][1]).stall
 
-    for delay in (2.0, 1.0):
+    for delay, stall in ((2.5, 2.5), (0.5, 2.5), (2.0, 6.0)):
         observer.now = observer.core.next_deadline() + delay
-        assert reported_after(1.0) == pytest.approx(6.0)
-    assert reported_after(50.0) == pytest.approx(6.0)
-    assert reported_after(10.0) == 0.0
+        assert reported_after(1.0) == pytest.approx(stall)
+    assert reported_after(45.0) == pytest.approx(6.0)
+    assert reported_after(15.0) == 0.0
 
 
 def test_a_node_that_has_stalled_gives_a_silent_member_the_usual_time_to_answer_pings() -> None:
