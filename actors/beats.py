@@ -17,6 +17,8 @@ from smeg.membership.switchboard import ConnectionTarget, Switchboard
 from smeg.wire import PayloadKind, unpack
 
 HEARTBEAT = m.Channel.HEARTBEAT
+_BEAT, _PING = PayloadKind.BEAT.value, PayloadKind.PING.value
+_NEGOTIATION = (PayloadKind.UDP_BEAT_OFFER.value, PayloadKind.UDP_BEAT_ACK.value, PayloadKind.UDP_BEAT_SHORT.value)
 READS_A_SECOND = 20
 """If datagrams come more often, they are left waiting for a moment and read together. To wake the threads for each
 datagram costs several times as much as the heartbeat in it."""
@@ -41,14 +43,14 @@ class Beats:
         """Handle a message that came over a connection, if it is about datagrams. Returns whether no other actor
         needs it. `address`: where this daemon listens."""
         kind = message.payload[:1]
-        if kind == PayloadKind.BEAT.value:
+        if kind == _BEAT:
             for offer in self._datagrams.offer(message.curve, (address, transport.port), now):
                 transport.send(message.curve, message.mesh, HEARTBEAT.value, offer)
-        if kind in (PayloadKind.UDP_BEAT_OFFER.value, PayloadKind.UDP_BEAT_ACK.value, PayloadKind.UDP_BEAT_SHORT.value):
+        if kind in _NEGOTIATION:
             with suppress(RemoteError):
                 self._datagrams.negotiate(message.curve, *unpack(message.payload))
             return True
-        if kind == PayloadKind.PING.value:
+        if kind == _PING:
             self._datagrams.pinged(message.curve, now)
         return False
 
@@ -81,7 +83,7 @@ class Beats:
         self, target: ConnectionTarget, message: m.Spread, transport: Transport, resolve: Resolve, now: float
     ) -> bool:
         """If this is a heartbeat, try to send it as a datagram. Returns whether that was done."""
-        if message.payload[:1] != PayloadKind.BEAT.value:
+        if message.payload[:1] != _BEAT:
             return False
         ways = partial(self._ways, target, resolve, now)
         if not self._datagrams.send(target.curve, message.mesh, message.payload, ways, now):

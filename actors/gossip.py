@@ -18,6 +18,7 @@ from actors.address import ActorKind
 from actors.base import Actor
 from actors.beats import Beats
 from actors.catch_ups import CatchUps
+from actors.inbox_turn import InboxTurn
 from actors.outbox import Outbox
 from actors.own_addresses import OwnAddresses
 from actors.runtime import Runtime
@@ -60,8 +61,6 @@ QUIET_COUNT_SECONDS = 10.0
 MEASURE_EVERY = 1.0
 """Seconds between two measurements of the round-trip times of all connections. An upload makes a link slow at once, and
 the other actors have to know that before they give up its tunnel."""
-MAX_TIMER_DELAY = 0.05
-"""Seconds for which the messages in the inbox may keep the actor from its sockets and timers."""
 MAX_HOSTS = 1024
 """Addresses of other nodes that are remembered for each mesh."""
 BATCHES = 4
@@ -119,8 +118,7 @@ class GossipActor(Actor):
         self._counted_at = self._count_at = self._measure_at = 0.0
         self._queue = SendQueue(self._switchboard.is_peer)
         self._catch_ups = CatchUps(self._queue)
-        self._inbox_turn_ends_at: float | None = None
-        """None until the first message after a `settle`."""
+        self._inbox_turn = InboxTurn(self.address)
         self._has_received = False
         """Whether a message has come since the last measurement. On idle connections the kernel measures nothing."""
         self._beats = Beats(self._switchboard)
@@ -159,10 +157,8 @@ class GossipActor(Actor):
             case _:
                 self._only_datagrams = False
                 out = self._handle(message, now)
-        if self._inbox_turn_ends_at is None:
-            self._inbox_turn_ends_at = now + MAX_TIMER_DELAY
         # A busy actor's inbox may never be empty, and sockets and timers must not wait for that.
-        return [*out, *self.settle(now)] if now >= self._inbox_turn_ends_at and self.address.waiting else out
+        return [*out, *self.settle(now)] if self._inbox_turn.is_over() else out
 
     def _handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
@@ -211,7 +207,7 @@ class GossipActor(Actor):
         return []
 
     def settle(self, now: float) -> Iterable[Message]:
-        self._inbox_turn_ends_at = None
+        self._inbox_turn.end()
         self._send_slice(now)
         is_deadline_far = now + SLACK_SECONDS < (self.next_deadline() or now)
         if self._only_datagrams and is_deadline_far and not self._has_backlog():

@@ -19,6 +19,10 @@ from smeg.edges.system.standard_streams import Program, plain_errors
 from smeg.errors import LocalError, Problem
 from smeg.problems.members import REPLACED, SECOND_DAEMON
 
+SWITCH_INTERVAL = 0.001
+"""Seconds that a thread waits for the interpreter's lock while another thread computes. The Gossip actor gives the lock
+up for each frame of a message. With Python's 5 ms, it then sends only a fraction of what it could."""
+
 
 @click.command(cls=Program, context_settings={"help_option_names": ["-h", "--help"]})
 @click.option("--config", "path", type=click.Path(path_type=Path), metavar="FILE",
@@ -63,6 +67,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool)
         _fail(error.problem)
     with _without_collection():
         from actors.daemon import run
+    sys.setswitchinterval(SWITCH_INTERVAL)
     problem = run(config, file.read_again, clean_up, why_root)
     if problem is not None and problem.code in (REPLACED.code, SECOND_DAEMON.code):
         # Another machine has the same keys as this one. The next start makes new keys here.

@@ -7,7 +7,8 @@ from collections.abc import Iterable, Iterator
 from math import ceil
 
 from actors.catch_ups import CatchUps
-from actors.gossip import LIMITS, MAX_TIMER_DELAY
+from actors.gossip import LIMITS
+from actors.inbox_turn import InboxTurn
 from actors.runtime import Runtime
 from actors.send_queue import SendQueue
 from scenarios.simulated import costs
@@ -87,7 +88,7 @@ class QueueingGossip(SimulatedGossip):
         self._is_readable_waiting = False
         self._queue = SendQueue(self._switchboard.is_peer)
         self._catch_ups = CatchUps(self._queue)
-        self._inbox_turn_ends_at: float | None = None
+        self._inbox_turn = InboxTurn(self.address)
         """None until the first message after a `settle`."""
         self._connected: set[bytes] = set()
         """The CURVE keys for whose handshakes this actor has paid."""
@@ -116,13 +117,11 @@ class QueueingGossip(SimulatedGossip):
                 out = super().handle(message, now)
             case _:
                 out = super().handle(message, now)
-        if self._inbox_turn_ends_at is None:
-            self._inbox_turn_ends_at = now + MAX_TIMER_DELAY
-        return [*out, *self.settle(now)] if now >= self._inbox_turn_ends_at and self.address.waiting else out
+        return [*out, *self.settle(now)] if self._inbox_turn.is_over() else out
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         """Read a batch and send a slice. The next round begins when the processor has done this work."""
-        self._inbox_turn_ends_at = None
+        self._inbox_turn.end()
         self._catch_ups.have_sent(self._unread.connections)
         out = self._read(schedule.now) if self._unread else []
         out += self._catch_ups.have_read(self._batch, is_more_waiting=bool(self._unread))

@@ -24,6 +24,7 @@ from smeg.model.members import Members
 FROM_THE_DIALLED = frozenset({Channel.WELCOME, Channel.MEMBERSHIP})
 """The channels on which a stranger may answer if this node has dialled it. To a joining node, all members are
 strangers."""
+_CHANNELS = {channel.value: channel for channel in Channel}
 
 
 class ConnectionTarget(Struct, frozen=True):
@@ -41,7 +42,11 @@ class Curves(Container[bytes]):
         self._members = members
 
     def __contains__(self, curve: object) -> bool:
-        return any(curve in members.curves for members in self._members.values())
+        # A generator would take three times as long, and this is asked for each message.
+        for members in self._members.values():  # noqa: SIM110
+            if curve in members.curves:
+                return True
+        return False
 
 
 class Switchboard:
@@ -156,6 +161,8 @@ class Switchboard:
         member = members.get(key) if members is not None else None
         if member is None:
             raise RemoteError("unknown-member", "the message is for a node that is no longer a member")
+        if not member.may_be_peer and member.role is Role.CLIENT:
+            return ConnectionTarget(member.certified.curve, ())
         # A token or another host may know other endpoints. The member may have moved since it signed its record.
         dialled = self._dialled.get((mesh, member.certified.curve), ())
         endpoints = self._gossip_endpoints(mesh, member)
@@ -164,7 +171,7 @@ class Switchboard:
         if member.role is Role.CLIENT:
             # Only hosts in the same network can dial a client. NAT or a firewall at the edge of that network keeps
             # others out.
-            endpoints = tuple(each for each in endpoints if member.may_be_peer and self.is_near(each.host))
+            endpoints = tuple(each for each in endpoints if self.is_near(each.host))
         return ConnectionTarget(member.certified.curve, endpoints)
 
     def target_of(self, message: m.SendMember | m.SendStranger) -> ConnectionTarget:
@@ -176,16 +183,17 @@ class Switchboard:
     def receive(self, curve: bytes, mesh: str, channel_id: bytes, payload: bytes) -> m.Received:
         """Make a message of what came over a connection that has proven the key `curve`. Raises `RemoteError` if it may
         not pass."""
-        if not MESH_ID.match(mesh):
+        sender, channel = self.holder(mesh, curve), _CHANNELS.get(channel_id)
+        if sender is None and not MESH_ID.match(mesh):
             raise RemoteError("malformed", "the gossip message names no mesh")
-        try:
-            channel = Channel(channel_id)
-        except ValueError as error:
-            raise RemoteError("malformed", f"the gossip message uses the unknown channel {channel_id!r}") from error
-        sender = self.holder(mesh, curve)
+        if channel is None:
+            raise RemoteError("malformed", f"the gossip message uses the unknown channel {channel_id!r}")
+        if sender is None and not self._may_stranger_send(curve, mesh, channel):
+            raise RemoteError("not-a-member", "the gossip message is from a node that is not in that mesh")
+        return m.Received(mesh, channel, sender, curve, payload)
+
+    def _may_stranger_send(self, curve: bytes, mesh: str, channel: Channel) -> bool:
         may_answer = channel in FROM_THE_DIALLED and (mesh, curve) in self._dialled
         may_answer &= channel is Channel.WELCOME or (mesh, curve) not in self._untrusted
         may_answer |= channel is Channel.TWINS and curve in self._witnesses.get(mesh, ())
-        if sender is None and channel is not Channel.JOIN and not may_answer:
-            raise RemoteError("not-a-member", "the gossip message is from a node that is not in that mesh")
-        return m.Received(mesh, channel, sender, curve, payload)
+        return may_answer or channel is Channel.JOIN

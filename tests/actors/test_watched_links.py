@@ -302,8 +302,12 @@ def test_the_actor_asks_to_be_woken_for_each_attempt_and_each_held_message(proce
 
     def wakes_after(message: Message, now: float) -> float | None:
         actor.handle(message, now)
-        actor.settle(now)
-        return actor._deadline
+        # libzmq's thread reports each step of an attempt, and the actor wants to read such an event at once.
+        for _ in range(10):
+            actor.settle(now)
+            if actor.next_deadline() != now:
+                break
+        return actor.next_deadline()
 
     processes.black_hole(port)
     assert wakes_after(m.SendMember(HOME.id, m.Channel.HEARTBEAT, PEER.key, b"beat"), now) == now + 0.5

@@ -14,7 +14,8 @@ from contextlib import ExitStack, closing
 import pytest
 import zmq
 
-from smeg.edges.gossip.connections import Connections
+from smeg.edges.gossip import connections
+from smeg.edges.gossip.connections import SWEEP_ALL_EVERY, Connections
 from smeg.edges.gossip.events import Connected
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.listener import SILENT_FLOOD_SHOWN_FOR
@@ -88,6 +89,40 @@ def test_a_message_without_end_is_cut_before_it_fills_the_memory(outside: Outsid
     assert until(lambda: server.count("connections-in") == 0, server)
     assert resident() - before < 240 * 2**20
     assert not server.messages
+
+
+def members_of(server: Node, outside: Outside, count: int) -> list[zmq.Socket[bytes]]:
+    """Connected members, whose first messages the server has read in this order."""
+    members = [outside.member(server) for _ in range(count)]
+    for number, member in enumerate(members, start=1):
+        member.send_multipart([MESH.encode(), b"M", b"x"])
+        assert until(lambda number=number: len(server.messages) == number, server)
+    return members
+
+
+def test_connections_are_measured_in_turn_and_first_after_a_message(outside: Outside, monkeypatch) -> None:
+    monkeypatch.setattr(connections, "MAX_MEASURED", 2)
+    server = outside.node(Limits())
+    members = members_of(server, outside, 6)
+    turns = [server.transport.lines() for _ in range(3)]
+    assert {key for turn in turns for key in turn} == outside.members
+    assert {len(turn) for turn in turns} == {2}
+    members[0].send_multipart([MESH.encode(), b"M", b"y"])
+    assert until(lambda: len(server.messages) == 7, server)
+    assert server.messages[0].curve in server.transport.lines()
+
+
+def test_each_member_of_a_crowd_has_its_turn_to_be_cut_for_a_message_without_end(outside: Outside, monkeypatch) -> None:
+    monkeypatch.setattr(connections, "MAX_SWEPT", 2)
+    server = outside.node(Limits(receive_queue=8, max_undelivered=0))
+    last = members_of(server, outside, 6)[-1]
+    for _ in range(3):
+        last.send_multipart([bytes(60_000)] * 20)
+    now, deadline = time.monotonic(), time.monotonic() + GENEROUS
+    while not server.count("connections-cut") and time.monotonic() < deadline:
+        now += SWEEP_ALL_EVERY / 2
+        server.transport.act(Schedule(now))
+    assert (server.count("connections-cut"), server.count("connections-in")) == (1, 5)
 
 
 def test_a_stranger_that_stays_too_long_is_cut_and_members_stay(outside: Outside) -> None:

@@ -20,12 +20,12 @@ from smeg.edges.gossip.listener import ANY
 from smeg.edges.gossip.sealed_beats import MAX_DATAGRAM_BYTES
 from smeg.edges.system.sockets import set_receive_buffer, set_send_buffer, underlay_socket
 
-BATCH = 4096
-"""Datagrams that are read from one socket before others get their turn. The next turn may come only after a heartbeat
-was sent to each of as many senders."""
-RECEIVE_BUFFER = BATCH * 1024
+DATAGRAMS_A_SECOND = 4096
+RECEIVE_BUFFER = DATAGRAMS_A_SECOND * 1024
 """In bytes. The kernel counts nearly a kilobyte for each datagram and doubles this number, so the heartbeats of two
 seconds fit."""
+MAX_WAITING = 3 * DATAGRAMS_A_SECOND
+"""More datagrams than the buffer holds. One read takes all that wait, and still ends during a flood."""
 SEND_BUFFER = RECEIVE_BUFFER
 """A peer sends to all its clients at once."""
 _IP_PKTINFO = 8
@@ -94,12 +94,12 @@ class BeatSockets:
         """The datagrams that wait. Only those at the listening socket have an origin."""
         if self._listening is not None:
             with suppress(OSError):
-                for _ in range(BATCH):
+                for _ in range(MAX_WAITING):
                     datagram, info, _, source = self._listening.recvmsg(MAX_DATAGRAM_BYTES + 1, _PACKET_INFO_BYTES)
                     yield datagram, Origin(source, info)
         if self._return is not None:
             with suppress(OSError):
-                for _ in range(BATCH):
+                for _ in range(MAX_WAITING):
                     yield self._return.recv(MAX_DATAGRAM_BYTES + 1), None
 
     def send(self, datagram: bytes, endpoint: Endpoint) -> None:

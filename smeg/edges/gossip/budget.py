@@ -6,6 +6,8 @@ from smeg.allowance import TokenBuckets
 from smeg.edges.gossip.routers import Limits
 from smeg.messages import Channel
 
+_TUNNEL = Channel.TUNNEL.value
+
 
 class Budget:
     """Each member has its own budget, so a member that sends too much does not slow down the others."""
@@ -17,6 +19,6 @@ class Budget:
 
     def take(self, curve: bytes, channel: bytes, size: int, now: float) -> bool:
         """Count a message of this many bytes. Returns whether it is within the budget."""
-        if channel == Channel.TUNNEL:
+        if channel == _TUNNEL:
             return self._tunnels.take(curve, now, size)
         return self._gossip.take(curve, now, size + self._bytes_per_message)

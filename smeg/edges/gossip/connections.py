@@ -12,8 +12,9 @@ connected from elsewhere has time to send something. This file reads no messages
 from __future__ import annotations
 
 import math
-from collections import Counter
+from collections import OrderedDict
 from collections.abc import Callable, Collection, Container, Iterator
+from itertools import islice
 
 from msgspec import Struct
 
@@ -27,7 +28,11 @@ from smeg.schedule import Schedule
 SWEEP_STRANGERS_EVERY = 0.25
 """Seconds between two checks of the connections that have not proved a member's key, while there are any."""
 SWEEP_ALL_EVERY = 2.0
-"""Seconds between two checks of all connections."""
+"""Seconds between two checks of the connections of members."""
+MAX_SWEPT = 512
+"""Connections of members that one check looks at. If there are more, they take turns."""
+MAX_MEASURED = 128
+"""Connections whose round-trip times are read at once."""
 SLACK_SECONDS = 0.6
 """Regular work, like that check, may wait this long for a heartbeat, which wakes the Gossip actor anyway."""
 FEW_SILENT = 8
@@ -104,8 +109,12 @@ class Connections:
 
     def __init__(self, limits: Limits) -> None:
         self._open: dict[int, _Connection] = {}
-        self._open_by_key: Counter[bytes] = Counter()
-        """The number of open connections of each key."""
+        self._by_key: dict[bytes, list[int]] = {}
+        """The open connections of each key, the oldest first."""
+        self._to_measure: OrderedDict[int, None] = OrderedDict()
+        """The connections that have proved a key, in the order in which `lines` reads them."""
+        self._to_sweep: list[int] = []
+        """The connections that have not had their turn in the current round of checks."""
         self._of_strangers: set[int] = set()
         """The open connections that have not proved a member's key."""
         self._silent = SilentConnections(limits.max_silent_per_address)
@@ -148,13 +157,11 @@ class Connections:
 
     def is_connected(self, curve: bytes) -> bool:
         """Whether there is an open connection that has proved this key."""
-        return curve in self._open_by_key
+        return curve in self._by_key
 
     def routing_ids(self, curve: bytes) -> list[bytes]:
         """The routing ids of all open connections that have proved this key, the oldest first."""
-        if not self.is_connected(curve):
-            return []
-        return [connection.routing_id for connection in self._open.values() if connection.curve == curve]
+        return [self._open[descriptor].routing_id for descriptor in self._by_key.get(curve, ())]
 
     def opened(self, descriptor: int, now: float) -> None:
         self.closed(descriptor)
@@ -176,10 +183,11 @@ class Connections:
         self.cut(surplus)
 
     def lines(self) -> Iterator[tuple[bytes, RoundTrip]]:
-        """The current round-trip time of each connection that has proved a key, with that key."""
-        for descriptor, connection in self._open.items():
-            if connection.curve:
-                yield connection.curve, round_trip(descriptor)
+        """The current round-trip time of at most `MAX_MEASURED` connections that have proved a key, with that key.
+        Those on which a message has just arrived come first, and the others take turns."""
+        for descriptor in list(islice(self._to_measure, MAX_MEASURED)):
+            self._to_measure.move_to_end(descriptor)
+            yield self._open[descriptor].curve, round_trip(descriptor)
 
     def closed(self, descriptor: int) -> None:
         connection = self._forget(descriptor)
@@ -190,14 +198,14 @@ class Connections:
         connection = self._open.pop(descriptor, None)
         self._silent.discard(descriptor)
         self._of_strangers.discard(descriptor)
+        self._to_measure.pop(descriptor, None)
         if connection is not None:
-            self._uncount(connection.curve)
+            self._forget_key(descriptor, connection.curve)
         return connection
 
-    def _uncount(self, curve: bytes) -> None:
-        self._open_by_key[curve] -= 1
-        if self._open_by_key[curve] <= 0:
-            del self._open_by_key[curve]
+    def _forget_key(self, descriptor: int, curve: bytes) -> None:
+        if others := [each for each in self._by_key.pop(curve, ()) if each != descriptor]:
+            self._by_key[curve] = others
 
     def delivered(self, descriptor: int, size: int) -> None:
         """`size` bytes of a message were read from this connection."""
@@ -213,11 +221,14 @@ class Connections:
             return False
         is_first = connection.curve != curve or connection.routing_id != routing_id
         if is_first:
-            self._uncount(connection.curve)
-            self._open_by_key[curve] += 1
+            self._forget_key(descriptor, connection.curve)
+            self._by_key.setdefault(curve, []).append(descriptor)
+            self._by_key[curve].sort(key=lambda each: self._open[each].since)
+            self._to_measure[descriptor] = None
             connection.curve = curve
             connection.routing_id = routing_id
             self._of_strangers.add(descriptor)
+        self._to_measure.move_to_end(descriptor, last=False)
         if descriptor in self._of_strangers and curve in members:
             self._of_strangers.remove(descriptor)
         return is_first
@@ -239,10 +250,8 @@ class Connections:
         elif not (self._of_strangers and schedule.is_due(self._strangers_swept_at + SWEEP_STRANGERS_EVERY)):
             return
         self._strangers_swept_at = now
-        for descriptor, connection in list(self._open.items()):
-            is_stranger = descriptor in self._of_strangers
-            if not is_stranger and not check_members:
-                continue
+        for descriptor in self._of_strangers.union(self._next_to_sweep() if check_members else ()):
+            connection, is_stranger = self._open[descriptor], descriptor in self._of_strangers
             age = now - connection.since
             measured = measure(descriptor)
             if measured is None:
@@ -257,6 +266,11 @@ class Connections:
             is_buffering = measured.received - connection.delivered - age * _PING_BYTES_RATE > self._max_undelivered
             if is_buffering or (is_stranger and age > self._stranger_timeout(connection, measured.round_trip)):
                 self.cut(descriptor)
+
+    def _next_to_sweep(self) -> list[int]:
+        waiting = self._to_sweep or list(self._open)
+        self._to_sweep = waiting[MAX_SWEPT:]
+        return [descriptor for descriptor in waiting[:MAX_SWEPT] if descriptor in self._open]
 
     def _stranger_timeout(self, connection: _Connection, line: RoundTrip) -> float:
         """Seconds that the connection of a stranger may stay. Before its first message, that is only as long as a

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
+from functools import cache
 
 from msgspec import Struct
 
@@ -58,9 +59,15 @@ def hello_answer(peer: str) -> list[bytes]:
 
 def count_traffic(counts: Counter[str], direction: str, channel: bytes, size: int, messages: int = 1) -> None:
     """Count messages with `size` bytes each, in total and for their channel. `direction` is `in` or `out`."""
-    for name in (direction, f"{direction}:{_KINDS.get(channel, 'other')}"):
-        counts[f"messages-{name}"] += messages
-        counts[f"bytes-{name}"] += messages * size
+    for of_messages, of_bytes in _counter_names(direction, channel):
+        counts[of_messages] += messages
+        counts[of_bytes] += messages * size
+
+
+@cache
+def _counter_names(direction: str, channel: bytes) -> list[tuple[str, str]]:
+    names = direction, f"{direction}:{_KINDS.get(channel, 'other')}"
+    return [(f"messages-{name}", f"bytes-{name}") for name in names]
 
 
 def parse(parts: Sequence[bytes]) -> Frames:

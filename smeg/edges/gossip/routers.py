@@ -9,6 +9,7 @@ import ctypes
 import os
 import struct
 from collections.abc import Iterator
+from contextlib import suppress
 
 import zmq
 from msgspec import Struct
@@ -23,10 +24,13 @@ ZAP_DOMAIN = b"smegmesh"
 _BACKLOG = 256
 INBOUND_KEEPALIVE_FACTOR = 1.25
 _READABLE = int(zmq.POLLIN)
+NO_WAIT = int(zmq.NOBLOCK)
 UNMEASURED_TIMEOUT = 15.0
 """Seconds for which a connection may be silent before its round-trip time was measured."""
 HANDSHAKE = 4
 """Round trips from a TCP connection until both sides know each other: two for ZeroMQ's greeting, two for CURVE."""
+_ZERO_COPY_RECV = 10
+"""The number of this option of a context. pyzmq has no name for it."""
 _OTHER_FILES = 192
 """File descriptors that a daemon needs for everything but gossip."""
 _FILES_PER_OUTBOUND = 2
@@ -48,7 +52,8 @@ class Limits(Struct, frozen=True):
     batch: int = 256
     """Messages that one `receive` takes from each socket."""
     send_queue: int = 512
-    receive_queue: int = 128
+    receive_queue: int = 32
+    """Unread messages that libzmq keeps, so at most 2 MiB. Further messages wait in the kernel and at the sender."""
     strangers_rate: float = 20.0
     strangers_burst: float = 40.0
     """Handshakes with unknown keys."""
@@ -74,7 +79,7 @@ class Limits(Struct, frozen=True):
     (`first_message_timeout`)."""
     max_silent_per_address: int = 256
     """Silent connections that one address may hold. Above this number its oldest is cut."""
-    max_undelivered: int = 8 * 1024 * 1024
+    max_undelivered: int = 14 * 1024 * 1024
     """Bytes that may arrive on one connection beyond those that were delivered and those that fit into its queue."""
     handshake: float = 3.0
     """Time for a handshake that this node begins. On a slow link it has more (`handshake_timeout`)."""
@@ -124,6 +129,12 @@ class Limits(Struct, frozen=True):
         outbound = min(self.max_outbound, room // 4 // _FILES_PER_OUTBOUND)
         for_strangers = min(self.max_inbound_for_strangers, inbound // 2)
         return replace(self, max_inbound=inbound, max_inbound_for_strangers=for_strangers, max_outbound=outbound)
+
+
+def copy_small_messages(context: zmq.Context[zmq.Socket[bytes]]) -> None:
+    """Otherwise each unread message keeps a whole buffer of 8 KiB. A libzmq without this option still works."""
+    with suppress(zmq.ZMQError):
+        context.set(_ZERO_COPY_RECV, 0)
 
 
 def make_server(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: Limits) -> zmq.Socket[bytes]:
@@ -211,12 +222,12 @@ class RouterInbox:
         if ahead is not None:
             return ahead
         try:
-            head = frame = self.socket.recv(zmq.NOBLOCK, copy=False)
+            head = frame = self.socket.recv(NO_WAIT, copy=False)
         except zmq.Again:
             return None
         parts: list[bytes] = []
         while frame.more:
-            frame = self.socket.recv(zmq.NOBLOCK, copy=False)
+            frame = self.socket.recv(NO_WAIT, copy=False)
             parts.append(frame.bytes)
         return head, parts
 

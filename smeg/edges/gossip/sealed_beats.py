@@ -58,8 +58,14 @@ def unseal(datagram: bytes, key: bytes, previous: bytes = b"") -> tuple[int, byt
         raise RemoteError("datagram", f"a datagram of {len(datagram)} bytes")
     if not compare_digest(tag, _tag(key, head + body)):
         raise RemoteError("datagram", "a datagram whose tag is wrong")
+    return _HEAD.unpack(head)[1], body, _beats_in(body)
+
+
+@lru_cache(maxsize=16)
+def _beats_in(body: bytes) -> list[tuple[bytes, bytes]]:
+    """The clients of a peer nearly all send the same heartbeats. The caller must not change the list."""
     items = (body[at : at + _NAME + _BEAT] for at in range(0, len(body), _NAME + _BEAT))
-    return _HEAD.unpack(head)[1], body, [(item[:_NAME], PayloadKind.BEAT.value + item[_NAME:]) for item in items]
+    return [(item[:_NAME], PayloadKind.BEAT.value + item[_NAME:]) for item in items]
 
 
 def _tag(key: bytes, contents: bytes) -> bytes:

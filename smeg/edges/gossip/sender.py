@@ -14,10 +14,10 @@ import zmq
 from smeg.edges.gossip.budget import Budget
 from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.frames import count_traffic, pack
-from smeg.edges.gossip.routers import Limits
+from smeg.edges.gossip.routers import NO_WAIT, Limits
 from smeg.errors import RemoteError
 
-_MORE_FOLLOWS = zmq.NOBLOCK | zmq.SNDMORE
+_MORE_FOLLOWS = NO_WAIT | int(zmq.SNDMORE)
 
 
 class Sender:
@@ -118,7 +118,7 @@ def _try_send(socket: zmq.Socket[bytes], routing_id: bytes, parts: Sequence[byte
         socket.send(routing_id, _MORE_FOLLOWS)
         socket.send(mesh, _MORE_FOLLOWS)
         socket.send(channel, _MORE_FOLLOWS)
-        socket.send(payload, zmq.NOBLOCK)
+        socket.send(payload, NO_WAIT)
     except zmq.Again:
         return "queue-full"
     except zmq.ZMQError:

@@ -42,7 +42,7 @@ from smeg.edges.gossip.frames import (
 from smeg.edges.gossip.key_queries import seal_answer
 from smeg.edges.gossip.listener import Listener
 from smeg.edges.gossip.message_filter import MessageFilter, peer_address, proved_key
-from smeg.edges.gossip.routers import ZAP_DOMAIN, Limits, RouterInbox
+from smeg.edges.gossip.routers import ZAP_DOMAIN, Limits, RouterInbox, copy_small_messages
 from smeg.edges.gossip.sender import Sender
 from smeg.edges.gossip.socket_poller import SocketPoller
 from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
@@ -99,6 +99,7 @@ class Transport:
         """The time of the last `receive` or `act`."""
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         try:
+            copy_small_messages(self._context)
             self._zap = ZapHandler(self._context, ZAP_DOMAIN, self._policy.decide)
             self._listener = Listener(self._context, curve, address, port, limits)
             self._dialler = Dialler(self._context, curve, limits, rng, self._events)
@@ -257,8 +258,8 @@ class Transport:
         return self._take_events()
 
     def lines(self) -> dict[bytes, RoundTrip]:
-        """The current round-trip time to each key that has a connection. Of two connections, the slower one counts:
-        the other may have been idle since the link became slow."""
+        """The current round-trip time to the keys that have a connection: see `Connections.lines`. Of two connections,
+        the slower one counts: the other may have been idle since the link became slow."""
         lines = (*self._listener.connections.lines(), *self._dialler.lines())
         return dict(sorted(lines, key=lambda line: line[1].smoothed))
 
