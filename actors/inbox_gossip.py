@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Hashable, Iterator, Sequence
 from typing import get_args
 
-from actors.needs import Gossip, Need, need_of
+from actors.needs import Gossip, Necessity, need_of
 from smeg import messages as m
 from smeg.core import Message
 from smeg.replacing import replace
@@ -22,7 +22,7 @@ MESSAGE_BYTES = 1600
 messages fit."""
 MAX_JOIN_BYTES = 1024 * 1024
 """The room for the messages of strangers that ask to join. It is enough for about 250 requests."""
-KEPT_BYTES = MAX_BYTES * 3 // 4
+BYTES_AFTER_CLEARING = MAX_BYTES * 3 // 4
 
 
 class WaitingGossip:
@@ -63,7 +63,7 @@ class WaitingGossip:
         dropped = self._drop_older_signs_of_life(messages)
         places = [at for at, message in _newest_first(messages) if at not in dropped]
         for at in sorted(places, key=lambda at: need_of(messages[at])):
-            if self._bytes <= KEPT_BYTES:
+            if self._bytes <= BYTES_AFTER_CLEARING:
                 break
             self.release(messages[at])
             dropped.add(at)
@@ -74,7 +74,7 @@ class WaitingGossip:
         dropped: set[int] = set()
         seen: set[Hashable] = set()
         for at, message in _newest_first(messages):
-            if need_of(message) is not Need.SIGN_OF_LIFE:
+            if need_of(message) is not Necessity.SIGN_OF_LIFE:
                 continue
             kind, members = (message.mesh, message.payload[:1]), _members(message)
             newest = {member for member in members if (kind, member) not in seen}

@@ -19,7 +19,7 @@ _STATE = frozenset(kind.value for kind in (PayloadKind.FULL_STATE, PayloadKind.S
 _REMOVE = b'"kind":"remove"'
 
 
-class Need(IntEnum):
+class Necessity(IntEnum):
     REPAIR = 0
     """A repair or a history. While two members disagree, they begin another repair."""
     NEWS = 1
@@ -29,20 +29,20 @@ class Need(IntEnum):
     """A heartbeat, a ping or a pong. A newer message of the same kind makes it needless."""
 
 
-def need_of(message: Gossip) -> Need:
+def need_of(message: Gossip) -> Necessity:
     if isinstance(message, m.BeatsReceived):
-        return Need.SIGN_OF_LIFE
+        return Necessity.SIGN_OF_LIFE
     kind, is_for_one_member = message.payload[:1], isinstance(message, m.SendMember)
     match message.channel:
         case m.Channel.HEARTBEAT if kind in _SIGNS_OF_LIFE:
-            return Need.SIGN_OF_LIFE
+            return Necessity.SIGN_OF_LIFE
         case m.Channel.HEARTBEAT if is_for_one_member and kind in _HISTORIES:
-            return Need.REPAIR
+            return Necessity.REPAIR
         case m.Channel.MEMBERSHIP if not is_for_one_member and kind == PayloadKind.DOCUMENTS.value:
-            return Need.EVICTION if _REMOVE in message.payload else Need.NEWS
+            return Necessity.EVICTION if _REMOVE in message.payload else Necessity.NEWS
         case m.Channel.MEMBERSHIP if kind not in _STATE:
-            return Need.REPAIR
+            return Necessity.REPAIR
         case m.Channel.JOIN if not isinstance(message, m.SendStranger):
             # A member introduces itself again, in case the other member has lost its record.
-            return Need.REPAIR
-    return Need.NEWS
+            return Necessity.REPAIR
+    return Necessity.NEWS

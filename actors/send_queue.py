@@ -14,7 +14,7 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import cast
 
-from actors.needs import Need, Outgoing, need_of
+from actors.needs import Necessity, Outgoing, need_of
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 
@@ -33,7 +33,7 @@ SMALLEST_SHARE = 8
 @dataclass(slots=True, eq=False)
 class _Entry:
     message: Outgoing
-    need: Need
+    need: Necessity
     number: int
     """Counts the messages that were put into the queue."""
     place: Hashable
@@ -50,7 +50,7 @@ class _Mailboxes:
         self._max_messages = max_messages
         self._max_bytes = max_bytes
         self._by_receiver: dict[bytes, dict[Hashable, _Entry]] = {}
-        self._by_need: tuple[dict[_Entry, None], ...] = tuple({} for _ in Need)
+        self._by_need: tuple[dict[_Entry, None], ...] = tuple({} for _ in Necessity)
         self._bytes = 0
         self.messages = 0
         self.dropped = 0
@@ -126,7 +126,7 @@ class SendQueue:
     def put(self, message: Outgoing) -> None:
         self.last_number = number = self.last_number + 1
         need = need_of(message)
-        place = (message.mesh, message.payload[:1]) if need is Need.SIGN_OF_LIFE else number
+        place = (message.mesh, message.payload[:1]) if need is Necessity.SIGN_OF_LIFE else number
         if isinstance(message, m.SendStranger):
             self._for_strangers.add(_Entry(message, need, number, place, (message.to,)))
             if message.to in self._for_strangers:
