@@ -102,7 +102,7 @@ class Ranks:
 
     def bits(self, keys: Iterable[NodeKey]) -> int:
         """The bitmap of these keys. Keys that are not in the list are ignored."""
-        return sum(1 << rank for rank in map(self.rank, keys) if rank is not None)
+        return sum(1 << rank for rank in set(map(self.rank, keys)) if rank is not None)
 
     def __len__(self) -> int:
         return len(self.keys)

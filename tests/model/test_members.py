@@ -79,3 +79,9 @@ def test_a_member_that_steps_back_is_a_client_unless_an_old_node_or_nobody_else_
         assert {key for key, member in members.items() if member.role is Role.PEER} == peers
         assert set(members.rings.peers) == peers
         assert all(member.direct_endpoints == () for member in members.values() if member.key in clients)
+
+
+@QUICK
+@given(KEYS, KEYS)
+def test_a_key_that_is_named_twice_sets_only_its_own_bit(listed: set[NodeKey], named: set[NodeKey]) -> None:
+    assert ranks(listed).bits([*named, *named]) == bits(named, ranks(listed))
