@@ -6,6 +6,7 @@ Each client has a TCP connection of its own, and asks as much of the peer as a r
 - pings the peer when its heartbeat is late, and obeys the stall that the peer reports;
 - answers an epoch, passes on the answers, announces the epoch, and asks for missing answers;
 - shows the old digests in its heartbeats until news has reached it, and refutes reports of its own death;
+- begins a repair when the peer's digests differ from its own for a second;
 - opens repair rounds, introduces itself in some of them, and answers the peer's repairs;
 - asks for all documents if it is a newcomer.
 
@@ -37,7 +38,7 @@ from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.membership.clocks import time_payload
 from smeg.membership.range_digest import EMPTY
 from smeg.messages import Channel
-from smeg.wire import PayloadKind, pack, unpack
+from smeg.wire import PayloadKind, chunks, pack, unpack
 from tests.measuring.played_knowledge import EPOCH_SECONDS, SharedKnowledge
 
 CAST, ORDERS, READY = "cast", "orders", "ready"
@@ -48,6 +49,7 @@ STEPS_PER_BEAT = 20
 SHORTEST_TIMEOUT, LONGEST_TIMEOUT, STALL_FACTOR = 3.0, 12.0, 1.5
 FIRST_PING_AHEAD, PING_INTERVAL, TIMED_OUT_PING_INTERVAL = 0.25, 0.35, 1.0
 PINGS_UNTIL_FALLBACK, PING_GAP = 3, 2.5
+MISMATCH_PATIENCE, MISMATCH_INTERVAL = 0.9, 5.0
 PASS_ON_AFTER, FETCH_AFTER = 0.25, (0.8, 1.4)
 REPAIR_INTERVAL, IDLE_FACTOR, INTRODUCTION_SHARE, INTRODUCTION_INTERVAL = 10.0, 6, 0.25, 2.0
 
@@ -103,6 +105,8 @@ class _Client:
     timeout: float = SHORTEST_TIMEOUT
     heard_at: float = 0.0
     ping_at: float = inf
+    repair_at: float = inf
+    """`inf` while the digests of the peer are the same as those of the client."""
     pings: int = 0
     pinged_at: float = 0.0
     """`pings` counts the peer's pings in a row, and `pinged_at` is the time of the last ping."""
@@ -223,6 +227,22 @@ class PlayedClients:
         client.timeout = min(LONGEST_TIMEOUT, max(SHORTEST_TIMEOUT, STALL_FACTOR * beat.stall))
         self._heard(client)
         self._enter(client, beat.epoch)
+        self._compare_digests(client, beat)
+
+    def _compare_digests(self, client: _Client, beat: Beat) -> None:
+        if (beat.root, beat.states) == (client.root, client.states):
+            client.repair_at = inf
+        elif client.repair_at == inf:
+            client.repair_at = self._now + MISMATCH_PATIENCE
+        elif self._now >= client.repair_at:
+            client.repair_at = self._now + MISMATCH_INTERVAL
+            if beat.root != client.root:
+                self._send(client, pack(PayloadKind.ROOT_DIGEST, [client.root]), _MEMBERSHIP)
+            if beat.states != client.states:
+                reports = (report.raw for report in self._known.states.death_reports.values())
+                for payload in chunks(PayloadKind.STATE_UPDATES, reports):
+                    self._send(client, payload)
+                self._send_answers(client)
 
     def _heard(self, client: _Client) -> None:
         client.heard_at, client.ping_at = self._now, self._now + client.timeout / 2 - FIRST_PING_AHEAD
@@ -292,8 +312,7 @@ class PlayedClients:
         client.states, self._changed_at = self._known.states.digest, self._now
         if report is not None and report.state is not MemberState.ALIVE:
             alive = StateUpdate(client.key, report.incarnation + 1, max(client.epoch, report.epoch), MemberState.ALIVE)
-            refutation = pack(PayloadKind.STATE_UPDATES, [alive.raw])
-            self._send(client, refutation)
+            self._send(client, pack(PayloadKind.STATE_UPDATES, [alive.raw]))
 
     # Documents.
 
