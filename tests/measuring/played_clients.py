@@ -3,6 +3,7 @@
 Each client has a TCP connection of its own, and asks as much of the peer as a real client of release 5. A client
 
 - sends heartbeats, as datagrams if the peer offers that, and returns to the connection after three pings;
+- offers the peer to send datagrams, too;
 - pings the peer when its heartbeat is late, and obeys the stall that the peer reports;
 - answers an epoch, passes on the answers, announces the epoch, and asks for missing answers;
 - shows the old digests in its heartbeats until news has reached it, and refutes reports of its own death;
@@ -16,7 +17,6 @@ The clients have no WireGuard, and a client that has missed some news catches up
 from __future__ import annotations
 
 import heapq
-import socket
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -32,13 +32,13 @@ from smeg.documents.keys import NodeKey, Secret, x25519_public
 from smeg.edges.gossip.descriptors import own_address
 from smeg.edges.gossip.frames import HELLO_ANSWER, HELLO_FRAMES
 from smeg.edges.gossip.routers import monitor_events, open_monitor
-from smeg.edges.gossip.sealed_beats import name_of, seal
 from smeg.liveness.beat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.membership.clocks import time_payload
 from smeg.membership.range_digest import EMPTY
 from smeg.messages import Channel
 from smeg.wire import PayloadKind, chunks, pack, unpack
+from tests.measuring.played_datagrams import PlayedDatagrams
 from tests.measuring.played_knowledge import EPOCH_SECONDS, SharedKnowledge
 
 CAST, ORDERS, READY = "cast", "orders", "ready"
@@ -87,6 +87,7 @@ class Orders(msgspec.Struct):
 
 @dataclass(slots=True)
 class _Client:
+    number: int
     routing_id: bytes
     key: NodeKey
     introduction: bytes | None
@@ -99,9 +100,6 @@ class _Client:
     is_connected: bool = False
     """Whether the peer has answered the hello on the present connection."""
     is_silent: bool = False
-    offer: list[bytes] | None = None
-    """The number and the key for heartbeats by UDP."""
-    datagrams: int = 0
     timeout: float = SHORTEST_TIMEOUT
     heard_at: float = 0.0
     ping_at: float = inf
@@ -123,7 +121,7 @@ class PlayedClients:
         self._router.reconnect_ivl = 2000
         events = zmq.EVENT_CONNECTED | zmq.EVENT_DISCONNECTED
         self._monitor = open_monitor(self._router.context, self._router, "clients", events)
-        self._udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        self._datagrams = PlayedDatagrams(cast.mesh, cast.peer_address)
         self._clients: list[_Client] = []
         self._by_address: dict[str, _Client] = {}
         self._by_descriptor: dict[int, _Client] = {}
@@ -138,8 +136,10 @@ class PlayedClients:
             self._now = time.monotonic()
             self._follow_orders()
             self._follow_connections()
+            has_read_all = self._read_connections()
+            self._read_datagrams()
             # A real client reads its few messages at once, so waiting messages must not count as the peer's silence.
-            if self._read_connections():
+            if has_read_all:
                 self._ping_late_peer()
             for client in self._clients[step % STEPS_PER_BEAT :: STEPS_PER_BEAT]:
                 self._send_beat(client)
@@ -163,7 +163,8 @@ class PlayedClients:
             client.is_silent = True
 
     def _connect(self, role: Role) -> None:
-        client = _Client(b"%d" % len(self._clients), NodeKey(role.key), role.introduction, self._known.root)
+        number = len(self._clients)
+        client = _Client(number, b"%d" % number, NodeKey(role.key), role.introduction, self._known.root)
         self._router.curve_secretkey, self._router.curve_publickey = role.curve, x25519_public(Secret(role.curve))
         self._router.connect_routing_id = client.routing_id
         self._router.connect("tcp://{}:0;{}:{}".format(role.source, *self._cast.peer_address))
@@ -175,7 +176,8 @@ class PlayedClients:
     def _follow_connections(self) -> None:
         for event in monitor_events(self._monitor, len(self._clients)):
             if client := self._by_descriptor.pop(event.value, None):
-                client.is_connected, client.offer = False, None
+                client.is_connected = False
+                self._datagrams.forget_offer(client.number)
             if event.kind == zmq.EVENT_CONNECTED and (client := self._by_address.get(own_address(event.value))):
                 self._by_descriptor[event.value] = client
                 self._router.send_multipart([client.routing_id, *HELLO_FRAMES])
@@ -212,16 +214,24 @@ class PlayedClients:
         match payload[:1]:
             case PayloadKind.BEAT:
                 self._receive_beat(client, Beat.unpack(payload))
+                for offer in self._datagrams.offer(client.number, self._now):
+                    self._send(client, offer)
             case PayloadKind.PONG:
                 self._heard(client)
             case PayloadKind.PING:
                 self._answer_ping(client)
             case PayloadKind.UDP_BEAT_OFFER:
-                client.offer, client.datagrams = unpack(payload)[1], 0
+                self._datagrams.accept_offer(client.number, *unpack(payload)[1])
             case PayloadKind.REFRESH:
                 self._receive_answers(client, payload)
             case PayloadKind.STATE_UPDATES:
                 self._receive_updates(client, payload)
+
+    def _read_datagrams(self) -> None:
+        for number, beat, acknowledgement in self._datagrams.receive():
+            self._receive_beat(self._clients[number], Beat.unpack(beat))
+            if acknowledgement is not None:
+                self._send(self._clients[number], acknowledgement)
 
     def _receive_beat(self, client: _Client, beat: Beat) -> None:
         client.timeout = min(LONGEST_TIMEOUT, max(SHORTEST_TIMEOUT, STALL_FACTOR * beat.stall))
@@ -259,20 +269,15 @@ class PlayedClients:
         client.pings = client.pings + 1 if self._now < client.pinged_at + PING_GAP else 1
         client.pinged_at = self._now
         if client.pings >= PINGS_UNTIL_FALLBACK:
-            client.offer = None
+            self._datagrams.forget_offer(client.number)
         self._send(client, _PONG)
 
     def _send_beat(self, client: _Client) -> None:
         if client.is_silent or client.introduction is not None:
             return
         beat = Beat(client.epoch, client.root, client.states, 0.0).pack(_BEAT)
-        if client.offer is None:
+        if not self._datagrams.send(client.number, beat):
             self._send(client, beat)
-        else:
-            client.datagrams += 1
-            number, key = client.offer
-            datagram = seal(number, key, client.datagrams, [(name_of(self._cast.mesh), beat)])
-            self._udp.sendto(datagram, self._cast.peer_address)
 
     # Epochs and deaths.
 

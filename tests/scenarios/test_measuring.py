@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import re
+from math import inf
 
 import pytest
 from click.testing import CliRunner
 
 from tests.measuring.bench import main
+from tests.measuring.crowd import MESH
+from tests.measuring.crowded_trials import Trial
+from tests.measuring.watching import Prunes
+from tests.nodes import wait_for, wait_for_value
 
 
 @pytest.mark.slow
@@ -23,3 +28,28 @@ def test_a_simulated_mesh_is_measured() -> None:
     assert shown.exit_code == 0
     assert "| idle, 6 | |\n|---|---|\n| always: no-live-node-pruned | it held |\n" in shown.stdout
     assert "| sent by a host, on average | " in shown.stdout
+
+
+def figures(*arguments: str) -> dict[str, str]:
+    shown = CliRunner().invoke(main, arguments, catch_exceptions=False)
+    assert shown.exit_code == 0, shown.stdout
+    rows = (line.strip("| ").partition(" | ") for line in shown.stdout.splitlines())
+    return {figure: value for figure, _, value in rows}
+
+
+def test_with_two_peers_each_peer_has_all_clients() -> None:
+    assert figures("--part", "spread", "--size", "20")["clients of each of 2 peers"].startswith("mean 20; ")
+
+
+@pytest.mark.slow
+def test_played_clients_join_and_die(world) -> None:
+    trial = Trial(world, clients=5, newcomers=1)
+    assert trial.start() < inf
+    prunes = Prunes(trial.peer, trial.deaths, 0)
+    trial.crowd.join()
+    dead = trial.kill(1)
+    expected = {"peer": "alive", "c0": "pruned"} | {f"c{number}": "alive" for number in range(1, 6)}
+    wait_for_value("the members", lambda: trial.peer.states(MESH), expected, 20)
+    wait_for("the log has the death", lambda: prunes.seconds_until_known(dead) != [inf], 5)
+    assert Prunes(trial.peer, {}, 0).false() > prunes.false()
+    trial.crowd.check_program()
