@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, x25519_public
-from smeg.edges.wireguard.uapi import parse_get, parse_status, render_key, render_peers, render_port
+from smeg.edges.wireguard.uapi import DeviceReader, parse_get, parse_status, render_key, render_peers, render_port
 from smeg.errors import LocalError
 from smeg.model.interface import PeerStats, RemovePeer, SetPeer, WgPeer
 from smeg.replacing import replace
@@ -58,6 +58,18 @@ def test_the_key_reads_back_as_its_public_half_only(private: bytes, port: int) -
     assert device.public_key == x25519_public(Secret(private))
     assert device.listen_port == port
     assert private.hex() not in repr(device)
+
+
+def test_a_reader_parses_only_the_peers_whose_lines_have_changed() -> None:
+    def answer(received_by_peer: dict[int, int]) -> bytes:
+        peers = (f"public_key={key:064x}\nrx_bytes={received}\n" for key, received in received_by_peer.items())
+        return f"{''.join(peers)}errno=0\n\n".encode()
+
+    reader, same = DeviceReader(), (1).to_bytes(32)
+    before = reader.read(answer({1: 10, 2: 20, 3: 30}), 0.0)
+    after = reader.read(answer({1: 10, 2: 21, 4: 40}), 0.0)
+    assert after == parse_get(answer({1: 10, 2: 21, 4: 40}), 0.0)
+    assert after.peers[same] is before.peers[same]
 
 
 def test_a_removed_peer_is_named_and_marked() -> None:

@@ -110,37 +110,33 @@ def parse_get(answer: bytes, now: float) -> UapiDevice:
 
     Raises `LocalError`: `uapi-garbled` if the answer is malformed, `device-failed` if it reports that `get` failed.
     """
-    with _garbled():
-        *lines, last = answer.decode("ascii").rstrip("\n").split("\n")
-        number = _status(last)
-    if number:
-        raise failure(number, "read the state", "the userspace WireGuard device")
-    public_key, listen_port, fwmark = b"", 0, 0
-    sections: dict[bytes, _Section] = {}
-    section: _Section | None = None
-    with _garbled():
-        for line in lines:
-            key, equals, value = line.partition("=")
-            if not equals:
-                raise ValueError("a line without '='")
-            match key:
-                case "public_key":
-                    section = _Section([])
-                    if sections.setdefault(_key(value), section) is not section:
-                        raise ValueError("the same peer twice")
-                case "private_key" if section is None:
-                    public_key = _public(value)
-                case "own_public_key" if section is None:
-                    public_key = _key(value)
-                case "listen_port" if section is None:
-                    listen_port = _number(value, 0xFFFF)
-                case "fwmark" if section is None:
-                    fwmark = _number(value, 0xFFFFFFFF)
-                case _ if section is not None:
-                    _read_peer_line(section, key, value)
-    peers = {key: _peer(key, section) for key, section in sections.items()}
-    handshakes = {key: _stats(each, now) for key, each in sections.items()}
-    return UapiDevice(public_key, listen_port, fwmark, peers, handshakes)
+    return DeviceReader().read(answer, now)
+
+
+class DeviceReader:
+    """Parses one answer to `get` after another. Of thousands of peers, most have the same lines as in the last answer,
+    and these are not parsed again."""
+
+    def __init__(self) -> None:
+        self._parsed: dict[str, tuple[WgPeer, _Section]] = {}
+        """The peers in the last answer, by their lines."""
+
+    def read(self, answer: bytes, now: float) -> UapiDevice:
+        """See `parse_get`."""
+        with _garbled():
+            body, _, last = f"\n{answer.decode('ascii')}".rstrip("\n").rpartition("\n")
+            number = _status(last)
+        if number:
+            raise failure(number, "read the state", "the userspace WireGuard device")
+        with _garbled():
+            head, *texts = body.split("\npublic_key=")
+            public_key, listen_port, fwmark = _read_head(head.split("\n")[1:])
+            self._parsed = {text: self._parsed.get(text) or _read_peer(text) for text in texts}
+            peers = {peer.public_key: peer for peer, _ in self._parsed.values()}
+            if len(peers) != len(texts):
+                raise ValueError("the same peer twice")
+        handshakes = {peer.public_key: _stats(section, now) for peer, section in self._parsed.values()}
+        return UapiDevice(public_key, listen_port, fwmark, peers, handshakes)
 
 
 class UapiTimeoutError(LocalError):
@@ -256,6 +252,39 @@ def _public(text: str) -> bytes:
     """The public key for a private key; empty for all zeros, which stand for no key."""
     private = _key(text)
     return x25519_public(Secret(private)) if any(private) else b""
+
+
+def _fields(lines: Iterable[str]) -> Iterator[tuple[str, str]]:
+    for line in lines:
+        key, equals, value = line.partition("=")
+        if not equals:
+            raise ValueError("a line without '='")
+        yield key, value
+
+
+def _read_head(lines: list[str]) -> tuple[bytes, int, int]:
+    """The public key, the port and the firewall mark in the lines before the first peer."""
+    public_key, listen_port, fwmark = b"", 0, 0
+    for key, value in _fields(lines):
+        match key:
+            case "private_key":
+                public_key = _public(value)
+            case "own_public_key":
+                public_key = _key(value)
+            case "listen_port":
+                listen_port = _number(value, 0xFFFF)
+            case "fwmark":
+                fwmark = _number(value, 0xFFFFFFFF)
+    return public_key, listen_port, fwmark
+
+
+def _read_peer(text: str) -> tuple[WgPeer, _Section]:
+    """`text` begins with the value of the peer's `public_key`."""
+    public_key, *lines = text.split("\n")
+    section = _Section([])
+    for key, value in _fields(lines):
+        _read_peer_line(section, key, value)
+    return _peer(_key(public_key), section), section
 
 
 def _read_peer_line(section: _Section, key: str, value: str) -> None:

@@ -23,6 +23,7 @@ from smeg.edges.wireguard.programs import STOP_SECONDS, TUN, chosen
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.edges.wireguard.speed import running_version, version_text
 from smeg.edges.wireguard.uapi import (
+    DeviceReader,
     UapiDevice,
     UapiSocket,
     UapiTimeoutError,
@@ -68,6 +69,7 @@ class UserspaceBackend(HostBackend):
         self._adopted: OtherProcess | None = None
         """The process, if a killed daemon had started it."""
         self._timeouts = 0
+        self._reader = DeviceReader()
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
         return self._device().handshakes
@@ -127,6 +129,7 @@ class UserspaceBackend(HostBackend):
         finally:
             self._socket = self._child = self._adopted = None
             self.notes = ()
+            self._reader = DeviceReader()
             self._timeouts = 0
 
     def _uapi(self) -> UapiSocket:
@@ -141,7 +144,7 @@ class UserspaceBackend(HostBackend):
                 self._timeouts += 1
             else:
                 self._timeouts = 0
-                return parse_get(answer, time.time())
+                return self._reader.read(answer, time.time())
         message = f"{self._program} for {self._opened().spec.name} has stopped answering"
         raise DEVICE_GONE.error(message, "hung")
 
