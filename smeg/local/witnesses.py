@@ -27,6 +27,8 @@ class WitnessChoice(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._watched: tuple[NodeKey, ...] = ()
+        self._witnesses: list[Contact] | None = None
+        """None if the watched members or their records have changed. A peer may watch thousands of members."""
         self._foreign_hash = b""
         """The hash of the latest record of this node that this daemon has not written."""
         self._elsewhere: tuple[Endpoint, ...] = ()
@@ -34,6 +36,8 @@ class WitnessChoice(Behaviour):
         self._elsewhere_until: float | None = None
 
     def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.Watched | m.MembersChanged):
+            self._witnesses = None
         match message:
             case m.Watched():
                 self._watched = message.members
@@ -56,7 +60,9 @@ class WitnessChoice(Behaviour):
             self._elsewhere, self._elsewhere_until = (), None
         if stored.stale:
             return []
-        contacts = (*self._members(), *self._own_contact())
+        if self._witnesses is None:
+            self._witnesses = self._members()
+        contacts = (*self._witnesses, *self._own_contact())
         return [m.WitnessesChosen(stored.id, contacts, stored.restored, self._context.publishing.record.counter)]
 
     def _members(self) -> list[Contact]:

@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import struct
 from array import array
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Container, Iterable
 from hashlib import blake2b
 from typing import ClassVar
@@ -90,15 +90,15 @@ class _Ring:
         """A changed copy. Each key comes with its position."""
         ring = _Ring(self.positions[:], self.keys[:])
         for position, key in removed:
-            at = ring._index(position, key)
+            at = ring.index(position, key)
             del ring.positions[at], ring.keys[at]
         for position, key in added:
-            at = ring._index(position, key)
+            at = ring.index(position, key)
             ring.positions.insert(at, position)
             ring.keys.insert(at, key)
         return ring
 
-    def _index(self, position: int, key: NodeKey) -> int:
+    def index(self, position: int, key: NodeKey) -> int:
         at = bisect_left(self.positions, position)
         while at < len(self.keys) and self.positions[at] == position and self.keys[at] < key:
             at += 1
@@ -150,6 +150,12 @@ class Rings:
         """For each key that was asked about: on each ring, the index of the first peer at or after its position."""
         self._favourites: dict[NodeKey, tuple[NodeKey, ...]] = {}
         """For each client that was asked about: the peers that it prefers if none is skipped."""
+        # Both caches depend only on the peers. They begin anew when they have collected many former clients.
+        if near is not None and near.peers == peers and near._cached_keys() <= 2 * (len(peers) + len(clients)):
+            self._index_cache, self._favourites = near._index_cache, near._favourites
+
+    def _cached_keys(self) -> int:
+        return max(len(self._index_cache), len(self._favourites))
 
     @classmethod
     def of(cls, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...] = (), near: Rings | None = None) -> Rings:
@@ -206,13 +212,17 @@ class Rings:
 
     def neighbours(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The members to which a node floods news, in a fixed order, without the node itself."""
+        return [*self.neighbouring_peers(key, skip), *self.clients_of(key, skip)]
+
+    def neighbouring_peers(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
+        """The peers among the `neighbours`."""
         if not self.is_peer(key):
             return self.upstream(key, skip)
         own = self._indexes(key)[:FLOOD_RINGS]
         adjacent = [
             walk(ring, index, skip, key) for ring, index in enumerate(own) for walk in (self._after, self._before)
         ]
-        return _distinct([*adjacent, *self.clients_of(key, skip)])
+        return _distinct(adjacent)
 
     def upstream(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The peers to which a client connects: on each of two rings the first one after its position. They are
@@ -256,24 +266,31 @@ class Rings:
         return tuple(peer for _, peer in nearest)
 
     def clients_of(self, peer: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The clients that connect to a peer, sorted."""
-        if not self.clients:
+        """The clients whose `upstream` has this peer, sorted. Whole stretches of the rings are taken, because asking
+        each of thousands of clients would be slow."""
+        if not self.clients or not self.is_peer(peer) or peer in skip:
             return []
-        candidates: list[NodeKey] = []
-        for ring, position in enumerate(ring_positions(peer)[:CLIENT_PEERS]):
-            # A client whose first peer is the same on both rings takes the next peer on the second one. So this looks
-            # at all clients between the second live peer before this one and this one.
-            first = self._before(ring, self._indexes(peer)[ring], skip, peer)
-            second = first and self._before(ring, self._indexes(first)[ring], skip, peer, first)
-            candidates += self._between(ring, ring_positions(second)[ring], position) if second else self.clients
-        return sorted(key for key in dict.fromkeys(candidates) if key not in skip and peer in self.upstream(key, skip))
+        previous = self._previous(1, peer, skip)
+        if previous is None or self._previous(1, previous, skip) == peer:
+            return [key for key in self.clients if key not in skip]
+        found = {*self._stretch(0, peer, skip), *self._stretch(1, peer, skip)}
+        # A client whose first peer is the same on both rings takes the next peer on the second ring.
+        found |= set(self._stretch(0, previous, skip)).intersection(self._stretch(1, previous, skip))
+        return sorted(key for key in found if key not in skip)
 
-    def _between(self, ring: int, low: int, high: int) -> list[NodeKey]:
-        """The clients at positions from `low` to `high`. The range may wrap around the end of the ring."""
-        keys = self._client_rings[ring].keys
-        start = bisect_left(self._client_rings[ring].positions, low)
-        end = bisect_left(self._client_rings[ring].positions, high + 1)
-        return keys[start:end] if low <= high else keys[start:] + keys[:end]
+    def _previous(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> NodeKey | None:
+        """The live peer before a peer."""
+        return self._before(ring, self._rings[ring].index(ring_positions(peer)[ring], peer), skip, peer)
+
+    def _stretch(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> list[NodeKey]:
+        """The clients whose first live peer on a ring is this peer. There has to be another live peer."""
+        previous = self._previous(ring, peer, skip)
+        assert previous is not None
+        low, high = ring_positions(previous)[ring], ring_positions(peer)[ring]
+        clients = self._client_rings[ring]
+        start, end = bisect_right(clients.positions, low), bisect_right(clients.positions, high)
+        wraps_around = (low, previous) > (high, peer)
+        return clients.keys[start:] + clients.keys[:end] if wraps_around else clients.keys[start:end]
 
 
 def _distinct(keys: list[NodeKey | None]) -> list[NodeKey]:
