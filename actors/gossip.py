@@ -175,6 +175,8 @@ class GossipActor(Actor):
             case m.Dial():
                 self._switchboard.dialled(message)
                 self.outbox.dial(message.curve, message.endpoints, now)
+                if self.transport.reaches(message.curve):
+                    return [m.ContactReached(message.mesh, message.curve)]
                 unresolved = self._resolver.unresolved(message.endpoints)
                 reason = "the name does not resolve"
                 return [m.LinkFailed(message.mesh, message.curve, endpoint, reason) for endpoint in unresolved]
@@ -425,7 +427,7 @@ class GossipActor(Actor):
         curve, endpoint, reason = event.curve, event.endpoint, event.reason
         self._resolver.resolve_again(self._switchboard.endpoints_of(curve), now)
         silent = reason is Reason.UNREACHABLE
-        put_off = reason is Reason.HANDSHAKE_TIMEOUT
+        put_off = reason in (Reason.HANDSHAKE_TIMEOUT, Reason.NO_ANSWER)
         meshes = self._switchboard.meshes_of(curve)
         failures = [m.LinkFailed(mesh, curve, endpoint, str(reason), silent, put_off) for mesh in meshes]
         if self.transport.reaches(curve):

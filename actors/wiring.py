@@ -210,6 +210,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.ControlReady: (ActorKind.NODE,),
     m.GossipCounted: (ActorKind.CONTROL,),
     m.LinkFailed: (ActorKind.MESH, ActorKind.CONTROL),
+    m.ContactReached: (ActorKind.MESH,),
     m.LinkAccepted: (ActorKind.MESH,),
     m.LinesMeasured: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.HEARTBEAT, ActorKind.MESH),
     m.HostsReached: (ActorKind.WIREGUARD_DEVICE,),

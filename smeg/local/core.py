@@ -99,6 +99,8 @@ class Mesh(Scheduled):
                     return self._end(error.problem)
             case State.JOINING, m.LinkFailed() | m.LinkAccepted() if self._joining is not None:
                 self._joining.link_changed(message, now)
+            case State.JOINING, m.ContactReached() if self._joining is not None:
+                self._joining.contact_reached(message)
             case State.JOINING, m.KeyQueried() if self._joining is not None:
                 self._joining.key_queried(message, now)
             case _, m.Received(channel=m.Channel.DIAL_BACK) | m.DialledBack():

@@ -62,6 +62,7 @@ LONGEST_JOIN = 50.0
 """In seconds. On a slow link a contact gets more time to answer, up to this limit."""
 TRY_ANOTHER_CONTACT = frozenset({"not-a-member", "no-authority"})
 """Refusals after which another contact has to be asked."""
+UNANSWERED = "connected, but the request to join got no answer"
 
 SERIAL_TOO_LOW = frozenset({"old-serial", "evicted"})
 """Refusals of a certificate that seems older than an earlier one of this node."""
@@ -109,6 +110,10 @@ class ContactAttempts:
         """Endpoints that did not answer the first time. They are tried again with more time."""
         self._was_put_off = False
         """Whether a node listens at an endpoint, but did not accept the connection."""
+        self.connected: set[bytes] = set()
+        """The CURVE keys of the contacts that were asked over a working connection."""
+        self._skipped: set[bytes] = set()
+        """The CURVE keys of the contacts for which `skip_contact` has given a reason."""
         self.exhausted = not token.contacts and not token.via
 
     @property
@@ -153,6 +158,7 @@ class ContactAttempts:
 
     def skip_contact(self, reason: str, now: float) -> None:
         self._failures.update(dict.fromkeys(self.contact.dial_endpoints, reason))
+        self._skipped.add(self.contact.curve)
         self._next_contact(now)
 
     def _next_contact(self, now: float) -> None:
@@ -169,6 +175,7 @@ class ContactAttempts:
 
     def link_failed(self, message: m.LinkFailed, now: float) -> None:
         """Remember the reason. If all endpoints of this contact have failed, go on to the next contact."""
+        self.connected.discard(message.curve)
         if message.handshake_timed_out:
             self._was_put_off = True
         if message.silent and message.endpoint not in self._failures:
@@ -185,11 +192,21 @@ class ContactAttempts:
 
     def why_exhausted(self, at_places: Mapping[Endpoint, str]) -> Problem:
         """`at_places` has the failures at the token's places."""
-        tried = ", ".join(f"{endpoint} ({reason})" for endpoint, reason in {**self._failures, **at_places}.items())
+        silent = [contact for contact in self._contacts if contact.curve in self.connected - self._skipped]
+        # Which of a contact's endpoints has the connection is not known here.
+        reasons = {" or ".join(map(str, contact.dial_endpoints)): UNANSWERED for contact in silent}
+        of_silent = {endpoint for contact in silent for endpoint in contact.dial_endpoints}
+        reasons |= {str(at): reason for at, reason in {**self._failures, **at_places}.items() if at not in of_silent}
+        tried = ", ".join(f"{endpoints} ({reason})" for endpoints, reason in reasons.items())
         hint = "check that smeg-node is running there and that its gossip port is open"
         if self._failures and all(is_private(endpoint.host) for endpoint in self._failures):
             hint = f"{hint}. From another network, join by the code that `smeg-cli up` prints there"
-        if self._was_put_off:
+        if silent:
+            hint = (
+                "that machine may be busy, or no longer in the mesh: try again in a minute, and see what "
+                "`smeg-cli status` says there"
+            )
+        elif self._was_put_off:
             hint = "it may be busy: try again in a minute, and see what `smeg-cli status` says on that machine"
         message = f"no member of {self._token.name} answered: {tried or 'the token has no address'}"
         return Problem("no-answer", message, hint)
@@ -263,6 +280,9 @@ class Joining:
             self._attempts.link_failed(message, now)
         else:
             self._attempts.link_accepted(message, now)
+
+    def contact_reached(self, message: m.ContactReached) -> None:
+        self._attempts.connected.add(message.curve)
 
     def receive(self, message: m.Received, now: float) -> None:
         """Handle the answer of a contact. Raises `RemoteError` if it is malformed."""

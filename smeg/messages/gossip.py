@@ -217,7 +217,7 @@ class LinkFailed(Struct, frozen=True):
     silent: bool = False
     """Whether there was no answer in time. The endpoint is tried again with more time, because the link may be slow."""
     handshake_timed_out: bool = False
-    """Whether a node listens there, but did not let this node in."""
+    """Whether a node listens there, but did not finish the handshake or answer the hello."""
 
 
 class LinkAccepted(Struct, frozen=True):
@@ -227,6 +227,13 @@ class LinkAccepted(Struct, frozen=True):
     mesh: str
     curve: bytes
     line: RoundTrip
+
+
+class ContactReached(Struct, frozen=True):
+    """The answer to `Dial` if there is a connection already. Its handshake has proved the key `curve`."""
+
+    mesh: str
+    curve: bytes
 
 
 class Watched(Struct, frozen=True):

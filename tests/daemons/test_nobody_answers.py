@@ -144,7 +144,7 @@ def outcomes(joiner: Daemon, other: Daemon) -> dict[str, tuple[str, Problem]]:
         ("silence", "does not let us in"),
         ("closed", ""),
         ("itself", "not this node"),
-        ("elsewhere", ""),
+        ("elsewhere", "connected, but the request to join got no answer"),
         ("no-such-name", "does not resolve"),
     ],
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import count
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -156,3 +157,30 @@ def test_a_refusal_cannot_write_on_the_joiners_terminal() -> None:
     problem = joining.problem
     assert problem is not None
     assert (problem.code + problem.message + problem.hint).isprintable()
+
+
+@pytest.mark.parametrize(
+    ("afterwards", "reason", "hint"),
+    [
+        (None, "connected, but the request to join got no answer", "may be busy"),
+        (
+            m.LinkFailed(MESH.id, CURVE, CONTACT.endpoints[0], "connection refused"),
+            "connection refused",
+            "port is open",
+        ),
+        (pack(PayloadKind.REFUSED, [b"no-authority", b"still catching up", b""]), "still catching up", ""),
+    ],
+)
+def test_a_contact_is_only_called_busy_if_its_connection_works_and_it_never_answers(afterwards, reason, hint) -> None:
+    asked = joining()
+    asked.poll(Schedule(0.0))
+    asked.contact_reached(m.ContactReached(MESH.id, CURVE))
+    if isinstance(afterwards, bytes):
+        asked.receive(m.Received(MESH.id, m.Channel.WELCOME, None, CURVE, afterwards), 0.5)
+    elif afterwards is not None:
+        asked.link_changed(afterwards, 0.5)
+    for second in range(1, round(LONGEST_JOIN)):
+        asked.poll(Schedule(float(second)))
+    assert problem_of(asked).message == f"no member of home answered: 192.0.2.1:51800 ({reason})"
+    assert hint in problem_of(asked).hint
+    assert ("busy" in problem_of(asked).hint) == (afterwards is None)
