@@ -36,6 +36,8 @@ class Announcements:
         """The ephemeral members that this node hides."""
         self.has_ended = False
         """Whether this node has the verdict `ended`."""
+        self.lagging_digest: bytes | None = None
+        """An earlier digest that is announced instead of the digest of the replica."""
         self.replies: list[m.Reply | m.Published] = []
         """The answers to `Publish`. They are sent after the snapshots that show the published documents."""
         self.members = Members()
@@ -115,5 +117,5 @@ class Announcements:
         return [snapshot]
 
     def _announce_digest(self) -> list[Message]:
-        digest = self._ledger.replica.digest.of()
+        digest = self.lagging_digest or self._ledger.replica.digest.of()
         return [m.DigestChanged(self._mesh, digest)] if digest != EMPTY else []

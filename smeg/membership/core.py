@@ -7,12 +7,12 @@
 4. When the inbox is empty, `announcements.py` sends the other actors a snapshot of all that has changed. After an
    eviction, `MembersChanged` lacks the member: the WireGuard device actor then removes its tunnel, and the Gossip actor
    treats it as a stranger. On the evicted node itself, `own_verdict` in that message makes the Mesh actor drop the
-   mesh.
+   mesh. While members join in a burst, the snapshots come in batches (`join_bursts.py`).
 
 A rumour can get lost, so replicas are also compared: at intervals (`repair_rounds.py`), and when heartbeats show that
-they differ (`DigestDiffers`). `repair.py` exchanges the differences. A node that is not known as a member may ask to
-join (`admission.py`) or introduce itself (`introductions.py`). A node that knows nobody yet gets all
-documents at once (`first_state.py`).
+they differ (`DigestDiffers`). `repair.py` exchanges the differences, within `answer_limits.py`. A node that is not
+known as a member may ask to join (`admission.py`) or introduce itself (`introductions.py`). A node that knows nobody
+yet gets all documents at once (`first_state.py`).
 
 The documents of ephemeral members that have ended are dropped: `past.py` says which, and `upkeep.py` when. The
 documents of expired tokens follow (`retired_tokens.py`).
@@ -23,6 +23,7 @@ This core does not decide who is alive, and sends no document that it has not ve
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from random import Random
 
 from smeg import messages as m
@@ -35,6 +36,7 @@ from smeg.errors import Problem, RemoteError
 from smeg.membership import history
 from smeg.membership.admission import Admission, refusal_payloads
 from smeg.membership.announcements import Announcements
+from smeg.membership.answer_limits import MAX_ASKERS, AnswerLimits
 from smeg.membership.clocks import Clocks, time_payload
 from smeg.membership.double_counters import DoubleCounterAlarm
 from smeg.membership.first_state import FirstState, Part, read_numbers, read_part
@@ -45,22 +47,18 @@ from smeg.membership.introductions import (
     proof_of_end,
     proof_of_removal,
 )
+from smeg.membership.join_bursts import JoinBursts
 from smeg.membership.ledger import Ledger
 from smeg.membership.ledger_changes import LedgerChanges
-from smeg.membership.range_digest import EMPTY
+from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
 from smeg.membership.repair_rounds import RepairRounds
-from smeg.membership.rumours import Rumours
+from smeg.membership.rumours import ClientRumours, Rumours
 from smeg.membership.upkeep import Upkeep
 from smeg.schedule import Schedule, Scheduled
-from smeg.wire import PayloadKind, pack, unpack
+from smeg.wire import PayloadKind, expect, pack, unpack
 
 LOAD_BATCH = 512
 """Documents from disk that are parsed together. During that, they take several times as much memory as afterwards."""
-ANSWER_RATE = 64 * 1024.0
-"""Bytes a second that one node may get in answer to its repairs and introductions."""
-ANSWER_BURST = 32 * 1024 * 1024.0
-MAX_ASKERS = 1024
-"""Nodes whose rates are tracked."""
 FLOOD_ANSWER_INTERVAL = 5.0
 """Seconds between two answers to one member about a flooded invitation."""
 
@@ -89,11 +87,17 @@ class Membership(Scheduled):
         self.ledger = ledger
         self._admission = Admission(ledger.chain, ledger.replica, ledger.roster, ledger.verifier, identity, curve, wall)
         self._clocks = Clocks()
-        self._answer_rates = TokenBuckets(ANSWER_RATE, ANSWER_BURST, None, MAX_ASKERS)
+        self._peer_limits = AnswerLimits(self._count_refusal)
+        self._client_limits = AnswerLimits(self._count_refusal)
+        self._introduction_limits = AnswerLimits(self._count_refusal)
         self._flood_answers = TokenBuckets(1 / FLOOD_ANSWER_INTERVAL, 1.0, None, MAX_ASKERS)
         self._has_others = has_others
         self._first_state = FirstState(own, ledger)
-        self._rumours = Rumours(ledger)
+        self._peer_rumours = Rumours(ledger)
+        self._client_rumours = ClientRumours(ledger)
+        self._do_own_documents_wait = False
+        """Whether the next batch for the clients has documents that this node has published."""
+        self._bursts = JoinBursts()
         self._rounds = RepairRounds(own, ledger, random, repair_interval)
         self._offline: frozenset[NodeKey] = frozenset()
         """Members that are thought dead, or whose daemons are down."""
@@ -127,9 +131,7 @@ class Membership(Scheduled):
             case m.Publish():
                 return self._publish(message, now)
             case m.DigestDiffers(_, member) if member in self._announced.members:
-                # The member may not believe the horizon, because its clock is behind.
-                time = [time_payload(self._wall())] if self.ledger.past.horizon.before else []
-                return self._send(member, [*time, self.ledger.repair.opening()])
+                return self._open_repair(member, now)
             case m.MayAdmit(_, credential):
                 self._admission.credential = credential
             case m.LivenessChanged():
@@ -144,10 +146,8 @@ class Membership(Scheduled):
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        out: list[Message] = []
         self._first_state.act(schedule)
-        if schedule.is_due(self._rumours.due_at):
-            out += self._send_rumours(schedule.now)
+        out = self._send_rumours(schedule)
         # The timer of the repairs also serves to poll the wall clock.
         is_round_due = schedule.is_due(self._rounds.due_at)
         if (dropped := self._upkeep.follow_horizon(schedule.now, is_round_due)) is not None:
@@ -164,7 +164,10 @@ class Membership(Scheduled):
             # These come from requests to join. `_react` sends all other documents to the Store actor.
             out.append(m.Learned(self._mesh, tuple(certificates)))
         self._announced.has_ended = self._upkeep.has_ended
-        return out + self._announced.announce(schedule)
+        # If heartbeats showed news that the clients have yet to get, all clients would begin repairs. But a command
+        # that waits until all members have this node's documents must not see the old digest.
+        self._announced.lagging_digest = None if self._do_own_documents_wait else self._client_rumours.lagging_digest
+        return out + self._announced.announce(schedule) if self._bursts.may_announce(schedule) else out
 
     def problems(self) -> list[Problem]:
         return [each for each in (self._double_counters.problem, self._clocks.problem) if each is not None]
@@ -186,6 +189,7 @@ class Membership(Scheduled):
     # Documents arrive.
 
     def _publish(self, message: m.Publish, now: float) -> list[Message]:
+        self._bursts.hurry()
         if message.answer is not None:
             self._announced.replies.append(message.answer)
         if message.number:
@@ -195,7 +199,7 @@ class Membership(Scheduled):
             documents = self.ledger.replica.admin_documents.values()
             revoked = {document.invite for document in documents if isinstance(document, Revocation)}
             changes.obsolete += self.ledger.chain.drop_expired_invites(self._wall(), revoked)
-        return self._react(changes, None, now) + self._spread(changes, None, now)
+        return self._react(changes, None, now) + self._spread(changes, None, now, is_own=True)
 
     def _receive(self, message: m.Received, now: float) -> list[Message]:
         """Raises `RemoteError`."""
@@ -221,10 +225,7 @@ class Membership(Scheduled):
         if kind is PayloadKind.CLOCK:
             self._clocks.compare(message.sender, items, self._wall(), now)
             return []
-        answer = self.ledger.repair.answer(kind, items)
-        if kind is PayloadKind.ROOT_DIGEST and not answer and not self._first_state.arrival.is_awaited:
-            self._first_state.completed()
-        return self._send(message.sender, answer) if self._may_answer(message.sender, answer, now) else []
+        return self._answer_repair(message.sender, kind, items, now)
 
     def _receive_documents(self, items: list[bytes], sender: NodeKey | None, now: float) -> list[Message]:
         """Any sender will do: documents are signed, and a joining node does not know the members yet."""
@@ -233,13 +234,14 @@ class Membership(Scheduled):
         if changes.flooded and sender is not None and self._flood_answers.take(sender, now):
             # Repairs do not find credentials that no record names. If those have filled the room here, the sender needs
             # them to come to the same choice.
-            answer = self.ledger.repair.credentials_of(min(changes.flooded))
-            out += self._send(sender, answer) if self._may_answer(sender, answer, now) else []
+            credentials = partial(self.ledger.repair.credentials_of, min(changes.flooded))
+            out += self._send(sender, self._limits_for(sender).answer(sender, credentials, now))
         return out + self._announce_first_members(now)
 
     def _receive_state(self, message: m.Received, part: Part | None, items: list[bytes], now: float) -> list[Message]:
         """These documents are not passed on, because the neighbours have them already."""
         state, sender = self._first_state, message.curve
+        self._bursts.hurry()
         # The members so far are certain, and the next ones will be held back.
         out = self._announced.announce(Schedule(now)) if state.may_mislead(part) and not state.is_misleading else []
         early = state.pop_early(sender, part) if part is not None else []
@@ -284,16 +286,60 @@ class Membership(Scheduled):
         payload = pack(PayloadKind.DOCUMENTS, self.ledger.chain.with_issuers(eviction))
         return self._send_to_curve(certified.curve, m.Channel.MEMBERSHIP, [payload])
 
-    def _spread(self, changes: LedgerChanges, sender: NodeKey | None, now: float) -> list[Message]:
+    def _spread(
+        self, changes: LedgerChanges, sender: NodeKey | None, now: float, is_own: bool = False
+    ) -> list[Message]:
         """Pass new documents on to the neighbours: immediately, unless the last rumour was sent a moment ago."""
         if not changes.changed and not changes.annexes:
             return []
         self._rounds.changed_at = now
-        due_at = self._rumours.add(changes, sender, now)
-        return self._send_rumours(now) if due_at <= now else []
+        self._peer_rumours.add(changes, sender, now)
+        self._client_rumours.add(changes, sender, now, 0.0 if is_own else self._bursts.add(changes, now))
+        self._do_own_documents_wait |= is_own
+        return self._send_rumours(Schedule(now))
 
-    def _send_rumours(self, now: float) -> list[Message]:
-        return self._rumours.send(self._announced.members.rings.neighbours(self._own, self._offline), now)
+    def _send_rumours(self, schedule: Schedule) -> list[Message]:
+        out: list[Message] = []
+        members, own = self._announced.members, self._own
+        if schedule.is_due(self._peer_rumours.due_at):
+            out += self._peer_rumours.send(members.rings.neighbouring_peers(own, self._offline), schedule.now)
+        if schedule.is_due(self._client_rumours.due_at):
+            out += self._client_rumours.send(members.rings.clients_of(own, self._offline), schedule.now)
+            self._do_own_documents_wait = False
+        return out
+
+    # Repairs.
+
+    def _limits_for(self, member: NodeKey) -> AnswerLimits:
+        """Thousands of clients must not keep the peers from their repairs."""
+        return self._peer_limits if self._announced.members.rings.is_peer(member) else self._client_limits
+
+    def _count_refusal(self) -> None:
+        self.ledger.refused["answer-rate"] += 1
+
+    def _open_repair(self, member: NodeKey, now: float) -> list[Message]:
+        """Heartbeats have shown that the replica of a member differs."""
+        is_peer = self._announced.members.rings.is_peer(member)
+        awaits_batch = not is_peer and self._client_rumours.lagging_digest is not None
+        if awaits_batch or not self._limits_for(member).may_begin_repair(member, now):
+            return []
+        # The member may not believe the horizon, because its clock is behind.
+        time = [time_payload(self._wall())] if self.ledger.past.horizon.before else []
+        return self._send(member, [*time, self.ledger.repair.opening()])
+
+    def _answer_repair(self, member: NodeKey, kind: PayloadKind, items: list[bytes], now: float) -> list[Message]:
+        """Raises `RemoteError`."""
+        limits = self._limits_for(member)
+        if kind is PayloadKind.ROOT_DIGEST:
+            (digest,) = expect(items, DIGEST_BYTES)
+            if digest == self.ledger.replica.digest.of():
+                if not self._first_state.arrival.is_awaited:
+                    self._first_state.completed()
+                return []
+            awaits_batch = limits is self._client_limits and digest == self._client_rumours.lagging_digest
+            if awaits_batch or not limits.may_begin_repair(member, now):
+                return []
+        return self._send(member, limits.answer(member, lambda: self.ledger.repair.answer(kind, items), now))
 
     # Requests of nodes that may not be known as members.
 
@@ -313,25 +359,26 @@ class Membership(Scheduled):
     def _answer_introduction(
         self, message: m.Received, digest: bytes, documents: list[bytes], now: float
     ) -> list[Message]:
+        sender, curve, limits = message.sender, message.curve, self._introduction_limits
+        known = self.ledger.roster.members.get(sender) if sender is not None else None
+        if known is not None and digest != EMPTY and documents[-1:] == [known.record.raw]:
+            # The member has opened a repair in the same round, and the repair finds the differences.
+            return []
         changes = self.ledger.accept_documents(documents, self._wall(), now)
-        out = self._react(changes, message.sender, now) + self._spread(changes, message.sender, now)
+        if changes.changed:
+            # A newcomer expects that the member which has admitted it knows it at once.
+            self._bursts.hurry()
+        out = self._react(changes, sender, now) + self._spread(changes, sender, now)
         records = current_records(self.ledger, documents)
-        answer = proof_of_removal(self.ledger, records, message.curve, self._wall())
+        answer = proof_of_removal(self.ledger, records, curve, self._wall())
         if changes.has_ended:
-            proof = [time_payload(self._wall()), *proof_of_end(self.ledger)]
-            answer += proof if self._may_answer(message.curve, proof, now) else []
-        member, replica = introduced_member(self.ledger, records, message.curve), self.ledger.replica
-        if member is not None and digest != replica.digest.of():
-            state = self._first_state.payloads_for(member) if digest == EMPTY else self.ledger.repair.documents(replica)
-            answer += state if self._may_answer(message.curve, state, now) else []
-        return out + self._send_to_curve(message.curve, m.Channel.MEMBERSHIP, answer)
-
-    def _may_answer(self, asker: bytes, payloads: list[bytes], now: float) -> bool:
-        """Charge an answer to the node that has asked for it. Returns False if that node asks for too much."""
-        allowed = self._answer_rates.take(asker, now, sum(map(len, payloads)))
-        if not allowed:
-            self.ledger.refused["answer-rate"] += 1
-        return allowed
+            answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_end(self.ledger)], now)
+        member, replica = introduced_member(self.ledger, records, curve), self.ledger.replica
+        if member is not None and digest == EMPTY:
+            answer += limits.answer(curve, lambda: self._first_state.payloads_for(member), now)
+        elif member is not None and known is None and digest != replica.digest.of():
+            answer += limits.answer(curve, lambda: self.ledger.repair.documents(replica), now)
+        return out + self._send_to_curve(curve, m.Channel.MEMBERSHIP, answer)
 
     def _send(self, to: NodeKey, payloads: Iterable[bytes]) -> list[Message]:
         return [m.SendMember(self._mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads]

@@ -1,8 +1,8 @@
 """Introductions: a node sends its certificates and its record (`INTRODUCTION`) to a member that may not know it.
 
-A node does that after it has joined or restarted (`smeg/local/contacts.py`), and in some repair rounds. If the node is
-a member and its replica differs, it gets all documents of the mesh. If it is no longer a member, it gets the documents
-that have ended its membership, because it may not know them yet.
+A node does that after it has joined or restarted (`smeg/local/contacts.py`), and in some repair rounds. A member gets
+all documents of the mesh if its replica is empty, or if it was unknown and its replica differs. A node that is no
+longer a member gets the documents that have ended its membership, because it may not know them yet.
 """
 
 from __future__ import annotations

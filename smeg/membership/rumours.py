@@ -1,11 +1,14 @@
 """Rumour mongering: a document that is new on this node goes to its neighbours, and a known document goes nowhere.
 
 So each rumour ends by itself. `repair.py` finds the documents that a node has missed.
+
+Peers get rumours at once, because they pass them on. A peer's clients get them in batches: the more clients there are,
+the longer the pause between two batches. After a quiet time, the first rumour reaches the clients at once, too.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from smeg import messages as m
 from smeg.core import Message
@@ -19,9 +22,13 @@ from smeg.wire import PayloadKind, chunks
 
 RUMOUR_WINDOW = 0.05
 """The shortest time between two rumours, in seconds. Documents that arrive within it are sent together."""
+PAUSE_PER_CLIENT = 0.001
+"""Seconds between two rumours to the clients of a peer, for each of these clients."""
 
 
 class Rumours:
+    """The documents that wait for one group of neighbours."""
+
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
         self._certificates: dict[bytes, None] = {}
@@ -33,8 +40,9 @@ class Rumours:
         self.due_at: float | None = None
         """When to call `send`; None while there is nothing to send."""
 
-    def add(self, changes: LedgerChanges, sender: NodeKey | None, now: float) -> float:
-        """Queue the accepted documents, and return `due_at`. `sender` is None for this node and for strangers."""
+    def add(self, changes: LedgerChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> float:
+        """Queue the accepted documents, and return `due_at`. `sender` is None for this node and for strangers. The
+        documents may wait until `pause` seconds after the last rumour."""
         chain = self._ledger.chain
         for node, statements in changes.changed.items():
             if node in changes.newly_certified:
@@ -47,8 +55,8 @@ class Rumours:
         for annex in changes.annexes:
             self._statements[annex.node, Annex, annex.label] = annex.raw
         self._senders.add(sender)
-        if self.due_at is None:
-            self.due_at = max(now, self._sent_at + RUMOUR_WINDOW)
+        due_at = max(now, self._sent_at + max(RUMOUR_WINDOW, pause))
+        self.due_at = due_at if self.due_at is None else min(self.due_at, due_at)
         return self.due_at
 
     def send(self, neighbours: Iterable[NodeKey], now: float) -> list[Message]:
@@ -61,3 +69,32 @@ class Rumours:
         self._sent_at = now
         self.due_at = None
         return [m.Spread(self._ledger.mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads] if to else []
+
+
+class ClientRumours:
+    """The documents that wait for the clients of this peer."""
+
+    def __init__(self, ledger: Ledger) -> None:
+        self._ledger = ledger
+        self._rumours = Rumours(ledger)
+        self._clients = 0
+        """How many clients got the last rumour."""
+        self._sent_digest: bytes | None = None
+        self.lagging_digest: bytes | None = None
+        """While a batch waits: the digest of the clients that have got all earlier batches."""
+
+    @property
+    def due_at(self) -> float | None:
+        return self._rumours.due_at
+
+    def add(self, changes: LedgerChanges, sender: NodeKey | None, now: float, pause: float) -> None:
+        """See `Rumours.add`."""
+        pause = max(pause, PAUSE_PER_CLIENT * self._clients) if self._clients else 0.0
+        self._rumours.add(changes, sender, now, pause)
+        if pause > RUMOUR_WINDOW:
+            self.lagging_digest = self._sent_digest
+
+    def send(self, clients: Sequence[NodeKey], now: float) -> list[Message]:
+        self._clients = len(clients)
+        self._sent_digest, self.lagging_digest = self._ledger.replica.digest.of(), None
+        return self._rumours.send(clients, now)

@@ -9,7 +9,7 @@ import pytest
 
 from scenarios.simulated.simulation import Host, World
 from smeg.core import Message
-from smeg.messages import Received, Tick
+from smeg.messages import AuthorityChanged, InterfaceApplied, Learned, MembersChanged, Received, Request, Tick
 from smeg.wire import PayloadKind
 from tests.budgets.judging import check
 from tests.variations import long_cases
@@ -102,3 +102,34 @@ def test_a_join_and_a_death(size: int) -> None:
     death = deliveries(world, others, dying.crash)
     assert {host.members("demo")[dying.name] for host in others} == {"pruned"}
     check({f"deliveries-for-join-among-{size}": join, f"deliveries-for-death-among-{size}": death}, HEADROOM)
+
+
+def deliveries_for_joins(count: int, gap: float) -> dict[str, int]:
+    """What it takes a peer and a client to handle the documents and snapshots of joins that are `gap` seconds apart."""
+    world = settled_mesh(6)
+    roles = {world.hosts[1].name: "peer", world.hosts[-1].name: "client"}
+    newcomers = [world.make_host(7 + number) for number in range(count)]
+    for newcomer in newcomers:
+        newcomer.start(role="client")
+    token = world.hosts[0].ask("invite", mesh="demo", uses=count)["token"]
+    world.run(1)
+    counts = Counter()
+
+    def record(host: str, actor: str, message: Message) -> None:
+        if host in roles and isinstance(message, MembersChanged | InterfaceApplied | Learned | AuthorityChanged):
+            counts[roles[host]] += 1
+
+    world.runtime.recorder = record
+    for newcomer in newcomers:
+        newcomer.console.tell(Request(1, "join-mesh", {"token": token}))
+        world.run(gap)
+    world.run(NEWS_SECONDS)
+    assert {len(host.members("demo")) for host in world.hosts} == {6 + count}
+    return counts
+
+
+@pytest.mark.slow
+def test_twenty_joins_in_a_burst_cost_little_more_than_five_single_joins() -> None:
+    singles, burst = deliveries_for_joins(5, gap=3.0), deliveries_for_joins(20, gap=0.1)
+    assert burst["client"] <= 1.5 * singles["client"]
+    assert burst["peer"] <= 1.5 * singles["peer"]

@@ -131,6 +131,8 @@ def test_nobody_joins_with_an_expired_token_whatever_date_a_member_writes() -> N
     expected = dict.fromkeys(("host1", "host2", "host3"), "alive")
     assert world.run(120.0, lambda: all(host.members("demo") == expected for host in (admin, peer, early)))
     assert world.run(120.0, lambda: "membership-orphaned" in codes(late) & codes(other))
+    # The admin learns of the second token only from the documents of its user.
+    world.run(20.0)
     states = [row["state"] for row in admin.ask("list-tokens", mesh="demo")["tokens"]]
     assert states == ["used up", "expired", "expired"]
 

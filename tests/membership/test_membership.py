@@ -14,6 +14,7 @@ from smeg.documents.annexes import seal_annex
 from smeg.documents.keys import possession, x25519_public
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Document
+from smeg.membership import answer_limits
 from smeg.membership import core as membership
 from smeg.membership.core import Membership
 from smeg.membership.double_counters import ALARM_LASTS, TWIN_MARGIN
@@ -103,8 +104,8 @@ def repair_request_of(node: Node) -> m.Received:
 def test_the_answers_to_one_member_are_rate_limited(
     request_of: Callable[[Node], m.Received], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(membership, "ANSWER_BURST", 40_000.0)
-    monkeypatch.setattr(membership, "ANSWER_RATE", 100.0)
+    monkeypatch.setattr(answer_limits, "ANSWER_BURST", 40_000.0)
+    monkeypatch.setattr(answer_limits, "ANSWER_RATE", 100.0)
     made = core()
 
     def answer_bytes(sender: Node, now: float) -> int:

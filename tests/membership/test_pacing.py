@@ -1,0 +1,167 @@
+"""A peer with many clients: how it paces rumours and snapshots, and how many repairs it does."""
+
+from __future__ import annotations
+
+from functools import cache
+
+import pytest
+
+from smeg import messages as m
+from smeg.documents.certificates import Role
+from smeg.documents.keys import x25519_public
+from smeg.documents.records import OwnRecord, read_record
+from smeg.membership import answer_limits, rumours
+from smeg.membership.answer_limits import TOTAL_REPAIR_BURST, AnswerLimits
+from smeg.membership.introductions import introduction_payload
+from smeg.membership.join_bursts import BATCH_SECONDS, SINGLE_JOINS
+from smeg.wire import PayloadKind, pack, unpack
+from tests.builders import grant
+from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received
+
+PEER = OTHERS[0]
+OTHER_DIGEST = b"a digest"
+
+
+@cache
+def client(number):
+    return MESH.founder(f"client {number}", given=grant(Role.CLIENT))
+
+
+def peer_with_clients():
+    """The peer has just passed on a rumour, at the time 1."""
+    made = core(known=[OWN, TALKER, PEER, *map(client, range(10))])
+    tell(made, renaming(2), 1.0)
+    return made
+
+
+def tell(made, message, now):
+    return [*made.handle(message, now), *made.settle(now)]
+
+
+def news(*documents):
+    return received(TALKER, pack(PayloadKind.DOCUMENTS, documents))
+
+
+def renaming(counter):
+    return news(TALKER.record(counter, OwnRecord(f"name-{counter}")).raw)
+
+
+def opening(sender, digest):
+    return received(sender, pack(PayloadKind.ROOT_DIGEST, [digest]))
+
+
+def of_type(kind, out):
+    return [message for message in out if isinstance(message, kind)]
+
+
+def receivers(out):
+    return {key for message in of_type(m.Spread, out) for key in message.to}
+
+
+def clients_of(made):
+    clients = set(made.ledger.roster.members.rings.clients_of(OWN.key))
+    assert clients
+    return clients
+
+
+@pytest.fixture
+def crowded(monkeypatch):
+    """A peer whose few clients count as so many that it pauses for 3 s."""
+    made = peer_with_clients()
+    monkeypatch.setattr(rumours, "PAUSE_PER_CLIENT", 3.0 / len(clients_of(made)))
+    return made
+
+
+def test_a_crowded_peer_tells_peers_at_once_and_clients_in_a_batch(crowded):
+    assert receivers(tell(crowded, renaming(3), 2.0)) == {PEER.key}
+    assert receivers(tell(crowded, renaming(4), 3.0)) == {PEER.key}
+    assert crowded.next_deadline() == pytest.approx(4.0)
+    (batch,) = of_type(m.Spread, crowded.settle(4.01))
+    assert set(batch.to) == clients_of(crowded)
+    assert batch.payload == renaming(4).payload
+    assert receivers(tell(crowded, renaming(5), 8.0)) == {PEER.key, *clients_of(crowded)}
+
+
+def test_clients_that_only_lack_the_next_batch_cause_no_repairs(crowded):
+    old, waiting = crowded.ledger.replica.digest.of(), client(0)
+    assert {each.root for each in of_type(m.DigestChanged, tell(crowded, renaming(3), 2.0))} == {old}
+    assert not crowded.handle(opening(waiting, old), 2.0)
+    assert not crowded.handle(m.DigestDiffers(MESH.id, waiting.key), 2.0)
+    assert crowded.handle(opening(waiting, OTHER_DIGEST), 2.0), "this client lacks more"
+    assert crowded.handle(opening(PEER, old), 2.0)
+    assert {each.root for each in of_type(m.DigestChanged, crowded.settle(4.01))} == {
+        crowded.ledger.replica.digest.of()
+    }
+    assert crowded.handle(opening(waiting, old), 5.0), "the batch was lost"
+
+
+def test_the_digest_shows_own_documents_while_their_batch_waits(crowded):
+    out = tell(crowded, m.Publish(MESH.id, (OWN.record(2, OwnRecord("renamed")).raw,)), 2.0)
+    assert receivers(out).isdisjoint(clients_of(crowded))
+    assert {each.root for each in of_type(m.DigestChanged, out)} == {crowded.ledger.replica.digest.of()}
+
+
+def in_burst():
+    """Returns a peer at the time 3, and what it has sent for each of ten joins since the time 2."""
+    made = peer_with_clients()
+    return made, [tell(made, news(*client(10 + number).documents()), 2.0 + number / 10) for number in range(10)]
+
+
+def test_the_first_joins_are_handled_at_once_and_the_rest_of_a_burst_together():
+    made, outs = in_burst()
+    singles, rest = outs[: int(SINGLE_JOINS)], outs[int(SINGLE_JOINS) :]
+    assert all(of_type(m.MembersChanged, out) and receivers(out) > {PEER.key} for out in singles)
+    assert all(not of_type(m.MembersChanged, out) and receivers(out) == {PEER.key} for out in rest)
+    assert made.next_deadline() <= 2.4 + BATCH_SECONDS
+    out = made.settle(2.4 + BATCH_SECONDS)
+    assert [len(each.members) for each in of_type(m.MembersChanged, out)] == [23]
+    (batch,) = of_type(m.Spread, out)
+    assert {client(number).record().raw for number in range(14, 20)} <= set(unpack(batch.payload)[1])
+
+
+def test_an_eviction_does_not_wait_for_the_end_of_a_burst():
+    made, _ = in_burst()
+    out = tell(made, news(MESH.evict(client(0)).raw), 3.0)
+    (snapshot,) = of_type(m.MembersChanged, out)
+    assert client(0).key not in snapshot.members
+    assert receivers(out) > {PEER.key}
+
+
+def introduction(node, sender):
+    payload = introduction_payload(OTHER_DIGEST, node.certificates, read_record(node.record()))
+    return m.Received(MESH.id, m.Channel.JOIN, sender, x25519_public(node.curve), payload)
+
+
+def test_a_node_that_introduces_itself_in_a_burst_is_known_at_once():
+    made, _ = in_burst()
+    (snapshot,) = of_type(m.MembersChanged, tell(made, introduction(client(20), None), 3.0))
+    assert client(20).key in snapshot.members
+
+
+def test_only_an_unknown_member_gets_all_documents_because_its_digest_differs():
+    made = peer_with_clients()
+    assert not made.handle(introduction(client(0), client(0).key), 2.0)
+    answers = of_type(m.SendStranger, made.handle(introduction(client(20), None), 2.0))
+    assert PEER.record().raw in [raw for answer in answers for raw in unpack(answer.payload)[1]]
+
+
+def test_clients_together_get_few_repairs_and_take_none_from_peers(monkeypatch):
+    monkeypatch.setattr(answer_limits, "TOTAL_REPAIR_BURST", 3.0)
+    made = peer_with_clients()
+    assert sum(bool(made.handle(opening(client(number), OTHER_DIGEST), 2.0)) for number in range(10)) == 3
+    assert not made.handle(m.DigestDiffers(MESH.id, client(9).key), 2.0)
+    assert made.handle(opening(PEER, OTHER_DIGEST), 2.0)
+    assert made.handle(opening(client(9), OTHER_DIGEST), 3.0)
+
+
+def test_the_limits_hold_for_thousands_of_askers():
+    askers, limits, made = [number.to_bytes(32) for number in range(3000)], AnswerLimits(lambda: None), []
+
+    def make():
+        made.append(1)
+        return [bytes(1 << 20)]
+
+    assert sum(limits.may_begin_repair(asker, 0.0) for asker in askers) == TOTAL_REPAIR_BURST
+    answered = sum(bool(limits.answer(asker, make, 0.0)) for asker in askers)
+    assert answered == len(made) == answer_limits.TOTAL_ANSWER_BURST / 2**20
+    assert limits.answer(askers[-1], make, 1.0)
