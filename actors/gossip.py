@@ -171,7 +171,7 @@ class GossipActor(Actor):
             case m.CatchUp():
                 self._catch_ups.ask(message)
             case m.Watched():
-                self._watched.set_watched(message)
+                self.transport.end_backing_off(self._watched.set_watched(message), now)
             case m.Dial():
                 self._switchboard.dialled(message)
                 self.outbox.dial(message.curve, message.endpoints, now)

@@ -12,6 +12,7 @@ input or output. Times are monotonic seconds.
 from __future__ import annotations
 
 from collections import OrderedDict
+from contextlib import suppress
 from enum import Enum
 from random import Random
 
@@ -20,6 +21,7 @@ from msgspec import Struct, field
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
+from smeg.errors import RemoteError
 from smeg.membership.switchboard import Switchboard
 from smeg.schedule import Schedule
 
@@ -82,11 +84,17 @@ class WatchedLinks:
 
     # Watched members.
 
-    def set_watched(self, message: m.Watched) -> None:
+    def set_watched(self, message: m.Watched) -> set[bytes]:
         """All watched members of one mesh. The last message counts, whatever its version: a restarted actor counts from
-        one again."""
+        one again. Returns the CURVE keys of the members that are no longer watched, mostly because they were pruned."""
+        before = self._watched.get(message.mesh, frozenset())
         self._watched[message.mesh] = frozenset(message.members)
         self._drop_unwatched()
+        curves = set()
+        for member in before - self._watched[message.mesh]:
+            with suppress(RemoteError):
+                curves.add(self._switchboard.member(message.mesh, member).curve)
+        return curves
 
     def mesh_stopped(self, mesh: str) -> None:
         self._watched.pop(mesh, None)

@@ -18,7 +18,16 @@ from itertools import islice
 
 from msgspec import Struct
 
-from smeg.edges.gossip.descriptors import answer, end, measure, own_address, remote_address, round_trip, source
+from smeg.edges.gossip.descriptors import (
+    answer,
+    end,
+    is_backing_off,
+    measure,
+    own_address,
+    remote_address,
+    round_trip,
+    source,
+)
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY
 from smeg.edges.gossip.routers import Limits
@@ -284,6 +293,13 @@ class Connections:
         for descriptor in [descriptor for descriptor in self._open if own_address(descriptor) in addresses]:
             self.closed(descriptor)
             end(descriptor)
+
+    def end_backing_off(self, curves: Container[bytes]) -> None:
+        """End the connections of these keys on which TCP is backing off."""
+        for descriptor in [each for each, open_one in self._open.items() if open_one.curve in curves]:
+            if is_backing_off(descriptor):
+                self.closed(descriptor)
+                end(descriptor)
 
     def cut(self, descriptor: int) -> None:
         """End a connection. To libzmq it looks as if the other side had closed it."""

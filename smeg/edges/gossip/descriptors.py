@@ -23,7 +23,11 @@ _TCP_INFO = 11
 """Linux's number of this option. Other systems do not know it, and then no descriptor seems to be a TCP connection."""
 _INFO = struct.Struct("=68xII52xQ64xQ")
 """tcpi_rtt, tcpi_rttvar, tcpi_bytes_received and tcpi_bytes_sent in struct tcp_info (linux/tcp.h, since Linux 4.19)."""
+_RETRANSMISSION = struct.Struct("=2xB5xI")
+"""tcpi_retransmits and tcpi_rto."""
 _MICROSECOND = 1e-6
+_LONG_PAUSE = 0.75
+"""Seconds between two retransmissions from which on a new connection is quicker than waiting."""
 _LINK_BITS = 64
 """An IPv6 host may use all addresses that begin with the same 64 bits."""
 
@@ -55,6 +59,17 @@ def round_trip(descriptor: int) -> RoundTrip:
     """The round-trip time of a connection, or `UNKNOWN`."""
     measured = measure(descriptor)
     return measured.round_trip if measured is not None else RoundTrip()
+
+
+def is_backing_off(descriptor: int) -> bool:
+    """Whether sent data stays unacknowledged, and TCP makes long pauses before it sends the data again."""
+    try:
+        with _borrowed(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
+            info = connection.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _RETRANSMISSION.size)
+    except OSError:
+        return False
+    timeouts, pause = _RETRANSMISSION.unpack(info)
+    return bool(timeouts and pause * _MICROSECOND >= _LONG_PAUSE)
 
 
 def own_address(descriptor: int) -> str:

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 import contextlib
 import random
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import count
 
 import zmq
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
-from smeg.edges.gossip.descriptors import own_address, round_trip, set_user_timeout
+from smeg.edges.gossip.descriptors import is_backing_off, own_address, round_trip, set_user_timeout
 from smeg.edges.gossip.events import (
     ClosedIdle,
     Connected,
@@ -140,6 +140,15 @@ class Dialler:
             if attempt.answered_at is None:
                 self._fail(target, attempt, Reason.CLOSED, now)
             else:
+                self._reconnect(target, attempt, now)
+
+    def redial_backing_off(self, curves: Iterable[bytes], now: float) -> None:
+        """Replace the connections to these keys on which TCP is backing off."""
+        for target in filter(None, map(self._targets.get, curves)):
+            attempt = target.attempt
+            if attempt is None or attempt.answered_at is None or attempt.descriptor is None:
+                continue
+            if is_backing_off(attempt.descriptor):
                 self._reconnect(target, attempt, now)
 
     def set_keepalive(self, limits: Limits, now: float) -> None:

@@ -178,6 +178,17 @@ class Transport:
         self._poller.touched(self._listener.monitor, self._dialler.monitor)
         self._mark_touched()
 
+    def end_backing_off(self, curves: Collection[bytes], now: float) -> None:
+        """End the connections with these keys on which TCP is backing off. Its pauses double, so such a connection
+        would stay silent for seconds after a broken line is back. Those that this node made are dialled again."""
+        if not curves:
+            return
+        self._dialler.redial_backing_off(curves, now)
+        self._listener.connections.end_backing_off(curves)
+        self._read_listener_monitor(now)
+        self._poller.touched(self._listener.monitor, self._dialler.monitor)
+        self._mark_touched()
+
     def listen(self, address: str, port: int) -> None:
         """Accept connections at another address and port. Raises `LocalError`, and then nothing has changed."""
         self._listener.move(address, port)
@@ -314,6 +325,9 @@ class Transport:
                 curve = proved_key(head)
                 if connections.authenticated(descriptor, curve, head.bytes, self._policy.members):
                     self._events.append(InboundOpened(curve, round_trip(descriptor)))
+                    # The line works. Messages must not wait on a connection that the other end has given up.
+                    self._dialler.redial_backing_off((curve,), now)
+                    self._poller.touched(self._dialler.monitor, self._dialler.socket)
                 frames = parse(parts)
                 self._filter.check_inbound(curve, frames.channel, len(frames.payload), now)
             except RemoteError as error:
