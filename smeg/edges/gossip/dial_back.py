@@ -23,6 +23,7 @@ from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.pings import Echo
 from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.errors import RemoteError
+from smeg.model.own_pings import ROUTINE_TEST
 from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -66,7 +67,7 @@ class DialBackAttempt:
         self._outside = gossip.outside
         # A client publishes no endpoints that could be dialled.
         self._conclusive = bool(published[0]) and gossip.conclusive and tunnels.conclusive
-        self._echo = Echo(request.pinged) if request.pinged else None
+        self._echo = Echo(request.pinged, mark=ROUTINE_TEST) if request.pinged else None
         self._ping_answered = False
         if not gossip.endpoints and self._echo is None:
             self._deadline = now

@@ -41,10 +41,10 @@ class Echo:
     """An echo request to one address. It may be sent several times. Without permission to open a socket for it, no
     reply ever comes."""
 
-    def __init__(self, address: str, source: str = "::") -> None:
-        """`source` is the address of this host from which the request is sent."""
+    def __init__(self, address: str, source: str = "::", mark: bytes = SELF_TEST) -> None:
+        """`source` is the address of this host from which the request is sent. Its data begins with `mark`."""
         self._to = (address, 0)
-        self._data = SELF_TEST + os.urandom(12)
+        self._data = mark + os.urandom(12)
         self.socket: socket.socket | None = None
         with suppress(OSError):
             self.socket = _open_any_socket()

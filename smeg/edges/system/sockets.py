@@ -15,7 +15,10 @@ from smeg.model.interface import DIRECT_MARK
 # Operations of classic BPF (linux/bpf_common.h).
 LOAD_BYTE = 0x30
 LOAD_TWO_BYTES = 0x28
+LOAD_FOUR_BYTES = 0x20
+LOAD_LENGTH = 0x80
 JUMP_IF_EQUAL = 0x15
+JUMP_IF_AT_LEAST = 0x35
 RETURN_LENGTH = 0x06
 
 Instruction = tuple[int, int, int, int]

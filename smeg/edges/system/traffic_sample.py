@@ -6,8 +6,17 @@ from __future__ import annotations
 import socket
 from ipaddress import IPv6Address
 
-from smeg.edges.system.sockets import JUMP_IF_EQUAL, LOAD_BYTE, LOAD_TWO_BYTES, RETURN_LENGTH, attach_filter
-from smeg.model.own_pings import IDENTIFIER
+from smeg.edges.system.sockets import (
+    JUMP_IF_AT_LEAST,
+    JUMP_IF_EQUAL,
+    LOAD_BYTE,
+    LOAD_FOUR_BYTES,
+    LOAD_LENGTH,
+    LOAD_TWO_BYTES,
+    RETURN_LENGTH,
+    attach_filter,
+)
+from smeg.model.own_pings import IDENTIFIER, ROUTINE_TEST
 
 _HEADER = 40
 """Bytes of an IPv6 header. The source address is at offset 8, the destination address at 24."""
@@ -15,15 +24,25 @@ _IPV4_HEADER = 20
 """Bytes of an IPv4 header. The source address is at offset 12, the destination address at 16."""
 _MAPPED = IPv6Address("::ffff:0:0").packed[:12]
 _ETH_P_ALL = 0x0003
+_ECHO_DATA = _HEADER + 8
+"""The offset of the data of an echo request or reply."""
 _FILTER = (
     (LOAD_BYTE, 0, 0, 6),
-    (JUMP_IF_EQUAL, 0, 2, socket.IPPROTO_ICMPV6),
+    (JUMP_IF_EQUAL, 0, 8, socket.IPPROTO_ICMPV6),
     (LOAD_TWO_BYTES, 0, 0, _HEADER + 4),
-    (JUMP_IF_EQUAL, 1, 0, IDENTIFIER),
+    (JUMP_IF_EQUAL, 7, 0, IDENTIFIER),
+    # A load beyond the end of a packet would drop the packet.
+    (LOAD_LENGTH, 0, 0, 0),
+    (JUMP_IF_AT_LEAST, 0, 4, _ECHO_DATA + len(ROUTINE_TEST)),
+    (LOAD_FOUR_BYTES, 0, 0, _ECHO_DATA),
+    (JUMP_IF_EQUAL, 0, 2, int.from_bytes(ROUTINE_TEST[:4], "big")),
+    (LOAD_FOUR_BYTES, 0, 0, _ECHO_DATA + 4),
+    (JUMP_IF_EQUAL, 1, 0, int.from_bytes(ROUTINE_TEST[4:], "big")),
     (RETURN_LENGTH, 0, 0, _HEADER),
     (RETURN_LENGTH, 0, 0, 0),
 )
-"""A BPF program that keeps the header of every packet, except for the echo requests and replies that measure paths."""
+"""A BPF program that keeps the header of every packet, except for the echo requests and replies with which daemons
+measure paths and test tunnels."""
 _BUFFER = 32 * 1024
 """Bytes of the socket's buffer. Packets that do not fit are ignored."""
 _MAX_PACKETS = 256
