@@ -52,6 +52,7 @@ class DnsActor(Actor):
         port: int,
         resolved: bool,
         zone: str = "smeg",
+        is_metered: bool = False,
     ) -> None:
         """`meanings` is the file that keeps the meanings of short names. `resolved`: whether to register with
         systemd-resolved, where it runs."""
@@ -62,7 +63,7 @@ class DnsActor(Actor):
         self._zone = Zone(addresses, runtime.wall, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
         self._outside = OutsideQueries(self._zone)
-        self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=False)
+        self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=False, is_metered=is_metered)
         self._short_names_at = 0.0
         self._short_names_version = 0
         """The version of the zone for which the short names were checked last."""

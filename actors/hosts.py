@@ -41,14 +41,18 @@ def _clashing_networks(meshes: Iterable[Network]) -> list[Network]:
 class HostsActor(Actor):
     kind = ActorKind.HOSTS
 
-    def __init__(self, runtime: Runtime, meanings: Path, path: str, zone: str = "smeg") -> None:
+    def __init__(
+        self, runtime: Runtime, meanings: Path, path: str, zone: str = "smeg", is_metered: bool = False
+    ) -> None:
         """`meanings` is the file that keeps the meanings of short names, and `path` the hosts file."""
         super().__init__(runtime)
         self._file = HostsFile(path, zone)
         self._zone = Zone((), runtime.wall, tuple(zone.split(".")))
-        self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=True)
+        self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=True, is_metered=is_metered)
         self._has_waited_for_resolver = False
         self._written_version = 0
+        self._written_from: object = None
+        """Everything from which the file was written last, if that has succeeded."""
         self._write_at = runtime.now() + FIRST_WRITE_DELAY
         self._earliest_write = 0.0
         self._problem: Problem | None = None
@@ -89,22 +93,31 @@ class HostsActor(Actor):
         self._write_at = now + CHECK_INTERVAL
         self._earliest_write = now + MIN_WRITE_INTERVAL_SECONDS
         try:
-            is_written = self._write_names(decision, now)
+            clashing = _clashing_networks(self._zone.zones_by_network())
+            inputs = (self._zone.revision, decision, clashing, self._file.fingerprint())
+            if inputs == self._written_from:
+                return self._report(decision)
+            is_written = self._write_names(decision, clashing, now)
         except LocalError as error:
+            self._written_from = None
             self._problem = self._problem or error.problem
             return []
         self._problem = None
         if not is_written:
             # Another program has the file open.
+            self._written_from = None
             self._write_at = self._earliest_write
             return []
+        self._written_from = inputs
+        return self._report(decision)
+
+    def _report(self, decision: Decision) -> list[Message]:
         applied = m.AcceptanceApplied(self.kind.value, self._zone.outside.accepted)
         return [*self._short_names.report(self._clashes(decision)), applied]
 
-    def _write_names(self, decision: Decision, now: float) -> bool:
+    def _write_names(self, decision: Decision, clashing: list[Network], now: float) -> bool:
         """Returns False if another program has the file open. Raises `LocalError`."""
         meshes, ids = self._zone.zones_by_network(), self._zone.mesh_ids()
-        clashing = _clashing_networks(meshes)
         long_names = [(name, usable(addresses, clashing)) for name, addresses in self._zone.long_entries()]
         names = without_addresses_in(clashing, self._zone.host_entries())
         owners = {(name.label, name.mesh) for name in decision.given.values()}

@@ -52,7 +52,8 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
         from actors.dns import DnsActor
 
         # Without an interface, there is nothing to register with systemd-resolved.
-        dns = (config.dns_address, config.dns_port, config.dns_resolved and config.has_interfaces, config.dns_zone)
+        registers = config.dns_resolved and config.has_interfaces
+        dns = (config.dns_address, config.dns_port, registers, config.dns_zone, config.metered)
         meanings = config.state_dir / (short_names_file.SECOND_FILE if config.hosts_file else short_names_file.FILE)
         actors[ActorKind.DNS] = OptionalActor(lambda _: DnsActor(runtime, meanings, *dns), (*dns, meanings))
     if config.metrics_listen:
@@ -64,7 +65,7 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
     if config.hosts_file:
         from actors.hosts import HostsActor
 
-        hosts = (config.state_dir / short_names_file.FILE, config.hosts_file, config.dns_zone)
+        hosts = (config.state_dir / short_names_file.FILE, config.hosts_file, config.dns_zone, config.metered)
         actors[ActorKind.HOSTS] = OptionalActor(lambda _: HostsActor(runtime, *hosts), hosts)
     if config.has_interfaces:
         actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))

@@ -54,6 +54,11 @@ class Meanings:
         self._overrules_resolver = overrules_resolver
         self._unused_since: dict[str, float] = {}
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether the time alone changes nothing, because no meaning waits to be forgotten."""
+        return not self._unused_since
+
     def decide(self, names: Iterable[MemberName], lookups: Mapping[str, Lookup], now: float) -> Decision:
         """A new name that is not in `lookups` yet is neither given nor a clash. If several meshes have a new name, the
         first one gets it."""

@@ -114,6 +114,7 @@ class Zone:
         self._started: dict[str, NamedMesh] = {}
         """The meshes that have started, by id, in the order of their start."""
         self._short_names: Mapping[str, str] = {}
+        self._snapshots = 0
         self.version = 0
         """Grows whenever an answer changes."""
 
@@ -156,9 +157,15 @@ class Zone:
                 changed = self._meshes.pop(mesh_id, None) is not None
                 self._started.pop(mesh_id, None)
             case _:
-                changed = False
+                return
+        self._snapshots += 1
         if changed:
             self.version += 1
+
+    @property
+    def revision(self) -> tuple[int, int]:
+        """While this value stays the same, no record of the zone changes."""
+        return self.version, self._snapshots
 
     def _mesh(self, mesh_id: str) -> NamedMesh:
         if mesh_id not in self._meshes:

@@ -42,6 +42,14 @@ class HostsFile:
         self.short_names: frozenset[str] = frozenset()
         """The short names of members that the file had after the last write."""
 
+    def fingerprint(self) -> object:
+        """A value that is different after each change of the file or of this host's name. If the file cannot be
+        examined, the value is different each time."""
+        try:
+            return _fingerprint(os.stat(self._path)), os.uname().nodename
+        except OSError:
+            return object()
+
     def write(
         self,
         names: Iterable[HostEntry],

@@ -10,8 +10,8 @@ import secrets
 import socket
 import time
 from collections.abc import Callable, Collection
-from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
+from math import inf
 from pathlib import Path
 from threading import Lock, Thread
 
@@ -25,6 +25,9 @@ CACHE_TIME = 300.0
 second is looked up again."""
 RETRY_AFTER = 30.0
 """Seconds until the next lookup if the resolver gave no clear answer. With more names it is longer, likewise."""
+METERED_CACHE_TIME = 24 * 3600.0
+METERED_RETRY_AFTER = 3600.0
+"""The same on a metered link. There the time until the next try begins at `RETRY_AFTER`, and doubles up to this."""
 MAX_LOOKUPS = 8
 """The most names that are looked up at the same time. Some resolvers take seconds to report that a name does not
 exist."""
@@ -41,12 +44,19 @@ class _Questions(Struct):
     running: set[str] = field(default_factory=set)
     answers: dict[str, tuple[Lookup, float]] = field(default_factory=dict)
     """With the time at which each came."""
+    unclear_since: dict[str, float] = field(default_factory=dict)
+    """When the first of the unclear answers in a row came."""
+    current_until: float = -inf
+    """Until then, `lookups` has neither new answers nor work for the same names."""
 
 
 class ShortNames:
     """Times are monotonic seconds. `changed` is called from another thread when an answer has come."""
 
-    def __init__(self, changed: Callable[[], None], configuration: Path = Path("/etc/resolv.conf")) -> None:
+    def __init__(
+        self, changed: Callable[[], None], configuration: Path = Path("/etc/resolv.conf"), is_metered: bool = False
+    ) -> None:
+        self._is_metered = is_metered
         self._changed = changed
         self._configuration = configuration
         self._lock = Lock()
@@ -56,16 +66,17 @@ class ShortNames:
 
     def lookups(self, labels: Collection[str], meshes: Collection[Network], now: float) -> dict[str, Lookup]:
         """The answers that have come for these names. Missing and old ones are looked up in the background."""
-        configured = ""
-        with suppress(OSError):
-            configured = self._configuration.read_text(errors="replace")
+        configured = self._read_configuration()
         with self._lock:
             if configured != self._questions.configuration:
                 self._questions = _Questions(configured)
             self._meshes = tuple(meshes)
             questions = self._questions
             answers = questions.answers = {label: each for label, each in questions.answers.items() if label in labels}
-            old = [label for label, (answer, at) in answers.items() if now - at >= max(_valid_for(answer), len(labels))]
+            questions.unclear_since = {label: at for label, at in questions.unclear_since.items() if label in labels}
+            ends = {label: at + max(self._valid_for(label), len(labels)) for label, (_, at) in answers.items()}
+            questions.current_until = min(ends.values(), default=inf)
+            old = [label for label, end in ends.items() if now >= end]
             new = [label for label in labels if label not in answers]
             # The last ones are taken first.
             questions.waiting = [label for label in (*old, *new) if label not in questions.running]
@@ -74,10 +85,29 @@ class ShortNames:
                 self._threads += 1
             return {label: answer for label, (answer, _) in answers.items()}
 
+    def is_current(self, now: float) -> bool:
+        """Whether another call of `lookups` with the same names would change nothing."""
+        questions = self._questions
+        return now < questions.current_until and self._read_configuration() == questions.configuration
+
     def close(self) -> None:
         """Start no further lookups."""
         with self._lock:
             self._questions = _Questions("")
+
+    def _read_configuration(self) -> str:
+        try:
+            return self._configuration.read_text(errors="replace")
+        except OSError:
+            return ""
+
+    def _valid_for(self, label: str) -> float:
+        """Seconds for which the last answer about a name is valid."""
+        answer, at = self._questions.answers[label]
+        if answer is not Lookup.UNCLEAR:
+            return METERED_CACHE_TIME if self._is_metered else CACHE_TIME
+        unclear_for = at - self._questions.unclear_since[label]
+        return min(RETRY_AFTER + unclear_for, METERED_RETRY_AFTER) if self._is_metered else RETRY_AFTER
 
     def _look_up_waiting(self) -> None:
         while True:
@@ -92,12 +122,13 @@ class ShortNames:
             with self._lock:
                 # If the configuration has changed meanwhile, these questions are no longer in use.
                 questions.running.discard(label)
-                questions.answers[label] = (answer, time.monotonic())
+                now = time.monotonic()
+                questions.answers[label], questions.current_until = (answer, now), -inf
+                if answer is Lookup.UNCLEAR:
+                    questions.unclear_since.setdefault(label, now)
+                else:
+                    questions.unclear_since.pop(label, None)
             self._changed()
-
-
-def _valid_for(answer: Lookup) -> float:
-    return RETRY_AFTER if answer is Lookup.UNCLEAR else CACHE_TIME
 
 
 def search_domains(configured: str) -> tuple[str, ...]:
