@@ -55,6 +55,19 @@ def test_a_client_whose_nat_gets_another_address_is_reached_again(mesh: Clients)
     mesh.until_all_ping(mesh.nodes, 10)
 
 
+@pytest.mark.slow
+def test_heartbeats_to_a_client_return_to_udp_after_its_nat_has_got_another_address(mesh: Clients) -> None:
+    """A datagram of 24 bytes has left out the heartbeat. A peer sends those only when it no longer uses TCP."""
+    host = mesh.clients[0].host
+    rules = "; ".join(f"ip saddr {peer.host.address(4)} udp length 24 counter" for peer in mesh.peers)
+    host.run(["nft", f"table inet count {{ chain in {{ type filter hook input priority 9; {rules}; }}; }}"])
+
+    def counts() -> list[str]:
+        return re.findall(r"packets (\d+)", host.run(["nft", "list", "table", "inet", "count"]).stdout)
+
+    wait_for("both peers send datagrams", lambda: len(counts()) == 2 and "0" not in counts(), 20)
+
+
 @pytest.mark.long
 def test_a_client_that_gets_another_address_of_its_own_is_reached_again(mesh: Clients) -> None:
     client, other = mesh.clients[1], mesh.clients[0]

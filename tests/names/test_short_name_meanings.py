@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import socket
+import threading
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -76,6 +79,44 @@ def test_a_resolver_that_answers_every_name_alike_takes_no_name_for_good(monkeyp
     monkeypatch.setattr("socket.getaddrinfo", addresses)
     names = ShortNames(lambda: None, tmp_path / "resolv.conf")
     wait_for("both are answered", lambda: names.lookups({"web", "mail"}, (), 0) == {"web": UNCLEAR, "mail": KNOWN}, 60)
+
+
+@pytest.mark.parametrize(
+    ("is_metered", "error", "expected"),
+    [
+        (False, socket.EAI_NONAME, 24),
+        (False, socket.EAI_AGAIN, 240),
+        (True, socket.EAI_NONAME, 1),
+        (True, socket.EAI_AGAIN, 8),
+    ],
+)
+def test_how_often_a_name_is_looked_up_in_two_hours_and_that_another_network_is_asked_at_once(
+    is_metered: bool, error: int, expected: int, monkeypatch, tmp_path: Path
+) -> None:
+    asked, answers, now = [], threading.Semaphore(0), 0.0
+
+    def addresses(name: bytes, *_, **__):
+        asked.append(name)
+        raise socket.gaierror(error, "")
+
+    monkeypatch.setattr("socket.getaddrinfo", addresses)
+    monkeypatch.setattr("smeg.edges.system.short_names.time", SimpleNamespace(monotonic=lambda: now))
+    (tmp_path / "resolv.conf").write_text("search one.example\n")
+    names = ShortNames(answers.release, tmp_path / "resolv.conf", is_metered)
+
+    def check() -> None:
+        if not names.is_current(now):
+            names.lookups({"web"}, (), now)
+            assert answers.acquire(timeout=60)
+            names.lookups({"web"}, (), now)
+
+    while now < 2 * 3600:
+        check()
+        now += 30
+    assert asked.count(b"web.one.example.") == expected
+    (tmp_path / "resolv.conf").write_text("search two.example\n")
+    check()
+    assert b"web.two.example." in asked
 
 
 def test_notes_give_the_long_names_except_that_of_this_node() -> None:
