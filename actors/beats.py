@@ -22,6 +22,8 @@ _NEGOTIATION = (PayloadKind.UDP_BEAT_OFFER.value, PayloadKind.UDP_BEAT_ACK.value
 READS_A_SECOND = 20
 """If datagrams come more often, they are left waiting for a moment and read together. To wake the threads for each
 datagram costs several times as much as the heartbeat in it."""
+PAUSE_SECONDS = 0.1
+"""Nobody is pinged because of a pause: all waiting datagrams are read before each `CaughtUp`."""
 
 
 class Beats:
@@ -74,7 +76,7 @@ class Beats:
                 transport.send(curve, shared_mesh, HEARTBEAT.value, answer)
         was_paused = self.paused_until is not None
         pauses = bool(senders) and (was_paused or not self._reads.take(now))
-        self.paused_until = now + 1 / READS_A_SECOND if pauses else None
+        self.paused_until = now + PAUSE_SECONDS if pauses else None
         if pauses != was_paused:
             self._datagrams.set_reported(not pauses)
         return [m.BeatsReceived(mesh, beat, tuple(keys)) for (mesh, beat), keys in senders.items()]

@@ -7,7 +7,7 @@ from contextlib import closing
 from select import select
 from types import SimpleNamespace
 
-from actors.beats import HEARTBEAT, READS_A_SECOND, Beats
+from actors.beats import HEARTBEAT, PAUSE_SECONDS, READS_A_SECOND, Beats
 from smeg import messages as m
 from smeg.edges.gossip.sealed_beats import name_of, seal
 from smeg.liveness.beat import Beat
@@ -41,10 +41,10 @@ def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
         send(100)
         assert not select([beats.descriptor], [], [], 0)[0]
         assert beats.read(transport, 0.0) == []
-        assert beats.paused_until == 1 / READS_A_SECOND
+        assert beats.paused_until == PAUSE_SECONDS
         assert beats.read(transport, beats.paused_until) == [m.BeatsReceived(MESH.id, BEAT, (CLIENT,))]
         send(101)
-        assert len(beats.read_now(transport, 0.06)) == 1
+        assert len(beats.read_now(transport, 1.5 * PAUSE_SECONDS)) == 1
         assert beats.read(transport, 1.0) == []
         send(102)
         assert read(1.0) == 1
