@@ -23,9 +23,9 @@ HAND_OVER = 0.055e-3
 JUDGING = 0.05e-3
 """In addition, for each message of another node that an actor gets."""
 DATAGRAM = 0.055e-3
-"""Reading one datagram."""
+"""Reading one datagram. Sending one is taken to cost the same."""
 TRANSFER = 0.12e-3
-"""Sending one message, or reading one from a connection."""
+"""Sending or reading one message over a connection."""
 CHANGE = 2.5e-3
 """In addition, for each actor that gets other members or other states of members."""
 HANDSHAKE = 2.6e-3

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from math import ceil
 
 from actors.catch_ups import CatchUps
-from actors.gossip import LIMITS
+from actors.gossip import BATCHES, LIMITS
 from actors.inbox_turn import InboxTurn
 from actors.runtime import Runtime
 from actors.send_queue import SendQueue
@@ -85,11 +85,11 @@ class QueueingGossip(SimulatedGossip):
         self._processor = processor
         self._unread = UnreadMessages(ceil(DATAGRAMS_IN_BUFFER * size))
         self._batch = ceil(LIMITS.batch * size)
+        self._rounds = 0
         self._is_readable_waiting = False
         self._queue = SendQueue(self._switchboard.is_peer)
         self._catch_ups = CatchUps(self._queue)
         self._inbox_turn = InboxTurn(self.address)
-        """None until the first message after a `settle`."""
         self._connected: set[bytes] = set()
         """The CURVE keys for whose handshakes this actor has paid."""
 
@@ -120,34 +120,43 @@ class QueueingGossip(SimulatedGossip):
         return [*out, *self.settle(now)] if self._inbox_turn.is_over() else out
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        """Read a batch and send a slice. The next round begins when the processor has done this work."""
+        """Read a batch and send a slice. The next round begins when the processor has done this work. While there
+        is a backlog, datagrams are read only after several rounds, and before a `CaughtUp`."""
         self._inbox_turn.end()
+        self._rounds += 1
         self._catch_ups.have_sent(self._unread.connections)
-        out = self._read(schedule.now) if self._unread else []
-        out += self._catch_ups.have_read(self._batch, is_more_waiting=bool(self._unread))
+        out = self._read_connections(schedule.now) if self._unread.connections else []
+        answers = self._catch_ups.have_read(self._batch, is_more_waiting=bool(self._unread.connections))
         if self._queue:
             self._send_slice(schedule.now)
+        if self._unread and (answers or self._rounds % BATCHES == 0 or not (self._queue or self._unread.connections)):
+            out += self._read_datagrams()
         if self._unread or self._queue or self._catch_ups.are_waiting:
             schedule.wake_at(schedule.now)
-        return out
+        return [*out, *answers]
 
     def end(self) -> None:
         self._send_all(self.runtime.now())
         super().end()
 
-    def _read(self, now: float) -> list[Message]:
-        messages, datagrams = self._unread.take_messages(self._batch), self._unread.take_datagrams()
-        self._processor.charge(self, costs.TRANSFER * len(messages) + costs.DATAGRAM * len(datagrams))
+    def _read_connections(self, now: float) -> list[Message]:
+        messages = self._unread.take_messages(self._batch)
+        self._processor.charge(self, costs.TRANSFER * len(messages))
         out: list[Message] = []
         for received in self._accept(messages):
             out.append(received)
             if received.sender is not None:
                 self._catch_ups.heard(received.mesh, received.sender, now)
+        return out
+
+    def _read_datagrams(self) -> list[Message]:
+        datagrams = self._unread.take_datagrams()
+        self._processor.charge(self, costs.DATAGRAM * len(datagrams))
         senders: dict[tuple[str, bytes], list[NodeKey]] = {}
         for beat in self._accept(datagrams):
             if beat.sender is not None:
                 senders.setdefault((beat.mesh, beat.payload), []).append(beat.sender)
-        return out + [m.BeatsReceived(mesh, payload, tuple(keys)) for (mesh, payload), keys in senders.items()]
+        return [m.BeatsReceived(mesh, payload, tuple(keys)) for (mesh, payload), keys in senders.items()]
 
     def _accept(self, arrivals: list[Arrival]) -> Iterator[m.Received]:
         for arrival in arrivals:
@@ -170,7 +179,7 @@ class QueueingGossip(SimulatedGossip):
 
     def _transmit(self, target: Station, mesh: str, channel: m.Channel, payload: bytes) -> None:
         self._connect(target.curve)
-        self._processor.charge(self, costs.TRANSFER)
+        self._processor.charge(self, costs.DATAGRAM if is_datagram(channel, payload) else costs.TRANSFER)
         super()._transmit(target, mesh, channel, payload)
 
 
