@@ -28,7 +28,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.SendMember: (ActorKind.GOSSIP,),
     m.Spread: (ActorKind.GOSSIP,),
     m.CatchUp: (ActorKind.GOSSIP,),
-    m.OverloadChanged: (ActorKind.CONTROL,),
+    m.OverloadChanged: (ActorKind.CONTROL, ActorKind.MEMBERSHIP),
     m.CaughtUp: (ActorKind.HEARTBEAT,),
     m.BeatsReceived: (ActorKind.HEARTBEAT,),
     m.SendStranger: (ActorKind.GOSSIP,),

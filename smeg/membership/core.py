@@ -87,6 +87,7 @@ class Membership(Scheduled):
         self.ledger = ledger
         self._admission = Admission(ledger.chain, ledger.replica, ledger.roster, ledger.verifier, identity, curve, wall)
         self._clocks = Clocks()
+        self._is_overloaded = False
         self._peer_limits = AnswerLimits(self._count_refusal)
         self._client_limits = AnswerLimits(self._count_refusal)
         self._introduction_limits = AnswerLimits(self._count_refusal)
@@ -137,6 +138,8 @@ class Membership(Scheduled):
             case m.LivenessChanged():
                 self._offline, self._announced.hidden = message.offline, message.hidden
                 self._rounds.changed_at = now
+            case m.OverloadChanged():
+                self._is_overloaded = message.is_overloaded
             case m.DocumentsLost():
                 return [m.Learned(self._mesh, tuple(self.ledger.documents()))]
             case m.HistoryAsked():
@@ -223,7 +226,9 @@ class Membership(Scheduled):
         if message.sender is None:
             raise RemoteError("not-a-member", "the node that asks for a repair is not a member")
         if kind is PayloadKind.CLOCK:
-            self._clocks.compare(message.sender, items, self._wall(), now)
+            # On an overloaded node, the time may have waited for a minute to be read.
+            if not self._is_overloaded:
+                self._clocks.compare(message.sender, items, self._wall(), now)
             return []
         return self._answer_repair(message.sender, kind, items, now)
 

@@ -5,6 +5,9 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.address import ActorKind
+from actors.virtual import WALL_START
+from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.membership.clocks import TOLERATED_SKEW, Clocks, time_payload
 from smeg.wire import unpack
@@ -21,6 +24,19 @@ def test_a_clock_is_wrong_if_it_is_far_from_most_others(ahead: list[int]) -> Non
         clocks.compare(NodeKey(bytes([node]) * 32), items, WALL, float(node))
     far = max(sum(each > TOLERATED_SKEW for each in ahead), sum(each < -TOLERATED_SKEW for each in ahead))
     assert (clocks.problem is not None) == (far > len(ahead) / 2)
+
+
+def test_an_overloaded_node_does_not_take_its_delay_for_a_wrong_clock() -> None:
+    world = UntracedWorld(19, 2, repair_interval=2.0)
+    world.start()
+    world.form()
+    host = world.hosts[0]
+    (membership,) = (actor for actor in host.runtime.actors if actor.kind is ActorKind.MEMBERSHIP)
+    late = m.Received(membership.mesh, m.Channel.MEMBERSHIP, world.hosts[1].key, b"", time_payload(WALL_START - 100))
+    for is_overloaded, problems in ((True, []), (False, ["clock-differs"])):
+        for message in (m.OverloadChanged(membership.mesh, is_overloaded), late):
+            membership.core.handle(message, host.runtime.now())
+        assert [problem.code for problem in membership.core.problems()] == problems
 
 
 def test_a_clock_that_is_a_day_off_raises_an_alarm_there_and_changes_nothing_else() -> None:
