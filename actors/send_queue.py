@@ -126,7 +126,8 @@ class SendQueue:
     def put(self, message: Outgoing) -> None:
         self.last_number = number = self.last_number + 1
         need = need_of(message)
-        place = (message.mesh, message.payload[:1]) if need is Necessity.SIGN_OF_LIFE else number
+        is_replaceable = need is Necessity.SIGN_OF_LIFE or (isinstance(message, m.Spread) and message.is_replaceable)
+        place = (message.mesh, message.payload[:1]) if is_replaceable else number
         if isinstance(message, m.SendStranger):
             self._for_strangers.add(_Entry(message, need, number, place, (message.to,)))
             if message.to in self._for_strangers:

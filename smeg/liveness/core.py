@@ -23,7 +23,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem, RemoteError
 from smeg.liveness.anti_entropy import EMPTY_ROOT, AntiEntropy
-from smeg.liveness.beat import Beat
+from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.beat_schedule import BeatSchedule
 from smeg.liveness.detection import Detection
 from smeg.liveness.dissemination import Dissemination
@@ -174,8 +174,10 @@ class Heartbeat(Scheduled):
         self._isolation.add_contact(sender)
         pong = self._recipients.send(sender, pack(PayloadKind.PONG, []))
         if sender in self._recipients.crowd:
-            # If thousands of clients ping at once, the next heartbeat answers most of them.
-            return [pong] if self._recipients.may_work_for(sender, Cost.PING, now) else []
+            # If thousands of clients ping at once, the next heartbeat answers most of them. While this node is behind,
+            # a pong would wait in the send queue together with that heartbeat.
+            is_behind = now > self._lateness.read_until(now) + BEAT_EVERY
+            return [pong] if not is_behind and self._recipients.may_work_for(sender, Cost.PING, now) else []
         # The sender may have missed a heartbeat because this node is late. Catching up measures the delay.
         return [pong, *self._lateness.catch_up(now)]
 
@@ -185,6 +187,9 @@ class Heartbeat(Scheduled):
         out = self._epochs.enter_if_new(beat.epoch, now)
         stall = self._lateness.stall(now)
         stall_for_crowd, crowd = self._beats.stall_for_crowd(stall), self._recipients.crowd
+        if stall and crowd:
+            # The pongs of witnesses may wait for long behind other unread messages, and heartbeats never do.
+            self._local_health.pong_received(self._lateness.working_time(now))
         for sender in senders:
             if sender not in crowd:
                 self._epochs.heartbeat_received(sender, beat.epoch, now)
@@ -348,5 +353,7 @@ class Heartbeat(Scheduled):
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:
         pinged = self._isolation.to_ping(self._recipients.members.rings.peers, schedule, self._hiding.hidden)
-        others = [key for key in pinged if key != self._own]
+        # A client's own peers get its pings anyway if they are silent, and may be silent because they are overloaded.
+        own_peers = () if self._recipients.is_peer else self._probes.watched
+        others = [key for key in pinged if key != self._own and key not in own_peers]
         return self._recipients.send_all(others, pack(PayloadKind.PING, [])) if others else []

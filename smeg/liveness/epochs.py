@@ -71,6 +71,7 @@ class Epochs:
         self._pass_on_to_all = False
         self._to_clients_at: float | None = None
         self._fetch_at: float | None = None
+        self._has_fetched = False
         self._announce_at: float | None = None
         self._reconnect_at: float | None = None
         self._offline_bits_cache: tuple[object, int] = (None, 0)
@@ -115,12 +116,12 @@ class Epochs:
         if self._recipients.is_metered:
             return [seen]
         self._pass_on_soon(epoch, now)
-        self._fetch_at = now + FETCH_AFTER * self._refresh.grace
+        self._fetch_at, self._has_fetched = now + FETCH_AFTER * self._refresh.grace, False
         recipients = self._recipients
         out = [seen, *self._send(recipients.without_metered(recipients.without_crowd(recipients.for_news())), {epoch})]
         if recipients.crowd:
             # The clients get one message in each epoch: it has the answers to the epochs before.
-            out += self._send(recipients.clients(), range(epoch - SILENT_EPOCHS + 1, epoch + 1))
+            out += self._send_to_clients()
             is_next_soon = self._leadership.epoch_interval(now + 2 * self._refresh.interval) == self._refresh.interval
             if is_next_soon and not self._missing_twice():
                 return out
@@ -178,7 +179,7 @@ class Epochs:
             out += self._pass_on(now)
         if schedule.is_due(self._to_clients_at):
             self._to_clients_at = None
-            out += self._send_last_two(self._recipients.clients())
+            out += self._send_to_clients()
         if schedule.is_due(self._fetch_at):
             out += self._fetch(now)
         if schedule.is_due(self._announce_at):
@@ -223,7 +224,11 @@ class Epochs:
             return []
         again = now + FETCH_EVERY * refresh.grace
         self._fetch_at = again if again < refresh.answers_due_at() else None
-        return self._recipients.send_all(self._random_few(self._recipients.for_answers()), refresh.request())
+        # A client's contacts may have gone since they answered its pings. So chance must not decide about the leader.
+        asks_all = self._has_fetched and not self._recipients.is_peer and self._leadership.is_challenge_open()
+        self._has_fetched = True
+        candidates = self._recipients.for_answers()
+        return self._recipients.send_all(candidates if asks_all else self._random_few(candidates), refresh.request())
 
     def _announce(self, now: float) -> list[Message]:
         """Send the newest epoch to a random neighbour, which replies if it knows a later one. This also connects a
@@ -255,6 +260,15 @@ class Epochs:
     def send_history(self, to: NodeKey) -> m.SendMember:
         """Send the answers to all remembered epochs to a member that was away."""
         return self._recipients.send(to, self._refresh.history())
+
+    def _send_to_clients(self) -> list[Message]:
+        """A crowded peer may need longer than an epoch to reach all clients. Its message has all answers that count, so
+        the next message replaces it in the send queue."""
+        recipients, epoch = self._recipients, self._refresh.epoch
+        if not recipients.crowd:
+            return self._send_last_two(recipients.clients())
+        payload = self._refresh.message(range(epoch - SILENT_EPOCHS + 1, epoch + 1))
+        return recipients.send_all(recipients.clients(), payload, is_replaceable=True)
 
     def _send_last_two(self, to: list[NodeKey]) -> list[Message]:
         """With short intervals, the next epoch begins before the answers to the last one are complete."""

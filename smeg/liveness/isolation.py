@@ -77,5 +77,5 @@ class Isolation:
             return []
         self._rounds += 1
         count = PINGS if self._rounds <= EAGER_ROUNDS else LATER_PINGS
-        shown = [key for key in peers if key not in hidden]
-        return self._random.sample(shown, min(count, len(shown)))
+        unknown = [key for key in peers if key not in hidden and key not in self.contacts]
+        return self._random.sample(unknown, min(count, len(unknown)))

@@ -34,6 +34,10 @@ MAX_START_GRACE = 120.0
 ORPHAN_GRACE = 6.0
 """Seconds for a client of a large mesh that has lost both of its peers. Their heartbeats may have been rare."""
 TIMED_OUT_PING_INTERVAL = 1.0
+CLIENT_PAUSE_SHARE = 1 / 3
+MAX_CLIENT_PAUSE = 5.0
+"""A peer that is silent for longer than the shortest timeout may be overloaded. Between two pings, each of its clients
+then waits this share of the silence, up to so many seconds."""
 FEW_WATCHED = 50
 """So many watched members can be looked at after every message."""
 
@@ -51,6 +55,7 @@ class Probes:
         self._budget = budget
         self.slack = Slack[NodeKey]()
         self._metered = NOBODY
+        self._is_peer = False
         self._offline_at_last_update: set[NodeKey] = set()
         self._grace_until: dict[NodeKey, float] = {}
         self._grace_for_all_until = 0.0
@@ -76,6 +81,7 @@ class Probes:
     def update(self, members: Members, now: float) -> None:
         """Watch the members that the rings assign to this node. Those that were watched before keep their timers."""
         self._metered = members.metered
+        self._is_peer = members.rings.is_peer(self._own)
         offline = self._states.offline
         self.grant_grace(self._offline_at_last_update - offline, now)
         self._offline_at_last_update = set(offline)
@@ -193,7 +199,7 @@ class Probes:
         for key in due:
             member = self._pinged[key] = self.watched[key]
             member.count_ping(now)
-            member.ping_at = now + self._ping_interval(key) if member.is_missed(now) else member.missed_at()
+            member.ping_at = now + self._ping_interval(key, now) if member.is_missed(now) else member.missed_at()
         return due
 
     def _extend_start_grace(self) -> None:
@@ -209,10 +215,13 @@ class Probes:
             if member.ping_at <= (now if member.pings else read_until) and member.silent_since is not None
         ]
 
-    def _ping_interval(self, key: NodeKey) -> float:
+    def _ping_interval(self, key: NodeKey, now: float) -> float:
         if self.is_metered(key):
             return METERED_EVERY
-        return TIMED_OUT_PING_INTERVAL if self.watched[key].timed_out else PING_INTERVAL
+        member = self.watched[key]
+        if not self._is_peer and member.silence(now) > self._suspect_after:
+            return max(PING_INTERVAL, min(CLIENT_PAUSE_SHARE * member.silence(now), MAX_CLIENT_PAUSE))
+        return TIMED_OUT_PING_INTERVAL if member.timed_out else PING_INTERVAL
 
     def needs_alert(self, key: NodeKey, now: float) -> bool:
         """Whether this node has to alert the other observers of a member that it pings."""

@@ -135,9 +135,9 @@ class Recipients:
     def send(self, to: NodeKey, payload: bytes) -> m.SendMember:
         return m.SendMember(self.mesh, m.Channel.HEARTBEAT, to, payload)
 
-    def send_all(self, to: Iterable[NodeKey], payload: bytes) -> list[Message]:
+    def send_all(self, to: Iterable[NodeKey], payload: bytes, *, is_replaceable: bool = False) -> list[Message]:
         receivers = tuple(to)
-        return [m.Spread(self.mesh, m.Channel.HEARTBEAT, receivers, payload)] if receivers else []
+        return [m.Spread(self.mesh, m.Channel.HEARTBEAT, receivers, payload, is_replaceable)] if receivers else []
 
 
 def _distinct(*groups: Iterable[NodeKey]) -> tuple[NodeKey, ...]:

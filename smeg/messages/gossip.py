@@ -65,6 +65,8 @@ class Spread(Struct, frozen=True):
     channel: Channel
     to: tuple[NodeKey, ...]
     payload: bytes
+    is_replaceable: bool = False
+    """Whether the next such message with the same kind of payload makes this message needless, if it still waits."""
 
 
 class SendStranger(Struct, frozen=True):

@@ -140,3 +140,10 @@ def test_empty_sockets_end_the_wait_only_after_the_sending(queue) -> None:
     queue.take(SLICE)
     catch_ups.have_sent(100)
     assert catch_ups.have_read(0, is_more_waiting=False) == [m.CaughtUp(MESH, 2.0, {PEER: 1.0})]
+
+
+def test_a_replaceable_message_gives_way_only_to_the_next_replaceable_one(queue) -> None:
+    payloads = [pack(PayloadKind.REFRESH, [bytes([number])]) for number in range(4)]
+    for payload, is_replaceable in zip(payloads, (True, False, True, False), strict=True):
+        queue.put(m.Spread(MESH, HEARTBEAT, tuple(CLIENTS[:3]), payload, is_replaceable))
+    assert by_receiver(drained(queue)) == dict.fromkeys(CLIENTS[:3], payloads[1:])

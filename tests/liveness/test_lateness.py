@@ -15,7 +15,7 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.lateness import MAX_STALL
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import NEWCOMER_GRACE
-from smeg.liveness.refresh import read
+from smeg.liveness.refresh import SILENT_EPOCHS, read
 from smeg.liveness.work_budget import BURST, Cost
 from smeg.wire import PayloadKind, pack, unpack
 from tests.liveness.liveness_bench import (
@@ -126,6 +126,46 @@ def test_a_node_that_is_always_late_finds_a_death(clients: int, delay: float) ->
     dead, *living = peer.clients
     peer.run(4.0 + 10 * delay, beating=living, delay=delay)
     assert peer.ever_pruned == {dead}
+
+
+def test_a_late_crowded_peer_finds_a_death_although_pongs_wait_behind_other_messages() -> None:
+    peer = Peer(60)
+    peer.run(20.0, delay=4.0)
+    dead, *living = peer.clients
+    peer.run(44.0, beating=living, answering=(), delay=4.0)
+    assert peer.ever_pruned == {dead}
+
+
+def test_a_crowded_peer_leaves_pings_to_its_heartbeats_while_it_is_behind() -> None:
+    peer = Peer(60)
+    peer.run(2.0)
+    peer.receive(PING, peer.clients[0])
+    peer.is_gossip_late = True
+    peer.pass_time(3.0)
+    peer.receive(PING, peer.clients[1])
+    assert [to for to, _ in peer.sent(PayloadKind.PONG)] == [peer.clients[0]]
+
+
+def test_only_the_newest_answers_have_to_reach_the_clients_of_a_crowded_peer() -> None:
+    peer = Peer(60)
+    peer.run(4 * HB)
+    to_all = [each for each in peer.emitted if isinstance(each, m.Spread) and len(each.to) == 60]
+    refreshes = [each for each in to_all if each.payload[:1] == PayloadKind.REFRESH.value]
+    assert {each.is_replaceable for each in refreshes} == {True}
+    assert len(read(unpack(refreshes[-1].payload)[1])[2]) == SILENT_EPOCHS
+
+
+def test_a_client_pings_its_silent_peer_ever_more_seldom() -> None:
+    known = members(1, 3)
+    client = OneCore(known.rings.clients[0], known, Detection(interval=1000.0))
+    client.pass_time(5.0)
+    client.receive(beat(), known.rings.peers[0])
+    counts = []
+    for seconds in (3.0, 12.0, 30.0):
+        client.emitted.clear()
+        client.pass_time(seconds)
+        counts.append(len(client.sent(PayloadKind.PING)))
+    assert counts == [6, 6, 6]
 
 
 def test_a_late_peer_answers_epochs_for_the_clients_that_it_hears() -> None:

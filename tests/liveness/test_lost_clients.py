@@ -223,3 +223,31 @@ def test_a_client_does_not_give_up_a_leader_that_only_it_still_hears() -> None:
         bench.partition([leader, client])
         bench.run(30.0)
         assert leader not in bench.silent(client)
+
+
+def test_a_lost_client_does_not_ping_a_peer_again_that_is_its_contact() -> None:
+    client = lost(OneCore(CLIENT, detection=FAST))
+    contact, *unknown = (key for key in PEERS if key not in EVERYBODY.rings.upstream(CLIENT))
+    client.receive(pack(PayloadKind.PONG, []), contact)
+    client.pass_time(3.0)
+    assert {to for to, _ in client.sent(PayloadKind.PING)} - set(EVERYBODY.rings.upstream(CLIENT)) == set(unknown)
+
+
+@pytest.mark.parametrize("living", range(10))
+def test_one_contact_that_still_answers_keeps_a_lost_client_from_pruning_the_leader(living: int) -> None:
+    """The other contacts have answered a ping once, and ignore the client now."""
+    own = KNOWN.rings.clients[0]
+    leader, *peers = KNOWN.rings.peers
+    contacts = [key for key in peers if key not in KNOWN.rings.upstream(own)][:10]
+    client = lost(OneCore(own, KNOWN, FAST))
+    for key in contacts:
+        client.receive(pack(PayloadKind.PONG, []), key)
+    for _ in range(200):
+        if not client.epochs:
+            client.pass_time(0.1)
+    (challenge,) = client.epochs
+    client.pass_time(0.8 * GRACE)
+    if (contacts[living], refresh(challenge, {}, KNOWN)) in client.sent(PayloadKind.REFRESH):
+        client.receive(refresh(challenge, {challenge: KNOWN}, KNOWN), contacts[living])
+    client.pass_time(GRACE)
+    assert leader not in client.pruned
