@@ -26,7 +26,10 @@ LONG = frozenset({
     "jobs-beside-release-3",
 })  # fmt: skip
 """Scripts that take longest or vary another one. `make test-slow` plays the others, with the first seed."""
-MORE = {"return-after-a-week": 10, "slow-bridges": 10}
+MORE = {
+    "return-after-a-week": 10, "slow-bridges": 10, "crowded-peer": 62, "crowded-peers": 34, "late-leader": 20,
+    "always-late": 56, "crowded-peer-has-mishaps": 64, "all-short-of-time": 24,
+}  # fmt: skip
 """Scripts that need more hosts than `NODES`."""
 
 

@@ -42,7 +42,8 @@ ALL = Abilities("kernel", drops=True, loses=True, netem=True, slows=True, double
 NOTHING = Abilities("userspace", drops=False, loses=False, netem=False, slows=False, doubles=False, translates=False)
 ONLY_SIMULATED = (
     "a-day-of-jobs", "clocks-disagree", "far-away", "jobs-beside-release-3", "mixed-versions", "return-after-a-week",
-    "return-too-late", "slow-bridges", "crowded-peer",
+    "return-too-late", "slow-bridges", "crowded-peer", "crowded-peers", "late-leader", "always-late",
+    "crowded-peer-has-mishaps", "all-short-of-time",
 )  # fmt: skip
 """Scenarios of the library that only the simulated world can play: with hosts a second away, certificates that end
 early, a look into the replicas, a share of a core, or a version that the daemons do not run."""
