@@ -67,15 +67,19 @@ class RepairRounds:
             payloads.append(time_payload(wall))
         out: list[Message] = [m.SendMember(ledger.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
         own = ledger.roster.members.get(self._own)
-        if own is not None and (
-            self._random.random() < INTRODUCTION_SHARE or partner in offline or 0 < own.record.ends < wall
-        ):
+        is_routine = self._random.random() < INTRODUCTION_SHARE and not self._exchanges_heartbeats(members, partner)
+        if own is not None and (is_routine or partner in offline or 0 < own.record.ends < wall):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
             # a stranger and ignores the messages above.
             certificates = ledger.chain.ancestry([own.record.credential])
             payload = introduction_payload(ledger.replica.digest.of(), certificates, own.record)
             out.append(m.SendMember(ledger.mesh, m.Channel.JOIN, partner, payload))
         return out
+
+    def _exchanges_heartbeats(self, members: Members, partner: NodeKey) -> bool:
+        """A client and its peer do so every second. If either did not know the other, it would soon be offline."""
+        are_peers = members.rings.is_peer(self._own) and members.rings.is_peer(partner)
+        return not are_peers and self._own not in members.metered
 
     def _choose_partner(
         self, members: Members, offline: frozenset[NodeKey], hidden: frozenset[NodeKey], now: float

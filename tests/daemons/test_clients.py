@@ -55,7 +55,6 @@ def test_a_client_whose_nat_gets_another_address_is_reached_again(mesh: Clients)
     mesh.until_all_ping(mesh.nodes, 10)
 
 
-@pytest.mark.slow
 def test_heartbeats_to_a_client_return_to_udp_after_its_nat_has_got_another_address(mesh: Clients) -> None:
     """A datagram of 24 bytes has left out the heartbeat. A peer sends those only when it no longer uses TCP."""
     host = mesh.clients[0].host
