@@ -80,7 +80,7 @@ class Crowd:
         limit = ["prlimit", f"--nofile={len(self._cast.roles) + 100}"]
         argv = [*limit, sys.executable, "-P", "-m", played_clients.__name__]
         program = self._host.start(argv, env={"PYTHONPATH": str(REPOSITORY)})
-        is_ready = (self._host.folder / played_clients.READY).exists
+        is_ready = (self._host.folder / played_clients.CONNECTED).exists
         wait_until(lambda: is_ready() or not program.running, "the played clients are ready")
         return program
 
@@ -114,6 +114,11 @@ class Crowd:
         routes = (f"route add blackhole {self._cast.roles[number].source} table local\n" for number in numbers)
         self._host.run(["ip", "-batch", "-"], input="".join(routes))
         return [f"c{number}" for number in numbers]
+
+    @property
+    def connected(self) -> int:
+        """The living clients that the peer has let in. The peer's own count includes unfinished handshakes."""
+        return int((self._host.folder / played_clients.CONNECTED).read_text())
 
     @property
     def living(self) -> int:

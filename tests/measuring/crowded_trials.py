@@ -49,14 +49,14 @@ class Trial:
         """Returns the seconds until the peer is well."""
         began = time.monotonic()
         self.peer.launch(*launcher)
-        wait_until(lambda: self.peer.call("status"), "the peer answers")
+        wait_until(lambda: alive(self.peer), "the peer has loaded its members")
         self.crowd.connect()
         return time.monotonic() - began + seconds_until(self.is_well)
 
     def is_well(self) -> bool:
         """Whether the peer has a connection for each living client, and takes just so many for alive."""
-        living = self.crowd.living + len(self.real_clients)
-        return alive(self.peer) == living + 1 and self.peer.call("status")["gossip"]["connections"] >= living
+        crowd = self.crowd
+        return alive(self.peer) == crowd.living + len(self.real_clients) + 1 and crowd.connected == crowd.living
 
     def kill(self, count: int) -> list[str]:
         died_at, names = time.time(), self.crowd.kill(count)

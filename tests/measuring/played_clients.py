@@ -41,10 +41,13 @@ from smeg.wire import PayloadKind, chunks, pack, unpack
 from tests.measuring.played_datagrams import PlayedDatagrams
 from tests.measuring.played_knowledge import EPOCH_SECONDS, SharedKnowledge
 
-CAST, ORDERS, READY = "cast", "orders", "ready"
-"""The files with `Cast` and `Orders`, and the file that this program makes when it has verified the documents."""
+CAST, ORDERS, CONNECTED = "cast", "orders", "connected"
+"""The files with `Cast` and `Orders`, and the file in which this program counts the living clients that the peer has
+let in. That file appears when the program has verified the documents."""
+DIALS_PER_STEP = 50
+"""If all clients dialled in one step, the hellos of the first clients would be late."""
 STEP_SECONDS = 0.05
-STEPS_PER_BEAT = 20
+STEPS_PER_BEAT, STEPS_PER_REPORT = 20, 5
 # These figures are those of release 5. They do not follow the product, so that measurements stay comparable.
 SHORTEST_TIMEOUT, LONGEST_TIMEOUT, STALL_FACTOR = 3.0, 12.0, 1.5
 FIRST_PING_AHEAD, PING_INTERVAL, TIMED_OUT_PING_INTERVAL = 0.25, 0.35, 1.0
@@ -118,7 +121,7 @@ class PlayedClients:
         self._random = Random(1)
         self._router = zmq.Context().socket(zmq.ROUTER)
         self._router.curve_serverkey = cast.peer_curve
-        self._router.reconnect_ivl = 2000
+        self._router.reconnect_ivl, self._router.reconnect_ivl_max = 200, 2000
         events = zmq.EVENT_CONNECTED | zmq.EVENT_DISCONNECTED
         self._monitor = open_monitor(self._router.context, self._router, "clients", events)
         self._datagrams = PlayedDatagrams(cast.mesh, cast.peer_address)
@@ -146,6 +149,8 @@ class PlayedClients:
             while self._timers and self._timers[0][0] <= self._now:
                 _, _, action, client = heapq.heappop(self._timers)
                 action(client)
+            if step % STEPS_PER_REPORT == 0:
+                self._report_connections()
             # Late steps are made up for, so that a busy machine does not slow the heartbeats.
             planned = max(planned + STEP_SECONDS, time.monotonic() - STEP_SECONDS * STEPS_PER_BEAT)
             time.sleep(max(0.0, planned - time.monotonic()))
@@ -157,7 +162,7 @@ class PlayedClients:
 
     def _follow_orders(self) -> None:
         orders = msgspec.msgpack.decode(Path(ORDERS).read_bytes(), type=Orders)
-        for role in self._cast.roles[len(self._clients) : orders.playing]:
+        for role in self._cast.roles[len(self._clients) : orders.playing][:DIALS_PER_STEP]:
             self._connect(role)
         for client in self._clients[: orders.silent]:
             client.is_silent = True
@@ -181,6 +186,11 @@ class PlayedClients:
             if event.kind == zmq.EVENT_CONNECTED and (client := self._by_address.get(own_address(event.value))):
                 self._by_descriptor[event.value] = client
                 self._router.send_multipart([client.routing_id, *HELLO_FRAMES])
+
+    def _report_connections(self) -> None:
+        draft = Path(f"{CONNECTED}.draft")
+        draft.write_text(str(sum(client.is_connected and not client.is_silent for client in self._clients)))
+        draft.replace(CONNECTED)
 
     def _read_connections(self) -> bool:
         """Returns whether no message is left."""
@@ -362,9 +372,7 @@ class PlayedClients:
 
 
 def main() -> None:
-    clients = PlayedClients(msgspec.msgpack.decode(Path(CAST).read_bytes(), type=Cast))
-    Path(READY).touch()
-    clients.run()
+    PlayedClients(msgspec.msgpack.decode(Path(CAST).read_bytes(), type=Cast)).run()
 
 
 if __name__ == "__main__":
