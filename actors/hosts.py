@@ -12,7 +12,7 @@ from actors.runtime import Runtime
 from actors.short_names import ShortNameKeeper
 from smeg import messages as m
 from smeg.core import Message
-from smeg.edges.system.host_routes import routed_ipv4
+from smeg.edges.system.host_routes import RoutedIpv4
 from smeg.edges.system.hosts_file import HostsFile
 from smeg.edges.system.short_names import Network
 from smeg.errors import LocalError, Problem
@@ -31,10 +31,9 @@ CHECK_INTERVAL = 5.0
 whether static clients have expired."""
 
 
-def _clashing_networks(meshes: Iterable[Network]) -> list[Network]:
+def _clashing_networks(meshes: Iterable[Network], routed: list[IPv4Network]) -> list[Network]:
     """The IPv4 networks of meshes in which this host has no IPv4, because it reaches another network with the same
     addresses."""
-    routed = routed_ipv4()
     return [mesh for mesh in meshes if isinstance(mesh, IPv4Network) and any(map(mesh.overlaps, routed))]
 
 
@@ -49,6 +48,7 @@ class HostsActor(Actor):
         self._file = HostsFile(path, zone)
         self._zone = Zone((), runtime.wall, tuple(zone.split(".")))
         self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=True, is_metered=is_metered)
+        self._routed = RoutedIpv4()
         self._has_waited_for_resolver = False
         self._written_version = 0
         self._written_from: object = None
@@ -79,6 +79,7 @@ class HostsActor(Actor):
 
     def close(self) -> None:
         self._short_names.close()
+        self._routed.close()
 
     def _write(self, now: float) -> Iterable[Message]:
         self._zone.remove_expired()
@@ -93,7 +94,7 @@ class HostsActor(Actor):
         self._write_at = now + CHECK_INTERVAL
         self._earliest_write = now + MIN_WRITE_INTERVAL_SECONDS
         try:
-            clashing = _clashing_networks(self._zone.zones_by_network())
+            clashing = _clashing_networks(self._zone.zones_by_network(), self._routed.networks())
             inputs = (self._zone.revision, decision, clashing, self._file.fingerprint())
             if inputs == self._written_from:
                 return self._report(decision)

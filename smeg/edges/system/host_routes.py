@@ -15,6 +15,7 @@ from contextlib import suppress
 from enum import IntEnum
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
+from smeg.edges.system.host_watch import Ipv4RouteWatch
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.route_listing import routes_to
 from smeg.model.exits import ANY_DNS_SERVER
@@ -61,6 +62,24 @@ def routed_ipv4(routes: Iterable[ListedRoute] | None = None) -> list[IPv4Network
     it that VPNs add. `routes` are the routes to `PRIVATE`, if the caller has read them already."""
     prefixes = (route.prefix for route in (routes_to(PRIVATE) if routes is None else routes) if _counts(route))
     return [each for each in prefixes if isinstance(each, IPv4Network) and each.prefixlen >= WIDEST]
+
+
+class RoutedIpv4:
+    """`routed_ipv4` for those who ask often: the routes are read only after a change. `close` has to be called."""
+
+    def __init__(self) -> None:
+        self._watch = Ipv4RouteWatch()
+        self._networks: list[IPv4Network] | None = None
+
+    def networks(self) -> list[IPv4Network]:
+        if self._watch.has_changed() or not self._watch.descriptors:
+            self._networks = None
+        if self._networks is None:
+            self._networks = routed_ipv4()
+        return self._networks
+
+    def close(self) -> None:
+        self._watch.close()
 
 
 def _counts(route: ListedRoute) -> bool:

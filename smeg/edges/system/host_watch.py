@@ -35,6 +35,8 @@ _RTM_DELRULE = 33
 _RTM_NEWNETCONF = 80
 _ROUTE_GROUPS = 1 | 0x10 | 0x40 | 0x80 | 0x100 | 0x400 | 1 << 18 | 1 << 23 | 1 << 24
 """The groups for links, and for the addresses, routes, rules and settings of both families."""
+_IPV4_ROUTE_GROUPS = 1 | 0x10 | 0x40
+"""The groups for links, and for the addresses and routes of IPv4."""
 _ADDRESS_GROUPS = 0x10 | 0x100
 """The groups for IPv4 and IPv6 addresses."""
 _NFTABLES_GROUP = 1 << 6
@@ -115,6 +117,13 @@ class RouteWatch(_NetlinkWatch):
             discard_waiting(one)
             return None
         return changes
+
+
+class Ipv4RouteWatch(_NetlinkWatch):
+    """Notices everything that can change the IPv4 routes. Some routes go with their link or address, unreported."""
+
+    def __init__(self) -> None:
+        super().__init__(_subscribe(socket.NETLINK_ROUTE, _IPV4_ROUTE_GROUPS, [(RETURN_LENGTH, 0, 0, 1)]))
 
 
 def filter_generation() -> int:
