@@ -52,6 +52,11 @@ class Checks:
 
     def begin(self) -> None:
         """Called when the meshes are formed and idle."""
+        self._sent.append((self.stage.now, self.stage.sent()))
+        if self.script.uses(e.SameAddress):
+            self._remember_addresses()
+
+    def _remember_addresses(self) -> None:
         for host in self.truth.hosts:
             self.addresses[host] = self._own_addresses(host)
         # Hosts that are off have addresses, too. The running members know them.
@@ -59,7 +64,6 @@ class Checks:
             views = (self.stage.members(host, mesh) for host in self.truth.running_members(mesh))
             for host, address in next(views, {}).items():
                 self.addresses[host].setdefault(mesh, address)
-        self._sent.append((self.stage.now, self.stage.sent()))
 
     def failure(self, check: e.Check, event: int | None = None) -> str:
         """Describes what is wrong. Empty if the check passes. `known-by-all` is about the event `event` or, without

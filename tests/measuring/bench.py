@@ -64,6 +64,7 @@ PARTS: dict[str, Part | TimedPart] = {
     "failures": Part(partial(simulated, "failures"), 3000, 200),
     "deaths-among-peers": Part(partial(simulated, "deaths-among-peers"), 3000, 100),
     "deaths-among-clients": Part(partial(simulated, "deaths-among-clients"), 3000, 100),
+    "deaths-of-relays": Part(partial(simulated, "deaths-of-relays"), 1000, 100),
     "idle": Part(partial(simulated, "idle"), 3000, 200),
     "joiner": Part(joiner.measure, 3000, 300),
     "changes": Part(partial(changes.measure, changes.PEERS), 10_000, 300),

@@ -1,12 +1,12 @@
 # How soon deaths are known when each host has one core, and its work takes time.
-about: one death among many hosts, ten of them peers, and another just after a third have died
+about: one of the many clients of ten peers dies, and another just after a third of the clients
 hosts:
   peers: {count: 10, processor: 100 %}
   clients: {count: rest, role: client, nat: yes}
 timeline:
-  - {power-off: [1 of peers, 1 of clients], as: death}
-  - {power-off: 33 %, after: {known-by-all: death}, as: a-third}
-  - {power-off: [1 of peers, 1 of clients], wait: 1 s, as: next-death}
+  - {power-off: 1 of clients, as: death}
+  - {power-off: 33 % of clients, after: {known-by-all: death}, as: a-third}
+  - {power-off: 1 of clients, wait: 1 s, as: next-death}
 expect:
   always: [no-live-node-pruned]
   eventually:

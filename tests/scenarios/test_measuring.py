@@ -16,7 +16,7 @@ from tests.nodes import wait_for, wait_for_value
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("part", ["deaths-among-peers", "deaths-among-clients"])
+@pytest.mark.parametrize("part", ["deaths-among-peers", "deaths-among-clients", "deaths-of-relays"])
 def test_deaths_are_known_in_time_although_work_takes_time(part: str) -> None:
     shown = CliRunner().invoke(main, ["--part", part, "--size", "24"], catch_exceptions=False)
     assert "| always: no-live-node-pruned | it held |" in shown.stdout
