@@ -29,7 +29,7 @@ TRANSFER = 0.12e-3
 CHANGE = 2.5e-3
 """In addition, for each actor that gets other members or other states of members."""
 HANDSHAKE = 2.6e-3
-"""A new connection, at each end."""
+"""A new connection, at each end. A thread of libzmq does this work, beside the actors."""
 
 
 def of_message(message: Message) -> float:

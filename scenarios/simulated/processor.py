@@ -23,7 +23,8 @@ class Processor:
     def __init__(self, runtime: VirtualRuntime) -> None:
         self._runtime = runtime
         self._share = 1.0
-        self._debts: dict[Addressable, float] = {}
+        self._debts: dict[object, float] = {}
+        """By thread."""
         self._total = 0.0
         """The sum of the debts."""
         self._paid_at = 0.0
@@ -38,9 +39,10 @@ class Processor:
     def handled(self, actor: Addressable, message: Message) -> None:
         self.charge(actor, costs.of_message(message))
 
-    def charge(self, actor: Addressable, seconds: float) -> None:
+    def charge(self, thread: object, seconds: float) -> None:
+        """`thread` is an actor, or the name of another thread."""
         self._pay()
-        self._debts[actor] = self._debts.get(actor, 0.0) + seconds
+        self._debts[thread] = self._debts.get(thread, 0.0) + seconds
         self._total += seconds
         self.used += seconds
 

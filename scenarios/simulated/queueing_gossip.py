@@ -91,7 +91,7 @@ class QueueingGossip(SimulatedGossip):
         self._catch_ups = CatchUps(self._queue)
         self._inbox_turn = InboxTurn(self.address)
         self._connected: set[bytes] = set()
-        """The CURVE keys for whose handshakes this actor has paid."""
+        """The CURVE keys whose handshakes have been charged."""
 
     def arrive(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> None:
         self._unread.add((curve, mesh, channel, payload))
@@ -167,7 +167,7 @@ class QueueingGossip(SimulatedGossip):
     def _connect(self, curve: bytes) -> None:
         if curve not in self._connected:
             self._connected.add(curve)
-            self._processor.charge(self, costs.HANDSHAKE)
+            self._processor.charge("libzmq", costs.HANDSHAKE)
 
     def _send_slice(self, now: float) -> None:
         for message in self._queue.take(self._batch):
