@@ -139,7 +139,8 @@ class FailureDetector:
         member = self._probes.watched.get(sender)
         if member is not None and member.silent_since is not None:
             self._drop_suspicions(sender)
-            member.reset(now)
+            # A grace period goes on, because only a heartbeat says how much patience the member needs.
+            member.reset(max(member.last_seen, now))
 
     def _drop_suspicions(self, key: NodeKey) -> None:
         if self._probes.watched[key].timed_out:

@@ -216,6 +216,20 @@ def test_clients_that_keep_arriving_after_a_start_give_the_others_time() -> None
     assert peer.ever_pruned == {peer.clients[-1]}
 
 
+def test_a_late_pong_does_not_end_the_grace_of_a_member_whose_stall_is_not_known_yet() -> None:
+    peer = Peer(60)
+    returned, *others = peer.clients
+    peer.run(2 * NEWCOMER_GRACE)
+    peer.run(8.0, beating=others)
+    assert peer.pruned == {returned}
+    refutation = StateUpdate(returned, 1, peer.epochs[-1], MemberState.ALIVE)
+    peer.receive(pack(PayloadKind.STATE_UPDATES, [refutation.raw]), returned)
+    assert peer.pruned == set()
+    peer.receive(PONG, returned)
+    peer.run(5.0, beating=others)
+    assert peer.pruned == set()
+
+
 def test_repairs_for_all_clients_together_stay_within_the_budget() -> None:
     peer = Peer(60)
     peer.run(1.0)
