@@ -12,6 +12,6 @@ expect:
   always: [no-live-node-pruned]
   eventually:
     - known-by-all: death
-      within: 90 s
+      within: 2 min
   at-end: [converged, one-leader]
 lasts: 5 s

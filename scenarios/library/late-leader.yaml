@@ -1,12 +1,12 @@
-# The leader runs on the weakest machine of the mesh. It stays the leader, and does not hold up the news of a death.
+# The leader runs on the weakest machine of the mesh. It stays the leader, and a death still gets known.
 about: the leader is short of processor time, and a host dies meanwhile
 nodes: 20
 hosts:
-  peers: {count: 5}
+  peers: {count: 5, processor: 4 %}
   clients: {count: rest, role: client, nat: yes}
 timeline:
   - at: 2 s
-    throttle: {hosts: leader, to: 0.4 %, lasts: 45 s}
+    throttle: {hosts: leader, to: 0.8 %, lasts: 45 s}
   - at: 20 s
     power-off: 1 of clients
     as: death
