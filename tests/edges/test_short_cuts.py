@@ -16,12 +16,13 @@ from smeg.documents.keys import x25519_public
 from smeg.edges.gossip.descriptors import is_backing_off
 from smeg.edges.gossip.events import Connected, Disconnected, InboundClosed
 from smeg.edges.gossip.routers import Limits
-from smeg.edges.system.sockets import RETURN_LENGTH, attach_filter
 from smeg.replacing import replace
 from tests.actors.test_watched_links import HOME, LIMITS, OBSERVER, PEER, Processes
 from tests.edges.transports import HOST, MESH, QUICK, Node, Outside, until
 
 CHANNEL = m.Channel.HEARTBEAT.value
+IP_MINTTL = 21
+"""A socket with this option drops packets with a lower TTL. Unlike a filter, it needs no privilege."""
 
 
 def patient(limits: Limits) -> Limits:
@@ -42,7 +43,7 @@ def cut(port: int) -> list[int]:
         with suppress(OSError, IndexError), socket.fromfd(descriptor, socket.AF_INET6, socket.SOCK_STREAM) as end:
             if port in (end.getpeername()[1], end.getsockname()[1]):
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 3_000_000)
-                attach_filter(end, [(RETURN_LENGTH, 0, 0, 0)])
+                end.setsockopt(socket.IPPROTO_IP, IP_MINTTL, 255)
                 ends.append(descriptor)
     assert len(ends) == 2
     return ends
