@@ -15,7 +15,7 @@ from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, InviteEnd, NodeEviction, SettingPart
 from smeg.local.directory import MemberDirectory
 from smeg.model import tags
-from smeg.model.setting_kinds import Importance, kind_of
+from smeg.model.setting_kinds import Importance, kind_of_setting
 
 MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
 """The most documents of a removed admin that can stay valid."""
@@ -76,7 +76,7 @@ def _rank(
             return _Rank.WHOLE_MESH
         case SettingPart() if tags.is_of_invitation(document.setting) and document.setting not in used_tags:
             return _Rank.UNUSED_TOKEN
-        case SettingPart() if (kind := kind_of(document.setting)) is not None:
+        case SettingPart() if (kind := kind_of_setting(document.setting)) is not None:
             return _RANKS[kind.importance]
         case InviteEnd():
             return _Rank.REVOCATION if document.invite in lasting else _Rank.UNUSED_TOKEN

@@ -33,7 +33,7 @@ from smeg.documents.signed_settings import versions
 from smeg.documents.signing import document_hash
 from smeg.membership.ledger import Ledger
 from smeg.model.ipv4 import plain
-from smeg.model.setting_kinds import kind_of
+from smeg.model.setting_kinds import kind_of_setting
 
 
 class HistoryEvent(StrEnum):
@@ -142,7 +142,7 @@ def _setting_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
         return record.name if record is not None else node_id(node)[:ID_SHOWN]
 
     for name, settings in versions(ledger.replica.admin_documents.values()).items():
-        if (kind := kind_of(name)) is None:
+        if (kind := kind_of_setting(name)) is None:
             continue
         for line in kind.history(settings, member_name):
             if (by := ledger.chain.issuer(line.signed_in.by)) is not None:

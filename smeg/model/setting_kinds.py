@@ -171,7 +171,7 @@ TIMED = tuple(kind.name for kind in KINDS if kind.merge is Merge.LATEST_WINS)
 _BY_NAME = {kind.name: kind for kind in KINDS}
 
 
-def kind_of(setting: str) -> SettingKind | None:
+def kind_of_setting(setting: str) -> SettingKind | None:
     """None for a setting of a later release."""
     beginning, colon, _ = setting.partition(":")
     return _BY_NAME.get(beginning + colon)

@@ -25,7 +25,7 @@ from smeg.problems.daemon import HELPER_FAILED
 PROCESS_NAME = "smeg-root"
 MAX_CALLS = 256
 """Calls at the same time. Further calls are closed without an answer."""
-END_SECONDS = 1.0
+HELPER_END_SECONDS = 1.0
 """After the end of the daemon, the open calls have this time to kill their hooks and to remove the control socket."""
 
 
@@ -47,7 +47,7 @@ def serve(daemon: socket.socket, duties: Duties) -> None:
                 calls[-1].start()
             else:
                 os.close(descriptor)
-    deadline = time.monotonic() + END_SECONDS
+    deadline = time.monotonic() + HELPER_END_SECONDS
     for call in calls:
         call.join(deadline - time.monotonic())
     duties.end()
