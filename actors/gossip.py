@@ -46,9 +46,11 @@ from smeg.edges.gossip.key_queries import KeyQueries
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
 from smeg.edges.system.resolver import Resolver
+from smeg.edges.system.timer import suspended_seconds
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.liveness.line_times import LineTimes
 from smeg.liveness.watched_links import Outcome, WatchedLinks
+from smeg.local.interruptions import Interruptions
 from smeg.local.settings import Keys
 from smeg.membership.switchboard import Switchboard
 from smeg.replacing import replace
@@ -112,6 +114,7 @@ class GossipActor(Actor):
         self._reached_hosts: dict[str, frozenset[str]] = {}
         """The hosts at which other nodes were reached, by mesh."""
         self._addresses = OwnAddresses(self._switchboard, runtime.now())
+        self._interruptions = Interruptions(self._addresses.local, suspended_seconds())
         self._listen_problem: Problem | None = None
         """Why this actor does not listen at the configured address."""
         self._unknown_senders = 0
@@ -147,16 +150,16 @@ class GossipActor(Actor):
         return [m.GossipReady(transport.port, self._addresses.local)]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        out: Iterable[Message] = []
+        out = self._slept_or_moved(self._interruptions.daemon_runs(now, self.next_deadline(), suspended_seconds()), now)
         match message:
             case m.Readable(descriptors) if descriptors == {self._beats.descriptor}:
-                out = self._beats.read(self.transport, now)
+                out += self._beats.read(self.transport, now)
                 self._only_datagrams &= self._beats.paused_until is None
             case m.Spread() | m.SendMember() | m.SendStranger():
                 self._queue.put(message)
             case _:
                 self._only_datagrams = False
-                out = self._handle(message, now)
+                out += self._handle(message, now)
         # A busy actor's inbox may never be empty, and sockets and timers must not wait for that.
         return [*out, *self.settle(now)] if self._inbox_turn.is_over() else out
 
@@ -275,7 +278,13 @@ class GossipActor(Actor):
             self.transport.addresses_lost(gone, now)
         changes = self._addresses.changes()
         self._ask_for_own_address(now)
-        return changes
+        return [*self._slept_or_moved(self._interruptions.addresses_read(self._addresses.local), now), *changes]
+
+    def _slept_or_moved(self, message: m.SleptOrMoved | None, now: float) -> list[Message]:
+        if message is None:
+            return []
+        self._only_datagrams = False
+        return [message]
 
     def _has_backlog(self) -> bool:
         return bool(self._queue) or self._catch_ups.are_waiting or self.transport.pending()
@@ -380,6 +389,8 @@ class GossipActor(Actor):
                     # This node dials its own key only to look for a twin, and usually there is none.
                     pass
                 case AddressReported(curve, address):
+                    if curve in self._switchboard.curves:
+                        out += self._slept_or_moved(self._interruptions.address_reported(curve, address, now), now)
                     self._addresses.discovery.add_report(curve, address)
                     out += self._addresses.changes()
                     self._ask_for_own_address(now)

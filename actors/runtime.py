@@ -18,12 +18,12 @@ MAX_INBOX_MESSAGES = 20_000
 apart: see `inbox_gossip.py`."""
 NEVER_DROPPED = (
     *(Directory, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped),
-    *(m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed),
+    *(m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed, m.SleptOrMoved),
     *(m.Reconfigured, m.SelfConfigured, m.InterfaceConfigured, m.HostConfigured, m.ListenAt),
     *(m.Publish, m.Published, m.CaughtUp, m.Reply),
 )
-"""The messages that run an actor, begin and end a mesh, change the configuration, publish this node's documents, or
-answer a `CatchUp` or a command. They are few, and nobody would send them again."""
+"""The messages that run an actor, begin and end a mesh, report a sleep or a move, change the configuration, publish
+this node's documents, or answer a `CatchUp` or a command. They are few, and nobody would send them again."""
 
 
 class Runtime(Protocol):

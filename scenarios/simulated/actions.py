@@ -59,7 +59,7 @@ class SimulatedActions:
                 self._tracer.packets.remove(host.name)
                 self._tracer.tunnels.forget(host.name)
             case a.Pause() if not act.undo:
-                host.runtime.stop()
+                host.pause()
             case a.Pause() | a.Resume():
                 host.runtime.resume()
             case a.Throttle(_, share):

@@ -17,6 +17,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.line_times import LineTimes
+from smeg.local.interruptions import Interruptions
 from smeg.membership.switchboard import Switchboard
 from smeg.model.round_trip import RoundTrip
 from smeg.wire import PayloadKind, pack
@@ -62,6 +63,13 @@ class Moved:
 
 
 @dataclass(frozen=True, slots=True)
+class Continued:
+    """The daemon runs again. It was stopped at this time of the host's monotonic clock."""
+
+    stopped_at: float
+
+
+@dataclass(frozen=True, slots=True)
 class LinesChanged:
     """Other members than before send their WireGuard packets over connections with this host, in one mesh."""
 
@@ -76,6 +84,7 @@ class SimulatedGossip(Actor):
         self._network = network
         self._station = station
         self._addresses = addresses
+        self._interruptions = Interruptions(addresses, 0.0)
         self._switchboard = Switchboard()
         self._times = LineTimes(self._switchboard)
         self._random: Random = runtime.random(self.name)
@@ -149,7 +158,10 @@ class SimulatedGossip(Actor):
                 self._station.connections.pop(message.curve, None)
                 self._dial(message.curve)
             case Moved(addresses):
-                return [m.AddressesFound(addresses, ())]
+                moved = self._interruptions.addresses_read(addresses)
+                return [*filter(None, [moved]), m.AddressesFound(addresses, ())]
+            case Continued(stopped_at):
+                return [*filter(None, [self._interruptions.daemon_runs(now, stopped_at, 0.0)])]
             case Dialled():
                 return self._dialled(message)
         return []

@@ -17,7 +17,7 @@ from actors.environment import ActorEnvironment
 from actors.node import Node
 from actors.virtual import WALL_START, VirtualHost, VirtualRuntime
 from actors.wireguard_device import WireGuardDeviceActor
-from scenarios.simulated.gossip import SimulatedGossip
+from scenarios.simulated.gossip import Continued, SimulatedGossip
 from scenarios.simulated.network import Network, Station
 from scenarios.simulated.stand_ins import Console, LiteralUnderlay, MemoryDisk, SimulatedMlKem
 from smeg import messages as m
@@ -141,9 +141,16 @@ class Host:
         self._runtime.crash()
         self.world.network.refuse(self.station)
 
-    def stall(self, seconds: float) -> None:
-        """Stop the daemon like SIGSTOP, and let it go on after some time."""
+    def pause(self) -> None:
+        """Stop the daemon like SIGSTOP."""
         self._runtime.stop()
+        for actor in self._runtime.actors:
+            if isinstance(actor, SimulatedGossip):
+                actor.address.tell(Continued(self._runtime.now()))
+
+    def stall(self, seconds: float) -> None:
+        """Stop the daemon, and let it go on after some time."""
+        self.pause()
         runtime = self.world.runtime
         runtime.at(runtime.time + seconds, self._runtime.resume)
 

@@ -20,6 +20,15 @@ class Readable(Struct, frozen=True):
     """The descriptors that can be read. Empty in the simulator."""
 
 
+class SleptOrMoved(Struct, frozen=True):
+    """What this host has learned about the network until now no longer counts (`smeg/local/interruptions.py`)."""
+
+    has_slept: bool
+    """Whether the host was suspended, or the daemon has stood still for long."""
+    has_moved: bool
+    """Whether the host, or the router in front of the host, has other addresses than before."""
+
+
 class MeshAnnounced(Struct, frozen=True):
     """A mesh of this node, and its state: joining, starting, restarting or paused."""
 

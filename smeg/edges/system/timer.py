@@ -1,4 +1,7 @@
-"""A timer of the kernel that can be polled like a socket: timerfd_create(2). Python has it only from version 3.13."""
+"""A timer of the kernel that can be polled like a socket: timerfd_create(2). Python has it only from version 3.13.
+
+Like the monotonic clock, the timer stands still while the host is suspended.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +27,12 @@ class Timer:
         # A wait of 0 would turn the timer off.
         wait = divmod(max(1, ceil(seconds * 10**9)), 10**9)
         _checked(_LIBC.timerfd_settime(self.descriptor, 0, _Setting(0, 0, *wait), None))
+
+
+def suspended_seconds() -> float:
+    """The time for which this host has been suspended since its boot."""
+    # In this order, a delay between the two readings cannot look like a suspension.
+    return time.clock_gettime(time.CLOCK_BOOTTIME) - time.monotonic()
 
 
 def _checked(result: int) -> int:
