@@ -108,16 +108,26 @@ class SharedPort:
         if port is None:
             return False
         answered_before, transfers_before = len(self._probes.answered), self._table.transfers_seen
+        responses: list[tuple[bytes, Endpoint]] = []
         for source, packet in port.received():
-            if packet[:4] in (DATA, INITIATION, RESPONSE, COOKIE):
-                self._relay(port, source, packet, now)
-            elif (answer := self._probes.receive(packet, source)) is not None:
-                port.send(answer, source)
+            if packet[:4] not in (DATA, INITIATION, RESPONSE, COOKIE):
+                if (answer := self._probes.receive(packet, source)) is not None:
+                    port.send(answer, source)
+            elif (endpoint := self._next_hop(port, source, packet, now)) is None:
+                continue
+            elif packet[:4] == RESPONSE:
+                responses.append((packet, endpoint))
+            else:
+                port.send(packet, endpoint)
+        if responses:
+            self._update_filter(port)
+        for packet, endpoint in responses:
+            port.send(packet, endpoint)
         if self._table.transfers_seen != transfers_before:
             self._offload_at = min(self._offload_at, now)
         return len(self._probes.answered) > answered_before
 
-    def _relay(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> None:
+    def _next_hop(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> Endpoint | None:
         kind = packet[:4]
         if kind == INITIATION and packet[4:8] in self._awaited_initiations:
             self.arrived_initiations.add(packet[4:8])
@@ -126,12 +136,9 @@ class SharedPort:
         elif kind != DATA:
             self._refresh_endpoints(port, REFRESH_FOR_HANDSHAKE, now)
         endpoint = self._table.pass_on(packet, source, now)
-        if endpoint is not None:
-            if kind != DATA:
-                self._update_filter(port)
-            port.send(packet, endpoint)
-        elif kind in (RESPONSE, COOKIE):
+        if endpoint is None and kind in (RESPONSE, COOKIE):
             self._answers.append((source, packet))
+        return endpoint
 
     def _refresh_endpoints(self, port: WireGuardPort, max_age: float, now: float) -> None:
         if now - self._refreshed_at >= max_age:

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from hashlib import blake2s
+from math import inf
 
 from msgspec import Struct
 
@@ -36,6 +37,8 @@ other."""
 FORMER_RELAY_GRACE = 10.0
 """Seconds for which a member may go on sending to its former relay. The members do not all change it at once."""
 RELAYED_SESSION_LIFETIME = SESSION_LIFETIME + RESPONSE_TIMEOUT
+EXPIRE_EVERY = 0.25
+"""The least seconds between two searches for expired sessions, which look at all sessions."""
 HANDSHAKE_RATE = 20.0
 """The handshakes that one neighbour may begin per second."""
 HANDSHAKE_BURST = 200.0
@@ -115,6 +118,7 @@ class RelayTable:
         """The last transfer of each neighbour."""
         self._runs: dict[bytes, _Run] = {}
         """The packets of each neighbour that may become its next transfer."""
+        self._expired_at = -inf
         self.transfers_seen = 0
         """Grows whenever a transfer changes `flows`."""
         self._allowances = TokenBuckets(HANDSHAKE_RATE, HANDSHAKE_BURST, None, MAX_SENDERS)
@@ -241,6 +245,9 @@ class RelayTable:
                 self._sessions[sender, number] = _Session(to, frozenset({sender, to}), now + RELAYED_SESSION_LIFETIME)
 
     def _expire(self, now: float) -> None:
+        if now < self._expired_at + EXPIRE_EVERY:
+            return
+        self._expired_at = now
         self._sessions = {key: session for key, session in self._sessions.items() if now < session.until}
         senders = {sender for sender, _ in self._sessions}
         self._runs = {sender: run for sender, run in self._runs.items() if sender in senders}

@@ -124,3 +124,13 @@ def test_a_slow_change_of_the_kernel_is_followed_by_a_pause_in_which_packets_go_
     assert bench.port.flows == flows
     bench.passed(0.5 + 0.5 * PAUSE_FACTOR)
     assert Flow(A, TWO, B, 1452) in bench.port.flows
+
+
+def test_a_burst_of_responses_changes_the_filter_once_and_before_any_response_leaves(monkeypatch) -> None:
+    bench, filters = Bench(), []
+    monkeypatch.setattr(
+        bench.port, "receive_sessions", lambda numbers: filters.append((len(numbers), bench.port.sent[:]))
+    )
+    bench.passed(2.0, *((A, initiate(BOB, number)) for number in range(100, 110)))
+    assert bench.passed(2.1, *((B, answer(number + 100, number)) for number in range(100, 110))) == [A] * 10
+    assert filters == [(22, [])]
