@@ -75,6 +75,7 @@ PARTS: dict[str, Part | TimedPart] = {
     "crowd-calm": TimedPart(crowded_trials.calm, 1000, 100, 120, 20),
     "crowd-mishaps": TimedPart(crowded_trials.mishaps, 3000, 300, 60, 10),
     "daemons": TimedPart(many_daemons.measure, 100, 8, 240, 60),
+    "daemons-mixed": TimedPart(many_daemons.measure_mixed, 18, 6, 120, 60),
     "spread": Part(spread.measure, 3000, 300),
     "beside": Part(beside.measure, 20, 5),
     "costs": Part(costs.measure, 20, 5),

@@ -6,9 +6,10 @@ Each host has a network of its own behind one router, and the clients accept no 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Network
+from itertools import cycle
 from math import inf
 from random import Random
 from subprocess import TimeoutExpired
@@ -17,6 +18,7 @@ from typing import TypeVar
 from scenarios.real.hosts import World
 from smeg.errors import LocalError
 from tests.measuring.processes import processor_seconds, resident_mib
+from tests.measuring.release import launcher, released
 from tests.measuring.watching import PATIENCE, Prunes, alive, duration, durations, seconds_until, wait_until
 from tests.nodes import Node
 
@@ -41,9 +43,10 @@ def _each(work: Callable[[Node], T], nodes: Iterable[Node], at_once: int) -> lis
 
 
 class ManyDaemons:
-    """`patience` is the most seconds for all joins, and for each wait until the mesh has settled."""
+    """`patience` is the most seconds for all joins, and for each wait until the mesh has settled. The hosts take
+    turns to use the `launchers`."""
 
-    def __init__(self, world: World, count: int, patience: float) -> None:
+    def __init__(self, world: World, count: int, patience: float, launchers: Sequence[Sequence[str]] = ((),)) -> None:
         self._world, self._patience = world, patience
         self._router, self._backend = world.host("router"), world.wireguard()
         settings = ["ip_forward=1", "conf.all.send_redirects=0", "conf.eth0.send_redirects=0"]
@@ -51,6 +54,7 @@ class ManyDaemons:
         self._peers = min(PEERS, count - 1)
         networks = zip(range(count), NETWORKS.subnets(new_prefix=28), strict=False)
         self.nodes = [self._make_node(number, network) for number, network in networks]
+        self._launchers = dict(zip(self.nodes, cycle(launchers), strict=False))
         self._addresses: dict[Node, str] = {}
         self._deaths: dict[str, float] = {}
         self._random = Random(1)
@@ -69,7 +73,7 @@ class ManyDaemons:
 
     def start(self) -> Figures:
         def start(node: Node) -> None:
-            node.launch()
+            node.launch(*self._launchers[node])
             wait_until(lambda: node.call("status"), f"{node.name} answers")
 
         began = time.monotonic()
@@ -130,7 +134,7 @@ class ManyDaemons:
                 node.kill9()
                 return False
             finally:
-                node.launch()
+                node.launch(*self._launchers[node])
             return True
 
         began = time.monotonic()
@@ -192,13 +196,22 @@ class ManyDaemons:
         yield "tracebacks in all logs", str(sum(node.log().count("Traceback") for node in self.nodes))
 
 
-def measure(count: int, seconds: int) -> Figures:
+def measure(count: int, seconds: int, launchers: Sequence[Sequence[str]] = ((),)) -> Figures:
     """`seconds` is the most that all joins may take, and each wait until the mesh has settled."""
     with World() as world:
-        mesh = ManyDaemons(world, max(3, count), seconds)
+        mesh = ManyDaemons(world, max(3, count), seconds, launchers)
         yield from mesh.start()
         yield from mesh.watch("joining", mesh.join)
         if len(mesh.nodes) > 2:
             yield from mesh.watch("a peer loses power", mesh.kill_peer)
             yield from mesh.watch("all restart", mesh.restart)
         yield from mesh.ending()
+
+
+def measure_mixed(count: int, seconds: int) -> Figures:
+    """The trial with daemons of releases 4 and 5, and then with today's daemons among them."""
+    with released(4) as fourth, released(5) as fifth:
+        older = [launcher(fourth), launcher(fifth)]
+        for name, launchers in (("releases 4 and 5", older), ("with today's", [*older, []])):
+            for figure, value in measure(count, seconds, launchers):
+                yield f"{name}: {figure}", value
