@@ -51,7 +51,7 @@ class Diagnoser:
         self._udp = udp
         self._searches = searches
         self._wall = wall
-        self.asking = Asking(interface.public_key, entropy, lambda key: slack.of(self._wireguard(key)))
+        self.asking = Asking(interface.public_key, entropy, lambda key: slack.through_peers(self._wireguard(key)))
         self._answering = Answering(entropy, wall)
         self._waiting: deque[tuple[NodeKey, steps.Step]] = deque(maxlen=MAX_WAITING)
 

@@ -98,7 +98,8 @@ class HandshakeStarter:
             if self._interface.public_key < key and not planned[key].keepalive:
                 self._keepalives[key] = now
             else:
-                self._restarts[key] = now + (WAIT_AFTER_MOVE if key in self._moved else wait) + self._slack.of(key)
+                slack = self._slack.through_peers(key) if key in relayed else self._slack.of(key)
+                self._restarts[key] = now + (WAIT_AFTER_MOVE if key in self._moved else wait) + slack
         self.send_keepalives(sorted(self._keepalive_after_plan), now)
         self._keepalive_after_plan.clear()
         self._moved.clear()

@@ -123,3 +123,8 @@ class BeatSchedule:
 
     def stall_for_crowd(self, stall: float) -> float:
         return max(stall, self._turns * STALL_A_TURN) if self._turns > 1 else stall
+
+    def lateness_in(self, stall: float) -> float:
+        """A stall that a peer reports to this node, or zero if the peer may only be announcing rare heartbeats."""
+        may_take_turns = not self._recipients.is_peer and len(self._recipients.members.rings.clients) >= CLIENTS_A_TURN
+        return 0.0 if may_take_turns and stall <= MAX_TURNS * STALL_A_TURN else stall

@@ -305,6 +305,7 @@ class Heartbeat(Scheduled):
         are_silent = not self._recipients.is_peer and 0 < len(probes.watched) == len(probes.timed_out)
         out += self._reports.silence(are_silent, schedule)
         out += self._update_recipients(schedule)
+        out += self._reports.late_peers(self._beats.lateness_in(probes.longest_stall_of_peers()))
         if not self._lateness.is_catching_up and self._is_judging_due(schedule):
             out += self._lateness.catch_up(schedule.now)
         return out

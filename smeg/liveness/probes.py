@@ -50,6 +50,7 @@ class Probes:
         self._suspect_after = suspect_after
         self._states = states
         self.watched: dict[NodeKey, WatchedMember] = {}
+        self._watched_peers: list[WatchedMember] = []
         self._pinged: dict[NodeKey, WatchedMember] = {}
         """The watched members that were pinged. Some of them may have answered since."""
         self._budget = budget
@@ -98,6 +99,7 @@ class Probes:
                 if self.is_metered(key) != (member.timeout == METERED_TIMEOUT):
                     member.set_timeout(self._timeout(key))
             self.watched[key] = member
+        self._watched_peers = [member for key, member in self.watched.items() if members.rings.is_peer(key)]
         self._pinged = {key: member for key, member in self._pinged.items() if key in self.watched}
 
     def _is_orphan(self, key: NodeKey, members: Members, now: float) -> bool:
@@ -155,6 +157,9 @@ class Probes:
 
     def longest_stall(self) -> float:
         return min(MAX_TIMEOUT, max((member.stall for member in self.watched.values()), default=0.0))
+
+    def longest_stall_of_peers(self) -> float:
+        return max((peer.stall for peer in self._watched_peers), default=0.0)
 
     def is_only_late(self, key: NodeKey) -> bool:
         """Whether a member says that it is late, and its heartbeats still arrive."""

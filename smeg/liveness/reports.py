@@ -23,6 +23,7 @@ class LivenessReports:
         self._had_contact = False
         self._heard_at = -inf
         self._hears_nobody = False
+        self._lateness_of_peers: int | None = None
 
     def member_heard(self, now: float) -> list[Message]:
         self._heard_at = now
@@ -40,6 +41,11 @@ class LivenessReports:
             schedule.wake_at(ends_at)
         before, self._hears_nobody = self._hears_nobody, hears_nobody
         return [m.HearingChanged(self._mesh, hears_nobody)] if hears_nobody != before else []
+
+    def late_peers(self, stall: float) -> list[Message]:
+        """Report the longest stall of a peer when its whole seconds change."""
+        before, self._lateness_of_peers = self._lateness_of_peers, int(stall)
+        return [m.PeersLate(self._mesh, int(stall))] if int(stall) != before else []
 
     def liveness(
         self, leader: NodeKey | None, silent_peers: frozenset[NodeKey], hidden: frozenset[NodeKey]

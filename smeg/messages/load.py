@@ -43,3 +43,10 @@ class OverloadChanged(Struct, frozen=True):
 
     mesh: str
     is_overloaded: bool
+
+
+class PeersLate(Struct, frozen=True):
+    """How late the peers that this node watches say they are. Their daemons relay handshakes and path messages."""
+
+    mesh: str
+    seconds: int

@@ -278,3 +278,23 @@ def test_overload_is_reported_while_it_lasts_and_not_for_one_pause() -> None:
     assert reports() == [False, True]
     peer.run(20.0)
     assert reports() == [False, True, False]
+
+
+@pytest.mark.parametrize(
+    ("clients", "stall", "expected"), [(3, 0.9, [0]), (3, 2.5, [0, 2, 0]), (30, 6.0, [0]), (30, 8.0, [0, 8, 0])]
+)
+def test_a_client_reports_how_late_its_peer_is_but_not_that_its_heartbeats_are_rare(
+    monkeypatch, clients: int, stall: float, expected: list[int]
+) -> None:
+    monkeypatch.setattr(beat_schedule, "CLIENTS_A_TURN", 30)
+    known = members(1, clients)
+    client = OneCore(known.rings.clients[0], known, Detection())
+    for each in (0.0, stall, stall, 0.0):
+        client.receive(beat(stall=each), known.rings.peers[0])
+    assert [each.seconds for each in client.emitted if isinstance(each, m.PeersLate)] == expected
+
+
+def test_a_late_client_is_no_late_peer() -> None:
+    peer = Peer(3)
+    peer.hear(peer.clients, beat(stall=5.0))
+    assert [each.seconds for each in peer.emitted if isinstance(each, m.PeersLate)] == [0]

@@ -13,6 +13,7 @@ from smeg.documents.records import OwnRecord
 from smeg.model.interface import PeerStats
 from smeg.paths.agreements.direct_paths import IDLE_TIMEOUT, KEEP_WHILE_PRUNED
 from tests.builders import NodeLedger, grant
+from tests.paths import cores
 from tests.paths.cores import MESH, Cores
 
 PEERS = [MESH.founder(f"peer-{number}") for number in range(3)]
@@ -138,6 +139,19 @@ def test_a_restart_costs_no_tunnel(own: NodeKey, other: NodeKey) -> None:
     assert mesh.hops() == (TWO, ONE)
     mesh.run(IDLE_TIMEOUT + 5.0)
     assert mesh.hops() == (None, None)
+
+
+@pytest.mark.parametrize(("delay", "stall"), [(0.7, 0), (2.5, 4)])
+def test_a_restart_costs_no_tunnel_while_the_relays_are_late(monkeypatch, delay: float, stall: int) -> None:
+    mesh = Mesh()
+    mesh.talk(3.0)
+    # The question and its answer each pass up to two relays.
+    monkeypatch.setattr(cores, "DELAY", delay)
+    mesh.restart(ONE, TWO)
+    mesh.send(ONE, m.PeersLate(MESH.id, stall))
+    for _ in range(30):
+        mesh.run(1.0)
+        assert mesh.hops() == (TWO, ONE)
 
 
 @pytest.mark.parametrize("ended", [0, 1])

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from math import inf
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -137,9 +138,11 @@ def test_an_idle_tunnel_wakes_nobody() -> None:
     assert tunnel.searches.next_poll() == inf
 
 
-def retries_through_a_relay(own: bytes) -> list[float]:
+def retries_through_a_relay(own: bytes, lateness: float = 0.0) -> list[float]:
     """The times at which a handshake is repeated that a packet has started at time 0, and that is never answered."""
-    searches, found = EndpointSearches(own, Slack()), []
+    slack = Slack[bytes]()
+    slack.peers_are_late(lateness)
+    searches, found = EndpointSearches(own, slack), []
     searches.set_peers({PEER}, relayed={PEER})
     unanswered = {PEER: PeerStats(ENDPOINTS[0], None, 0, 148)}
     searches.update(unanswered, WAKE_DELAY, used={PEER})
@@ -157,6 +160,21 @@ def test_a_lost_handshake_through_a_relay_is_soon_repeated_by_the_two_ends_at_di
     assert max(b - a for times in (lower, higher) for a, b in pairwise(times[:5])) <= 1.0
     assert len({*lower[:4]} & {*higher[:4]}) <= 1
     assert len(lower) < 12, "then the pauses grow"
+
+
+@pytest.mark.parametrize("own", [OWN, b"c" * 32])
+def test_a_handshake_is_not_repeated_before_a_late_relay_can_have_passed_it_on(own: bytes) -> None:
+    times = retries_through_a_relay(own, lateness=3.0)
+    assert len(times) > 3
+    assert min(b - a for a, b in pairwise([0.0, *times])) > 3.0
+
+
+def test_late_peers_do_not_delay_the_search_for_a_direct_tunnel() -> None:
+    slack = Slack[bytes]()
+    slack.peers_are_late(3.0)
+    searches = EndpointSearches(OWN, slack)
+    searches.begin({PEER: ENDPOINTS[0]}, 0.0)
+    assert searches.due(FIRST_TIMEOUT).keys() == {PEER}
 
 
 def test_a_wrongly_suspected_tunnel_never_counts_as_silent() -> None:

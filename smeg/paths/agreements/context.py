@@ -65,6 +65,8 @@ class PathContext:
                 self.members = message.members
             case m.LinesMeasured():
                 self.slack.learn(message.members, message.least)
+            case m.PeersLate():
+                self.slack.peers_are_late(message.seconds)
             case m.LivenessChanged():
                 self.pruned = message.pruned
                 self.offline = message.offline

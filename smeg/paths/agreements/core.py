@@ -97,7 +97,7 @@ class Paths(Scheduled):
             case m.LivenessChanged():
                 self._context.note_returns(message, now)
                 self._context.update(message)
-            case m.LinesMeasured() | m.TunnelsSeen() | m.TcpTunnels() | m.PathsMeasured():
+            case m.LinesMeasured() | m.PeersLate() | m.TunnelsSeen() | m.TcpTunnels() | m.PathsMeasured():
                 self._context.update(message)
             case m.PeerStatsRead():
                 self._context.update(message)

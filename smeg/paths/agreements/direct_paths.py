@@ -62,16 +62,18 @@ class DirectPath(Struct):
     """When to ask again whether the other end still has an inherited path."""
     pruned_since: float | None = None
     """Since when the other end has been thought dead."""
+    confirm_numbers: tuple[int, ...] = ()
+    """The numbers of all questions about an inherited path. An answer may arrive after the next question."""
 
     @property
     def in_use(self) -> bool:
         return self.state.agreed is AgreedPath.DIRECT
 
-    def ends_at(self) -> float:
+    def ends_at(self, slack: float) -> float:
         """When the path ends if nothing more happens."""
         if self.pruned_since is not None:
             return self.pruned_since + KEEP_WHILE_PRUNED
-        return self.used_at + IDLE_TIMEOUT if self.state is State.DIRECT else self.fails_at
+        return self.used_at + IDLE_TIMEOUT if self.state is State.DIRECT else self.fails_at + 2 * slack
 
 
 class DirectPaths:
@@ -155,7 +157,7 @@ class DirectPaths:
                 path.pruned_since = None
             elif path.pruned_since is None:
                 path.pruned_since = now
-            expired = schedule.is_due(path.ends_at())
+            expired = schedule.is_due(path.ends_at(context.slack.through_peers(key)))
             fails = (key in context.silent or key in context.small_packets_only) if path.in_use else expired
             if key not in context.members or (key in context.pruned and (not path.in_use or expired)):
                 del self._paths[key]
@@ -165,8 +167,9 @@ class DirectPaths:
                 if fails:
                     self._pauses.failed(key, now)
             elif path.state is State.INHERITED and schedule.is_due(path.confirm_at):
-                path.confirm_at = now + CONFIRM_INTERVAL
+                path.confirm_at = now + CONFIRM_INTERVAL + context.slack.through_peers(key)
                 out += self._request_use(key, path)
+                path.confirm_numbers += (path.request_number,)
             elif path.state is State.PROBING and key in context.direct_works and context.own < key:
                 path.state = path.state.after(Event.ASKED_FOR_DIRECT)
                 out += self._request_use(key, path)
@@ -212,7 +215,9 @@ class DirectPaths:
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         path = self._paths.get(message.author)
-        if path is None or path.request_number != message.number:
+        if path is None:
+            return
+        if message.number not in (path.confirm_numbers if path.state is State.INHERITED else (path.request_number,)):
             return
         if not path.endpoints:
             self._open(path, message, now)

@@ -256,7 +256,8 @@ class KeyNegotiator:
             pair.paused_until = now + RATE_LIMIT_PAUSE
             return []
         message = self._context.new_message(Kind.KEY, key, pack(body))
-        pair.pending = KeyRequest(body.step, message.number, now + ANSWER_TIMEOUT + pair.pause, seed)
+        timeout = ANSWER_TIMEOUT + 2 * self._context.slack.through_peers(key) + pair.pause
+        pair.pending = KeyRequest(body.step, message.number, now + timeout, seed)
         peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, key))
         return [self._context.send(key, message)] if peers else self._context.send_via_relays(message)
 

@@ -258,11 +258,11 @@ class EndpointSearches:
                 continue
             is_trusted = now < self._trusted_until.get(key, -inf)
             timeout = TRUSTED_TUNNEL_SUSPECTED_AFTER if is_trusted else TUNNEL_SUSPECTED_AFTER
-            due = since + timeout + self._slack.of(key)
+            due = since + timeout + self._slack_of(key)
             can_ping = has_session(self._stats.get(key))
             if now >= due:
                 search = Search(since, now, suspected_at=now, has_higher_key=self._own > key, unconfirmed=True)
-                search.extra_handshakes = CAUTIOUS_HANDSHAKES - 1 if self._slack.of(key) or not can_ping else 0
+                search.extra_handshakes = CAUTIOUS_HANDSHAKES - 1 if self._slack_of(key) or not can_ping else 0
                 self.pending[key] = search
             elif can_ping and now < since + TUNNEL_SUSPECTED_AFTER:
                 self.to_ping += [key] * PINGS_PER_POLL
@@ -288,11 +288,14 @@ class EndpointSearches:
         due = (min(self._due_at(key, search), self._silent_at(key, search)) for key, search in self.pending.items())
         return min((self._busy_poll_at, *due))
 
+    def _slack_of(self, key: bytes) -> float:
+        return self._slack.through_peers(key) if key in self._relayed else self._slack.of(key)
+
     def _due_at(self, key: bytes, search: Search) -> float:
         """An attempt is later on a slow link, and later still at one of the two ends, so that handshakes do not
         cross."""
-        return search.next_attempt_at + self._slack.of(key) * (2 if search.has_higher_key else 1)
+        return search.next_attempt_at + self._slack_of(key) * (2 if search.has_higher_key else 1)
 
     def _silent_at(self, key: bytes, search: Search) -> float:
         """When a suspected tunnel counts as silent, because its new handshakes were not answered."""
-        return search.tested_at + CONFIRM_TIMEOUT + self._slack.of(key) if not search.is_silent else inf
+        return search.tested_at + CONFIRM_TIMEOUT + self._slack_of(key) if not search.is_silent else inf
