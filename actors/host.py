@@ -138,6 +138,8 @@ class HostActor(Actor):
             self._schedule_check(schedule, is_due)
         if self._outcome is not None:
             self._route_check.act(self._outcome.layout, self._tunnels, schedule)
+            self._check_at = min(self._check_at, max(self._route_check.needs_layout_at, self._paused_until))
+            schedule.wake_at(self._check_at)
             self._counters.act(schedule)
         self._listen(schedule)
         yield from self._report(schedule)

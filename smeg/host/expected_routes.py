@@ -26,7 +26,7 @@ _INTERNET = (ip_address("198.51.100.254"), ip_address("2001:db8:ffff::1"))
 """Documentation addresses (RFC 5737, RFC 3849), which stand for any host on the internet. Nothing is sent to them."""
 _LOOPBACK = ip_address("127.0.0.1")
 ALWAYS_ASKED = tuple(map(ip_network, (*_INTERNET, _LOOPBACK)))
-_DNS_PORT, _USUAL_PORT = 53, 443
+_DNS_PORT, USUAL_PORT = 53, 443
 
 
 class Goal(Enum):
@@ -36,6 +36,8 @@ class Goal(Enum):
     """A mesh, unless the host has a network of its own with these addresses."""
     EXIT = auto()
     """A mesh, or the dead end while there is no exit."""
+    OWN_NETWORK = auto()
+    """The interface at a network that this host offers to members."""
 
 
 class Expected(Struct, frozen=True):
@@ -43,6 +45,8 @@ class Expected(Struct, frozen=True):
     """The destination, in words for a message."""
     packet: Packet
     goal: Goal
+    network: Network | None = None
+    """The network of which the packet is a sample."""
 
     @property
     def later_mark(self) -> int:
@@ -67,14 +71,15 @@ def expected_routes(layout: Layout) -> Iterator[Expected]:
     for own in (_LOOPBACK, *facts.mesh_addresses):
         yield Expected(f"this host's own address {own}", Packet(own, _DNS_PORT), Goal.THIS_HOST)
     for mesh in layout.meshes:
-        for address in (each for network in _of_members(mesh) for each in _samples(network, facts)):
-            yield Expected(f"members, such as {address},", Packet(address, _USUAL_PORT), Goal.MESH)
+        for network in _of_members(mesh):
+            for address in _samples(network, facts):
+                yield Expected(f"members, such as {address},", Packet(address, USUAL_PORT), Goal.MESH, network)
         for network in mesh.shared[:MAX_NETWORKS]:
             for address in (each for each in _samples(network, facts) if each not in facts.servers):
-                yield Expected(f"the shared network {network}", Packet(address, _USUAL_PORT), Goal.SHARE)
+                yield Expected(f"the shared network {network}", Packet(address, USUAL_PORT), Goal.SHARE, network)
     for address in _INTERNET:
         if address.version in layout.kept_in and not any(address in each for each in layout.near):
-            yield Expected(f"the internet by IPv{address.version}", Packet(address, _USUAL_PORT), Goal.EXIT)
+            yield Expected(f"the internet by IPv{address.version}", Packet(address, USUAL_PORT), Goal.EXIT)
     for server in facts.resolvers if layout.keeps_dns_in and not layout.settings.exit.or_direct else ():
         is_on_link_only = server.version == 6 and server.is_link_local
         if not (is_on_link_only or server.is_loopback or any(server in each for each in layout.direct_dns)):
@@ -85,5 +90,9 @@ def _samples(network: Network, facts: HostFacts) -> Iterator[Address]:
     routes = (route.prefix for route in facts.routes if not route.is_own and route.kind != "local")
     rules = (rule.destination for each in facts.other_rules.values() for rule in each.listed if rule.destination)
     parts = (each for each in (*rules, *routes) if each.prefixlen > network.prefixlen and each[0] in network)
-    # The first addresses of a network are often those of this host or of its gateway.
-    return (each[each.num_addresses // 2] for each in (network, *islice(parts, MAX_SAMPLES - 1)))
+    return map(sample_of, (network, *islice(parts, MAX_SAMPLES - 1)))
+
+
+def sample_of(network: Network) -> Address:
+    """The first addresses of a network are often those of this host or of its gateway."""
+    return network[network.num_addresses // 2]

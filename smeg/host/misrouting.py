@@ -5,30 +5,36 @@ Only the kernel's answer makes a problem. A rule is named only if it applies to 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from itertools import islice
 
 from msgspec import Struct
 
 from smeg.errors import Problem
-from smeg.host.expected_routes import Expected, Goal, expected_routes
+from smeg.host.expected_by_source import expected_by_source, link_at
+from smeg.host.expected_routes import USUAL_PORT, Expected, Goal, expected_routes
 from smeg.host.layout import Layout
 from smeg.model.host_plan import HostFacts
 from smeg.model.kernel_routing import (
     DEAD_END,
     LOCAL_TABLE,
     MAIN_TABLE,
+    Address,
     ListedRoute,
     OtherRule,
     OtherRules,
     Packet,
     Routed,
 )
-from smeg.problems.host import MISROUTED, NO_DEFAULT_ROUTE, TUNNEL_MISROUTED
+from smeg.problems.host import MISROUTED, MISROUTED_BY_SOURCE, NO_DEFAULT_ROUTE, REFUSED_BY_SOURCE, TUNNEL_MISROUTED
 from smeg.problems.kind import ProblemKind
 from smeg.problems.routes import SHARE_HIDDEN
 from smeg.replacing import replace
 
 MAX_PROBLEMS = 4
+MAX_BY_SOURCE = 512
+"""The most packets from certain senders that are looked up."""
+_MAX_SUBJECTS = 3
 LookUp = Callable[[Packet], Routed]
 TunnelPackets = Mapping[str, Collection[Packet]]
 """For the names of some peers, a packet of WireGuard to each of their endpoints. There is none for a host name."""
@@ -42,21 +48,54 @@ class _Culprit(Struct, frozen=True):
 
 def routing_problems(layout: Layout, tunnels: TunnelPackets, look_up: LookUp) -> list[Problem]:
     """At most one problem for each remedy, because one rule often takes many kinds of packets."""
+    facts = layout.facts
+    found: list[Problem | None] = []
+    working = []
+    for expected in expected_routes(layout):
+        packet, routed = _route_of(expected, look_up)
+        if _is_right(expected, routed, facts):
+            working.append(expected)
+        elif _is_set_up(expected, facts):
+            found.append(_problem(expected, packet, routed, facts))
+    found += _source_problems(layout, working, look_up)
     by_remedy: dict[str, Problem] = {}
-    found = (_check(each, layout.facts, look_up) for each in expected_routes(layout))
-    for problem in (*filter(None, found), *_tunnel_problems(layout.facts, tunnels, look_up)):
+    for problem in (*filter(None, found), *_tunnel_problems(facts, tunnels, look_up)):
         by_remedy.setdefault(problem.hint, problem)
-    return sorted(by_remedy.values(), key=lambda problem: problem.code != MISROUTED.code)[:MAX_PROBLEMS]
+    first = (MISROUTED.code, MISROUTED_BY_SOURCE.code)
+    return sorted(by_remedy.values(), key=lambda problem: problem.code not in first)[:MAX_PROBLEMS]
 
 
-def _check(expected: Expected, facts: HostFacts, look_up: LookUp) -> Problem | None:
+def way_of(destination: Address, look_up: LookUp) -> tuple[Packet, Routed]:
+    """A packet of a connection from this host, and where it goes. The kernel routes again once it has chosen the source
+    address."""
+    packet = Packet(destination, USUAL_PORT)
+    routed = look_up(packet)
+    if routed.kind == "unicast" and routed.source is not None:
+        packet = replace(packet, source=routed.source)
+        routed = look_up(packet)
+    return packet, routed
+
+
+def explain_way(packet: Packet, routed: Routed, facts: HostFacts) -> Problem:
+    """Why a packet does not enter a mesh, although the plan says so."""
+    seen = f"packets for {packet.destination} {_fate(routed)}"
+    culprit = _culprit(packet, routed, facts)
+    if _is_own_network(packet, routed, culprit, facts) and routed.interface:
+        return Problem(SHARE_HIDDEN.code, f"{seen}, because this host's own routes come first")
+    return _blame(MISROUTED, seen, packet, culprit)
+
+
+def _route_of(expected: Expected, look_up: LookUp) -> tuple[Packet, Routed]:
+    """The packet as the kernel routes it last, and the kernel's answer."""
     packet = expected.packet
     routed = look_up(packet)
     if routed.kind == "unicast" and expected.later_mark:
         packet = replace(packet, mark=expected.later_mark, source=routed.source)
         routed = look_up(packet)
-    if _is_right(expected.goal, routed, facts) or not _is_set_up(expected, facts):
-        return None
+    return packet, routed
+
+
+def _problem(expected: Expected, packet: Packet, routed: Routed, facts: HostFacts) -> Problem | None:
     seen = f"packets for {expected.subject} {_fate(routed)}"
     if expected.goal is Goal.THIS_HOST and all(rule.table != LOCAL_TABLE for rule in _rules(packet, facts)):
         message = f"{seen}, because no routing rule leads to the local table"
@@ -71,9 +110,45 @@ def _check(expected: Expected, facts: HostFacts, look_up: LookUp) -> Problem | N
     return _blame(MISROUTED, seen, packet, culprit)
 
 
-def _is_right(goal: Goal, routed: Routed, facts: HostFacts) -> bool:
+def _source_problems(layout: Layout, working: Collection[Expected], look_up: LookUp) -> Iterator[Problem]:
+    """One problem for each culprit. The kernel has many other reasons not to forward a packet."""
+    facts = layout.facts
+    at_risk = (each for each in expected_by_source(layout, working) if _meets_other_rules(each.packet, facts))
+    taken: dict[tuple[_Culprit, str], list[Expected]] = {}
+    for expected in islice(at_risk, MAX_BY_SOURCE):
+        routed = look_up(expected.packet)
+        culprit = None if _is_right(expected, routed, facts) else _culprit(expected.packet, routed, facts)
+        if culprit is not None and not _is_ordinary(culprit):
+            taken.setdefault((culprit, _fate(routed)), []).append(expected)
+    return (_source_problem(culprit, fate, samples) for (culprit, fate), samples in taken.items())
+
+
+def _meets_other_rules(packet: Packet, facts: HostFacts) -> bool:
+    """Whether other programs' rules tell this packet from an ordinary packet of this host. On most hosts none does."""
+    return _rules(packet, facts) != _rules(Packet(packet.destination, packet.port), facts)
+
+
+def _source_problem(culprit: _Culprit, fate: str, samples: Sequence[Expected]) -> Problem:
+    rule, route, packet = culprit.rule, culprit.route, samples[0].packet
+    sender = rule.source if rule.source and not rule.is_inverted else packet.arrives_by or packet.source
+    subjects = {each.network: each.subject for each in samples}
+    seen = f"packets from {sender} for {' and for '.join(islice(subjects.values(), _MAX_SUBJECTS))} {fate}"
+    is_refused = route is None or route.kind != "unicast"
+    is_inside = all(each.packet.arrives_by and each.goal is not Goal.OWN_NETWORK for each in samples)
+    kind = REFUSED_BY_SOURCE if is_refused and is_inside else MISROUTED_BY_SOURCE
+    if route is None or None in subjects or not route.is_wide or route.table == MAIN_TABLE:
+        return _blame(kind, seen, packet, culprit)
+    # The rule has its purpose, such as a second uplink. After a route of the type `throw`, the later rules apply.
+    commands = (f"ip -{packet.destination.version} route add throw {each} table {rule.table}" for each in subjects)
+    return kind.problem(f"{seen}, because of {_described(rule)}", "throw", command=" && ".join(commands))
+
+
+def _is_right(expected: Expected, routed: Routed, facts: HostFacts) -> bool:
+    goal = expected.goal
     if routed.kind == "local" or goal is Goal.THIS_HOST:
         return routed.kind == "local"
+    if goal is Goal.OWN_NETWORK:
+        return routed.interface == link_at(expected.packet.destination, facts)
     return routed.interface in facts.mesh_indexes or (goal is Goal.EXIT and routed.interface == DEAD_END)
 
 
@@ -140,14 +215,22 @@ def _blame(kind: ProblemKind, seen: str, packet: Packet, culprit: _Culprit | Non
         return kind.problem(seen, "unknown", ip=ip)
     rule, route = culprit.rule, culprit.route
     if route is None or (route.is_wide and not (route.table == MAIN_TABLE and rule.is_general)):
-        action = rule.refusal or f"table {rule.table}"
+        sender = f"from {rule.source} " if rule.source and not rule.is_inverted else ""
         to = f"to {rule.destination} " if rule.destination and not rule.is_inverted else ""
-        message = f"{seen}, because of another program's routing rule {rule.priority} ({action})"
-        return kind.problem(message, command=f"{ip} rule delete priority {rule.priority} {to}{action}")
+        command = f"{ip} rule delete priority {rule.priority} {sender}{to}{_action(rule)}"
+        return kind.problem(f"{seen}, because of {_described(rule)}", command=command)
     words = str(route.prefix) if route.kind == "unicast" else f"{route.kind} {route.prefix}"
     table = "" if route.table == MAIN_TABLE else f" in table {route.table}, to which routing rule {rule.priority} leads"
     message = f"{seen}, because of another program's route {words}{table}"
     return kind.problem(message, command=f"{ip} route delete {words} table {route.table} metric {route.metric}")
+
+
+def _described(rule: OtherRule) -> str:
+    return f"another program's routing rule {rule.priority} ({_action(rule)})"
+
+
+def _action(rule: OtherRule) -> str:
+    return rule.refusal or f"table {rule.table}"
 
 
 def _is_ordinary(culprit: _Culprit) -> bool:

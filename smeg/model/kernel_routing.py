@@ -104,12 +104,14 @@ class ListedRoute(Struct, frozen=True):
 
 
 class Packet(Struct, frozen=True):
-    """A UDP packet of this host, as far as routing looks at it."""
+    """A UDP packet, as far as routing looks at it."""
 
     destination: Address
     port: int
     mark: int = 0
     source: Address | None = None
+    arrives_by: str = ""
+    """The interface by which a forwarded packet arrives. Empty for a packet of this host."""
 
 
 class Routed(Struct, frozen=True):
@@ -138,11 +140,14 @@ class OtherRule(Struct, frozen=True):
     ports: range | None = None
     users: range | None = None
     has_other_selector: bool = False
-    """Whether it asks for something that no `Packet` has, such as an interface."""
+    """Whether it asks for something that no `Packet` has, such as a source port."""
+    arrives_by: str = ""
+    """The interface by which packets have to arrive. The packets of this host arrive by `lo`."""
 
     def matches(self, packet: Packet, user: int) -> bool:
         is_selected = (
             not self.has_other_selector
+            and self.arrives_by in ("", packet.arrives_by or "lo")
             and (self.source is None or (packet.source is not None and packet.source in self.source))
             and (self.destination is None or packet.destination in self.destination)
             and not (packet.mark ^ self.mark) & self.mask
@@ -154,8 +159,9 @@ class OtherRule(Struct, frozen=True):
 
     @property
     def is_general(self) -> bool:
-        """Whether it sends every packet without a mark to a table, and accepts a default route from there."""
-        selectors = (self.has_other_selector, self.source, self.destination, self.protocol, self.ports, self.users)
+        """Whether it sends all unmarked packets of this host to a table, and accepts a default route from there."""
+        is_for_others = self.has_other_selector or self.arrives_by not in ("", "lo")
+        selectors = (is_for_others, self.source, self.destination, self.protocol, self.ports, self.users)
         return bool(self.table) and not any(selectors) and bool(self.mark) == self.is_inverted and self.suppress == ANY
 
 

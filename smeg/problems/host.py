@@ -15,6 +15,25 @@ MISROUTED = ProblemKind(
     unknown="`{ip} rule` and `{ip} route show table all` show the routing rules and routes of this host",
     local="add it again with `ip -{family} rule add priority 0 lookup local`",
 )
+_BY_SOURCE = {
+    "usual": "remove it with `{command}`, or change the program that has added it",
+    "throw": "exempt these packets with `{command}`, and add that command to whatever sets up the routing rule",
+}
+MISROUTED_BY_SOURCE = ProblemKind(
+    "misrouted-by-source",
+    Gravity.PROBLEM,
+    "A routing rule for certain senders sends their packets the wrong way. This concerns the packets that the host "
+    "forwards into or out of the meshes, and packets from its own addresses in the meshes.",
+    explains=(),
+    **_BY_SOURCE,
+)
+REFUSED_BY_SOURCE = ProblemKind(
+    "refused-by-source",
+    Gravity.NOTE,
+    "A routing rule keeps some machines behind the host from the meshes. This may be intended, as for a guest network.",
+    explains=(),
+    **_BY_SOURCE,
+)
 TUNNEL_MISROUTED = ProblemKind(
     "tunnel-misrouted",
     Gravity.EXPLANATION,

@@ -5,23 +5,29 @@ from __future__ import annotations
 import re
 from contextlib import closing
 from ipaddress import ip_network
+from math import inf
 from pathlib import Path
 
 import orjson
 
-from smeg.edges.host_setup.route_check import RouteChanges
+from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
 from smeg.edges.system.host_routes import Reach, default_routes, reaches, routed_ipv4
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.route_listing import MAX_LISTED, routes_to
 from smeg.edges.system.route_lookup import look_up
 from smeg.errors import Problem
 from smeg.host.expected_routes import networks_that_matter
+from smeg.host.layout import Layout
 from smeg.host.misrouting import routing_problems
 from smeg.model.exits import ExitSwitch
 from smeg.model.ipv4 import mapped
+from smeg.model.kernel_routing import UNMARKED_TABLE
+from smeg.model.shared_here import SharedHere
+from smeg.model.shares import Share
 from smeg.replacing import replace
+from smeg.schedule import Schedule
 from tests.edges.keeper_checks import NETWORKS, Keeper, sh
-from tests.host.hosts import FAR_LAN, HOME, LAN, Case
+from tests.host.hosts import FAR_LAN, FAR_LAN_6, HOME, LAN, Case
 
 USER = Case(ExitSwitch(use=True), meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN, LAN)),))
 OTHER_TABLE = "ip route add default dev lan table 7; ip -6 route add default dev lan table 7"
@@ -45,9 +51,13 @@ HARMFUL = {
 }
 
 
-def problems(keeper: Keeper) -> list[Problem]:
-    facts = replace(keeper.read(list(networks_that_matter(USER.meshes))), resolvers=())
-    return routing_problems(replace(USER, facts=facts).planned()[0], {}, look_up)
+def layout_of(keeper: Keeper, case: Case) -> Layout:
+    facts = replace(keeper.read(list(networks_that_matter(case.meshes))), resolvers=())
+    return replace(case, facts=facts).planned()[0]
+
+
+def problems(keeper: Keeper, case: Case = USER) -> list[Problem]:
+    return routing_problems(layout_of(keeper, case), {}, look_up)
 
 
 def only_harmful_rules_and_routes_are_named_and_the_printed_command_removes_them(folder: Path) -> None:
@@ -61,6 +71,91 @@ def only_harmful_rules_and_routes_are_named_and_the_printed_command_removes_them
             assert re.search(cause, first.message), (command, first)
             sh(re.search("`(.*?)`", first.hint)[1])
         assert problems(keeper) == []
+
+
+ROUTER = Case(meshes=(replace(HOME, shared=(FAR_LAN, FAR_LAN_6)),))
+SECOND_UPLINK = """
+ip link set lo up; sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
+ip link add wan2 up type bridge; ip address add 192.168.8.5/24 dev wan2; ip address add fd08::5/64 dev wan2 nodad
+ip route add default via 192.168.8.1 table 7; ip route add default via fd08::1 table 7
+ip address add fd01::1/64 dev lan nodad; ip address add fd0a::1/128 dev smeg-home nodad
+ip route add fd0a::/64 dev smeg-home proto 83; ip route add 2001:db8:7::/64 dev smeg-home proto 83 table {table}
+"""
+MAIN_FIRST = "ip rule add priority 8 table main suppress_prefixlength 0"
+HARMLESS_BY_SOURCE = (
+    "ip rule add priority 9 from 192.168.8.0/24 table 7",
+    "ip rule add priority 9 from 192.168.1.1 table 7",
+    "ip rule add priority 9 from 192.168.99.0/24 table 7",
+    "ip rule add priority 9 iif wan2 table 7",
+    "ip rule add priority 9 from 192.168.1.0/24 table 77",
+    f"{MAIN_FIRST}; ip rule add priority 30000 from 192.168.1.0/24 table 7",
+)
+HARMFUL_BY_SOURCE = {
+    f"{MAIN_FIRST}; ip rule add priority 9 from 192.168.1.0/24 table 7": (
+        "misrouted-by-source: packets from 192.168.1.0/24 for the shared network 192.168.7.0/24 go to wan2.*rule 9"
+    ),
+    "ip rule add priority 9 from 192.168.1.32/27 table 7": "misrouted.*from 192.168.1.32/27 for members.* and for the",
+    "ip rule add priority 30000 iif lan table 7": "misrouted.*from lan for members, such as [0-9.]*, go to wan2",
+    f"{MAIN_FIRST}; ip rule add priority 9 not iif lo table 7": "misrouted.*for the shared network",
+    "ip -6 rule add priority 9 from fd01::/64 table 7": "misrouted.*from fd01::/64 for members.*2001:db8:7::/64",
+    "ip rule add priority 9 from 10.0.0.0/8 table 7": "misrouted.*from 10.0.0.0/8 for members",
+    "ip rule add priority 9 from 192.168.1.0/24 prohibit": "refused-by-source.*are not sent.*rule 9",
+}
+SHARING = Case(shared=SharedHere((Share(LAN, "oslo"),)))
+HARMFUL_FOR_SHARING = {
+    "ip rule add priority 9 from 192.168.1.0/24 table 7": "misrouted.*from 192.168.1.0/24 for members",
+    "ip rule add priority 9 iif smeg-home table 7": "misrouted.*from smeg-home for the shared network 192.168.1.0/24",
+}
+UNDO = """
+for family in 4 6; do
+  for priority in 8 9 30000; do ip -$family rule delete priority $priority || true; done
+  ip -$family route flush table 7 type throw
+done
+"""
+
+
+def rules_for_certain_senders_are_named_and_the_printed_command_helps(folder: Path) -> None:
+    sh(NETWORKS + SECOND_UPLINK.format(table=UNMARKED_TABLE))
+    with closing(Keeper(folder)) as keeper:
+        for case, harmful in ((ROUTER, HARMFUL_BY_SOURCE), (SHARING, HARMFUL_FOR_SHARING)):
+            keeper.set_up(case)
+            for command in HARMLESS_BY_SOURCE:
+                sh(command)
+                assert problems(keeper, case) == [], command
+                sh(UNDO)
+            for command, cause in harmful.items():
+                sh(command)
+                found = problems(keeper, case)
+                assert len(found) == 1, (command, found)
+                assert re.search(cause, f"{found[0].code}: {found[0].message}"), (command, found)
+                sh(re.search("`(.*?)`", found[0].hint)[1])
+                assert problems(keeper, case) == [], command
+                sh(UNDO)
+        keeper.set_up(USER)
+        sh("ip rule add priority 1000 from 192.168.1.0/24 to 192.0.0.0/3 table 7")
+        assert problems(keeper) == [], "the rules for the exit come first"
+        sh("ip rule add priority 9 from 192.168.1.0/24 to 198.0.0.0/8 table 7")
+        assert "for the internet by IPv4 go to wan2" in problems(keeper)[0].message
+
+
+def a_wrong_answer_counts_only_if_it_outlasts_fresh_readings_of_the_host(folder: Path) -> None:
+    sh(f"{NETWORKS}ip link set lo up")
+    check = RouteCheck()
+
+    def codes_at(now: float, layout: Layout) -> list[str]:
+        check.act(layout, {}, Schedule(now))
+        return [each.code for each in check.problems]
+
+    with closing(Keeper(folder)) as keeper:
+        keeper.set_up(ROUTER)
+        outdated = layout_of(keeper, ROUTER)
+        sh("ip address add 192.168.7.2/24 dev wan")
+        assert [codes_at(now, outdated) for now in range(5)] == [[]] * 5
+        assert check.needs_layout_at <= 5
+        assert (codes_at(5, layout_of(keeper, ROUTER)), check.needs_layout_at) == ([], inf)
+        sh("ip rule add priority 9 to 10.7.0.0/16 prohibit")
+        assert [codes_at(now, layout_of(keeper, ROUTER)) for now in (6, 7, 8)] == [[], [], ["misrouted"]]
+        assert check.needs_layout_at == inf
 
 
 def the_routes_that_matter_are_found_among_more_routes_than_are_listed(folder: Path) -> None:
@@ -105,6 +200,8 @@ def an_interface_whose_name_is_not_utf_8_is_read_and_named(folder: Path) -> None
 
 ROUTING_CHECKS = (
     only_harmful_rules_and_routes_are_named_and_the_printed_command_removes_them,
+    rules_for_certain_senders_are_named_and_the_printed_command_helps,
+    a_wrong_answer_counts_only_if_it_outlasts_fresh_readings_of_the_host,
     the_routes_that_matter_are_found_among_more_routes_than_are_listed,
     each_next_hop_is_found_even_if_a_route_has_only_its_number,
     an_interface_whose_name_is_not_utf_8_is_read_and_named,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection
 from math import inf
 
@@ -15,6 +16,7 @@ from smeg.model.kernel_routing import Network
 from smeg.problems.interfaces import DEVICE_FAILED
 from smeg.schedule import Schedule
 
+LOOKS = 3
 PAUSE_SECONDS = 1.0
 FLOOD_PAUSE_SECONDS = 10.0
 """The pause after more changes of routes than could be read."""
@@ -53,26 +55,38 @@ class RouteChanges:
 
 
 class RouteCheck:
-    """A wrong answer becomes a problem when it is given twice. In between, smegmesh restores its own routes and
-    rules."""
+    """The kernel's answers are judged by the rules and routes in a layout, which may be outdated a moment after they
+    were read. And smegmesh may be about to restore its own. So a wrong answer becomes a problem only when it is given
+    `LOOKS` times in a row, each time with a layout that was read anew."""
 
     def __init__(self) -> None:
         self.problems: list[Problem] = []
-        self._last_found: list[Problem] = []
-        self._checked: tuple[Layout, TunnelPackets] | None = None
+        self._found: deque[list[Problem]] = deque([[]] * LOOKS, maxlen=LOOKS)
+        self._layout: Layout | None = None
+        self._tunnels: TunnelPackets = {}
+        self._has_failed = False
         self._paused_until = -inf
 
+    @property
+    def needs_layout_at(self) -> float:
+        """When the host has to be read again, to confirm a wrong answer."""
+        return inf if self.problems == self._found[-1] else self._paused_until
+
     def act(self, layout: Layout, tunnels: TunnelPackets, schedule: Schedule) -> None:
-        """The rules and routes are part of the layout."""
-        is_settled = (layout, tunnels) == self._checked and self.problems == self._last_found
-        if is_settled or not schedule.is_due(self._paused_until):
+        if layout is self._layout:
             return
-        self._checked, self._paused_until = (layout, tunnels), schedule.now + PAUSE_SECONDS
+        is_settled = self.needs_layout_at == inf and not self._has_failed
+        if is_settled and (layout, tunnels) == (self._layout, self._tunnels):
+            self._layout = layout
+        elif schedule.is_due(self._paused_until):
+            self._layout, self._tunnels, self._paused_until = layout, tunnels, schedule.now + PAUSE_SECONDS
+            self._found.append(self._look(layout, tunnels))
+            self.problems = [each for each in self._found[-1] if all(each in found for found in self._found)]
+
+    def _look(self, layout: Layout, tunnels: TunnelPackets) -> list[Problem]:
+        self._has_failed = False
         try:
-            found = routing_problems(layout, tunnels, look_up)
+            return routing_problems(layout, tunnels, look_up)
         except OSError as error:
-            found, self._checked = [DEVICE_FAILED.problem(f"cannot look up routes: {error.strerror}")], None
-        self.problems = [problem for problem in found if problem in self._last_found]
-        self._last_found = found
-        if self.problems != found:
-            schedule.wake_at(self._paused_until)
+            self._has_failed = True
+            return [DEVICE_FAILED.problem(f"cannot look up routes: {error.strerror}")]

@@ -22,7 +22,7 @@ FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
 RTM_GETROUTE = 26
 ROUTE = struct.Struct("=BBBxxBxBI")
 """The family, the prefix lengths of destination and source, the protocol, the type, and the flags."""
-RTA_DST, RTA_SRC, RTA_OIF, RTA_GATEWAY, RTA_PRIORITY, RTA_PREFSRC, RTA_MULTIPATH = 1, 2, 4, 5, 6, 7, 9
+RTA_DST, RTA_SRC, RTA_IIF, RTA_OIF, RTA_GATEWAY, RTA_PRIORITY, RTA_PREFSRC, RTA_MULTIPATH = 1, 2, 3, 4, 5, 6, 7, 9
 RTA_TABLE, RTA_MARK, RTA_IP_PROTO, RTA_DPORT, RTA_NH_ID = 15, 16, 27, 29, 30
 KINDS: dict[int, Literal["unicast", "local", "throw"] | Refusal] = {
     1: "unicast", 2: "local", 4: "local", 6: "blackhole", 7: "unreachable", 8: "prohibit", 9: "throw",

@@ -22,6 +22,7 @@ from smeg.edges.system.route_decoding import (
     RTA_DPORT,
     RTA_DST,
     RTA_GATEWAY,
+    RTA_IIF,
     RTA_IP_PROTO,
     RTA_MARK,
     RTA_OIF,
@@ -41,6 +42,8 @@ _REFUSALS: dict[int | None, Refusal] = {
     errno.EACCES: "prohibit",
     errno.EHOSTUNREACH: "unreachable",
     errno.ENETUNREACH: "unreachable",
+    errno.EXDEV: "blackhole",  # `rp_filter` drops a forwarded packet.
+    errno.ENODEV: "unreachable",  # The interface by which the packet would arrive is gone.
     errno.EOPNOTSUPP: "unreachable",  # The kernel has no IPv6.
 }
 
@@ -90,6 +93,11 @@ def _ask(kernel: Netlink, packet: Packet, flags: int) -> memoryview | Refusal:
     body += attribute(RTA_DST, to.packed) + attribute(RTA_MARK, U32.pack(packet.mark))
     if source is not None:
         body += attribute(RTA_SRC, source.packed)
+    if packet.arrives_by:
+        try:
+            body += attribute(RTA_IIF, U32.pack(socket.if_nametoindex(packet.arrives_by)))
+        except OSError:
+            return _REFUSALS[errno.ENODEV]
     if packet.port:
         body += attribute(RTA_IP_PROTO, bytes([UDP])) + attribute(RTA_DPORT, packet.port.to_bytes(2))
     try:

@@ -144,8 +144,6 @@ def read_rule(rule: nlmsg) -> RoutingRule:
 
 def read_other_rule(rule: nlmsg) -> OtherRule:
     common = read_rule(rule)
-    # The packets of this host come from the interface `lo`.
-    is_for_others = rule.get("iifname", "lo") != "lo"
     return OtherRule(
         common.priority,
         common.table,
@@ -159,7 +157,8 @@ def read_other_rule(rule: nlmsg) -> OtherRule:
         protocol=common.protocol,
         ports=_read_range(rule.get("dport_range")),
         users=_read_range(rule.get("uid_range")),
-        has_other_selector=is_for_others or bool(common.tos) or any(map(rule.get, _OTHER_SELECTORS)),
+        has_other_selector=bool(common.tos) or any(map(rule.get, _OTHER_SELECTORS)),
+        arrives_by=rule.get("iifname", ""),
     )
 
 

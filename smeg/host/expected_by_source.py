@@ -1,0 +1,108 @@
+"""The expected routes of packets from certain senders, which another program's routing rule may treat differently.
+
+A packet in `expected_routes.py` has no source address yet. The packets here come from this host's addresses in the
+meshes, or this host forwards them: for a LAN, for containers, for a shared network, or for members. They get the marks
+that `packet_path.py` would give them. The senders are samples, too: one for each network, and one for each routing rule
+that names a source.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from itertools import islice, product
+
+from msgspec import Struct
+
+from smeg.host.expected_routes import USUAL_PORT, Expected, Goal, sample_of
+from smeg.host.forwarding import ForwardingPlan
+from smeg.host.layout import NOT_INTERNET, Layout
+from smeg.model.host_plan import HostFacts
+from smeg.model.interface import DIRECT_MARK, SHARED_MARK
+from smeg.model.kernel_routing import MAIN_TABLE, OVERLAY_TABLE, Address, Network, Packet
+from smeg.replacing import replace
+
+MAX_SENDERS = 32
+"""The most networks whose machines are checked as senders."""
+
+
+class _Sender(Struct, frozen=True):
+    address: Address
+    interface: str
+
+
+def expected_by_source(layout: Layout, working: Collection[Expected]) -> Iterator[Expected]:
+    """`working` are the expected routes that this host's own packets do take."""
+    into_meshes = [each for each in working if each.goal is not Goal.THIS_HOST]
+    yield from _from_mesh_addresses(layout, into_meshes)
+    yield from _from_members(layout)
+    forwarding = ForwardingPlan(layout, is_filtered=True)
+    routed_for = {family: forwarding.inside(family) for family in (4, 6)}
+    for sender, expected in product(islice(_senders(layout), MAX_SENDERS), into_meshes):
+        packet, family = expected.packet, sender.address.version
+        if family == packet.destination.version and _may_send(sender, expected, layout, routed_for[family]):
+            mark = SHARED_MARK if expected.goal is Goal.SHARE else 0
+            yield replace(
+                expected, packet=Packet(packet.destination, packet.port, mark, sender.address, sender.interface)
+            )
+
+
+def _from_mesh_addresses(layout: Layout, into_meshes: Collection[Expected]) -> Iterator[Expected]:
+    for mesh, expected in product(layout.meshes, into_meshes):
+        networks: list[Network] = [mesh.overlay] if mesh.address is None else [mesh.overlay, mesh.address.network]
+        if expected.network in (*networks, *mesh.bridged, *mesh.shared):
+            own = (each for each in layout.facts.mesh_addresses if _is_in(each, networks))
+            for address in (each for each in own if each.version == expected.packet.destination.version):
+                yield replace(expected, packet=replace(expected.packet, source=address))
+
+
+def _from_members(layout: Layout) -> Iterator[Expected]:
+    """The requests of members to the offered networks that this host is in."""
+    for mesh, network in product(layout.meshes, layout.offered):
+        members = mesh.overlay if network.version == 6 else mesh.address and mesh.address.network
+        if members and network not in mesh.forbidden and link_at(sample_of(network), layout.facts):
+            mark = DIRECT_MARK if network.version in layout.kept_in else 0
+            packet = Packet(sample_of(network), USUAL_PORT, mark, sample_of(members), mesh.interface)
+            yield Expected(f"the shared network {network}", packet, Goal.OWN_NETWORK, network)
+
+
+def _senders(layout: Layout) -> Iterator[_Sender]:
+    facts = layout.facts
+    named = (rule.source for each in facts.other_rules.values() for rule in each.listed if rule.source)
+    own = [address for link in facts.links for address in link.addresses]
+    for address in dict.fromkeys(map(sample_of, (*named, *layout.offered, *(each.network for each in own)))):
+        interface = link_at(address, facts) or _interface_towards(address, facts)
+        if interface and all(address != each.ip for each in own):
+            yield _Sender(address, interface)
+
+
+def link_at(address: Address, facts: HostFacts) -> str:
+    """The interface in whose network an address is; empty if there is none."""
+    found = ((each.network.prefixlen, link.name) for link in facts.links for each in link.addresses
+             if address in each.network)  # fmt: skip
+    return max(found, default=(0, ""))[1]
+
+
+def _interface_towards(address: Address, facts: HostFacts) -> str:
+    routes = (each for each in facts.routes if each.table == MAIN_TABLE and address in each.prefix)
+    route = max(routes, key=lambda each: (each.prefix.prefixlen, -each.metric), default=None)
+    return route.interface if route is not None and not route.is_own else ""
+
+
+def _may_send(sender: _Sender, expected: Expected, layout: Layout, routed_for: Collection[str]) -> bool:
+    """Whether such a packet would get into a mesh if no other program had routing rules. `routed_for` are the
+    interfaces with machines for which this host is the router."""
+    address, is_routed_for = sender.address, sender.interface in routed_for
+    if _is_in(address, layout.offered):
+        # A network that is shared one way only answers members.
+        if expected.goal is Goal.SHARE:
+            return _is_in(address, layout.invited)
+        return expected.goal is Goal.MESH or is_routed_for
+    if _is_in(address, NOT_INTERNET):
+        return is_routed_for
+    # Public IPv6 addresses use only the main table (`ipv6_rules.py`), and no public address takes an exit.
+    is_in_main = expected.goal is Goal.MESH and OVERLAY_TABLE not in layout.facts.ipv6_tables
+    return is_routed_for and (is_in_main if address.version == 6 else expected.goal is not Goal.EXIT)
+
+
+def _is_in(address: Address, networks: Collection[Network]) -> bool:
+    return any(address in each for each in networks)
