@@ -43,6 +43,11 @@ def status(settings: CliSettings, mesh: str | None) -> int:
 
             warn_if_blocked()
         raise
+    if settings.machine_format is not None and result.get("problems"):
+        # Only an unhealthy node needs the catalogue of problems.
+        from smeg.steps.overlooked import set_overlooked_apart
+
+        result = set_overlooked_apart(result)
     settings.show(result, show_status)
     return 0 if result.get("healthy") is True else UNHEALTHY
 

@@ -9,4 +9,5 @@ The cable to a shared office is pulled:
 
 To add a code, declare it in the file for its subject, and run `python -m tests.problems.page`, which writes
 `docs/reference/problems.md`. The errors of commands are not in the catalogue, unless `status` can show them, too.
+If an old code is to be reported in more situations than before, move it in `first_checked.py`.
 """

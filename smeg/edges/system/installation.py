@@ -82,6 +82,17 @@ def own_manifest() -> Manifest | None:
     return None if folder is None else read_manifest(folder)
 
 
+def version_before_upgrade(folder: Path | None) -> str | None:
+    """The version to which the installation in this folder goes back unless its upgrade is confirmed. None if no
+    upgrade waits for a confirmation. `install.sh` describes the files."""
+    if folder is None or not (folder.parent / "go-back").exists():
+        return None
+    try:
+        return (folder.parent / "previous").readlink().name.rpartition("-")[0]
+    except FileNotFoundError:
+        return None
+
+
 def programs_folder() -> Path:
     """The folder of this installation's programs, by a path that stays valid after an upgrade."""
     folder = own_folder()

@@ -91,6 +91,7 @@ class RemoteStatus(Struct, frozen=True):
     uptime: float
     problems: list[Problem]
     meshes: list[RemoteMesh]
+    overlooked: tuple[Problem, ...] = ()
 
 
 class _Failure(Struct):

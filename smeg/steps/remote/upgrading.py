@@ -2,7 +2,8 @@
 
 The installer on the member starts a timer before it switches to the new version. This side confirms the upgrade when
 the member has answered for some seconds, and neither daemon has a new problem. Without a confirmation the timer puts
-the former version back, so a member that the new version has cut off returns by itself.
+the former version back, so a member that the new version has cut off returns by itself. A problem that the
+former version did not look for is not new (`smeg/steps/overlooked.py`).
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from smeg.commands.node import STATUS
 from smeg.edges.ssh.accounts import Account
 from smeg.edges.ssh.logins import log_in_to_member
 from smeg.edges.system.installation import Manifest
-from smeg.errors import LocalError, SmegError
+from smeg.errors import LocalError, Problem, SmegError
 from smeg.steps.polling import poll_for
 from smeg.steps.remote.builds import Build, Builds
 from smeg.steps.remote.machine import AskPassword, Progress, RemoteMachine, RemoteStatus, Survey
@@ -101,10 +102,12 @@ class Upgrader:
             if outcome.state != "planned" or self.dry_run:
                 return outcome
             machine.become_root(self.ask_password)
-            self._switch(machine, node, self.builds.for_processor(machine.survey.processor), progress)
-        return Outcome("upgraded", outcome.detail)
+            overlooked = self._switch(machine, node, self.builds.for_processor(machine.survey.processor), progress)
+        remarks = (f"; it reports a problem that its former version did not look for: {each}" for each in overlooked)
+        return Outcome("upgraded", outcome.detail + "".join(remarks))
 
-    def _switch(self, machine: RemoteMachine, node: str, build: Build, progress: Progress) -> None:
+    def _switch(self, machine: RemoteMachine, node: str, build: Build, progress: Progress) -> list[Problem]:
+        """Returns the problems that the former version has overlooked."""
         old, status = machine.survey.manifest, machine.status()
         assert old is not None
         if status.node != node:
@@ -120,14 +123,17 @@ class Upgrader:
             progress("installing")
             machine.install(upload, "upgrade")
             progress("testing")
-            self._await_steady(machine, node, known_problems)
+            steady = self._await_steady(machine, node, known_problems)
             machine.run_installer("confirm")
         except SmegError as error:
             problem = error.problem
             result = GOES_BACK if problem.code == "ssh-lost" else _go_back(machine, old)
             raise LocalError(problem.code, f"{problem.message}\n{result}", problem.hint) from None
+        return [each for each in steady.overlooked if ("there", each.code) not in known_problems]
 
-    def _await_steady(self, machine: RemoteMachine, node: str, known_problems: Collection[tuple[str, str]]) -> None:
+    def _await_steady(
+        self, machine: RemoteMachine, node: str, known_problems: Collection[tuple[str, str]]
+    ) -> RemoteStatus:
         last_failure, reason = time.monotonic(), "its smeg-node keeps restarting"
         for _ in poll_for(_CHECK_SECONDS, _POLL_SECONDS):
             if silence := why_silent(self.own, self.mesh, node):
@@ -141,7 +147,7 @@ class Upgrader:
             if new := [text for key, text in self._problems(status).items() if key not in known_problems]:
                 last_failure, reason = time.monotonic(), "; ".join(new)
             elif min(status.uptime, time.monotonic() - last_failure) >= _STEADY_SECONDS:
-                return
+                return status
         hint = "on that machine, `journalctl -u smeg-node` shows the log"
         raise LocalError("upgrade-failed", f"with the new version, {reason}", hint)
 

@@ -1,0 +1,55 @@
+"""Says since which version the daemon looks for each problem, so that `upgrade` does not blame a new version for an old
+fault that the former version has only overlooked.
+
+A new code needs no entry until its version is released. If a version reports an old code in situations in which earlier
+versions were healthy, that code moves to this version's entry.
+"""
+
+from __future__ import annotations
+
+from smeg import __version__
+from smeg.problems.catalogue import KINDS
+
+OWN_FAILURES = """
+    actor-down actor-stuck device-failed exit-open exit-stays exit-untranslated helper-failed host-not-set-up
+    rules-closed rules-open rules-outdated
+"""
+"""These codes say that the daemon has failed at its own work, which any new version may cause."""
+CODES_BY_VERSION = {
+    "0.1.0": """
+        accept-failed address-not-here advertise-refused alias-taken annex-too-large authority-kept bridged-around
+        cannot-listen database-damaged device-gone dns-unusable double-counter endpoint-inside-mesh evicted hook-failed
+        interface-taken ipv6-disabled key-file-damaged membership-expired membership-orphaned membership-quarantined
+        mesh-damaged mesh-newer metrics-unusable name-doubled name-taken no-backend no-forwarding no-permission
+        no-policy-routing port-forbidden port-in-use record-full reload-failed resolved-untold route-refused
+        second-daemon store-failed too-many-offers too-many-static uapi-garbled unreachable uplink-lost
+    """,
+    "1.1.0": """
+        clock-differs falsely-accused hosts-unwritten membership-ending membership-usurping no-peer no-port-mapping
+        only-clients packet-filter token-overdrawn
+    """,
+    "1.2.0": """
+        exit-gone ipv4-clash network-lost range-taken replaced silent-connections
+    """,
+    "1.3.0": """
+        device-contested device-dns-unusable device-exit-blocked exit-diverted exit-dns-unusable exit-loop
+        exit-no-resolver ipv4-changed ipv4-full membership-ended not-joined range-changed rules-conflict stays-out
+    """,
+    "1.4.0": """
+        connections-full exit-daemon-down exit-impaired exit-no-internet forwarding-dropped main-rule-missing misrouted
+        no-default-route own-traffic-dropped resolver-on-link shares-diverted tunnel-misrouted
+    """,
+    "1.5.0": "",
+}
+
+
+def was_overlooked(code: str, former_version: str) -> bool:
+    """Whether the former version may have had this fault without reporting it."""
+    if code not in KINDS or code in OWN_FAILURES.split():
+        return False
+    since = next((version for version, codes in CODES_BY_VERSION.items() if code in codes.split()), __version__)
+    return _numbers(former_version) < _numbers(since)
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(part) for part in version.split(".") if part.isdecimal()]

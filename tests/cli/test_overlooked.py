@@ -1,0 +1,59 @@
+"""While an upgrade is not confirmed, `status` sets apart the problems that the former version did not look for."""
+
+from __future__ import annotations
+
+import json
+import sys
+from pathlib import Path
+
+import pytest
+
+from smeg import __version__
+from smeg.problems.first_checked import CODES_BY_VERSION, OWN_FAILURES, was_overlooked
+from tests.canned_daemon import CannedDaemon
+from tests.cli.commands import STATUS, run
+
+
+@pytest.mark.parametrize(
+    ("code", "former_version", "expected"),
+    [
+        ("misrouted", "1.3.0", True),
+        ("misrouted", "1.4.0", False),
+        ("misrouted", "1.10.0", False),
+        ("misrouted-by-source", "1.4.0", True),
+        ("misrouted-by-source", __version__, False),
+        ("actor-stuck", "1.4.0", False),
+        ("an-unexpected-error", "0.1.0", False),
+    ],
+)
+def test_only_a_newer_check_of_the_surroundings_finds_old_faults(
+    code: str, former_version: str, expected: bool
+) -> None:
+    assert was_overlooked(code, former_version) is expected
+
+
+def test_the_present_version_has_an_entry_and_no_code_has_two() -> None:
+    assert __version__ in CODES_BY_VERSION
+    codes = " ".join([OWN_FAILURES, *CODES_BY_VERSION.values()]).split()
+    assert len(codes) == len(set(codes))
+
+
+def test_programs_see_an_overlooked_problem_apart_until_the_upgrade_is_confirmed(
+    daemon: CannedDaemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    versions = tmp_path / "smegmesh.versions"
+    (versions / "new").mkdir(parents=True)
+    for file in ("new/manifest", "go-back"):
+        (versions / file).touch()
+    (versions / "previous").symlink_to(versions / "1.3.0-0123456789ab")
+    monkeypatch.setattr(sys, "prefix", str(versions / "new"))
+    old, new = ({"code": code, "message": f"about {code}", "hint": ""} for code in ("misrouted", "actor-down"))
+    daemon.answers["status"] = {**STATUS, "healthy": False, "problems": [old, new]}
+
+    result = run(daemon, "--json", "status")
+    status = json.loads(result.stdout)
+    assert (status["problems"], status["overlooked"], status["healthy"], result.exit_code) == ([new], [old], False, 3)
+    assert "about misrouted" in run(daemon, "status").stdout
+
+    (versions / "go-back").unlink()
+    assert json.loads(run(daemon, "--json", "status").stdout)["problems"] == [old, new]
