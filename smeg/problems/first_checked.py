@@ -2,7 +2,7 @@
 fault that the former version has only overlooked.
 
 A new code needs no entry until its version is released. If a version reports an old code in situations in which earlier
-versions were healthy, that code moves to this version's entry.
+versions were healthy, that code moves to this version's entry, and so do the explanations that are shown in its place.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ CODES_BY_VERSION = {
         second-daemon store-failed too-many-offers too-many-static uapi-garbled unreachable uplink-lost
     """,
     "1.1.0": """
-        clock-differs falsely-accused hosts-unwritten membership-ending membership-usurping no-peer no-port-mapping
+        clock-differs falsely-accused hosts-unwritten membership-ending membership-usurping no-port-mapping
         only-clients packet-filter token-overdrawn
     """,
     "1.2.0": """
@@ -37,9 +37,11 @@ CODES_BY_VERSION = {
     """,
     "1.4.0": """
         connections-full exit-daemon-down exit-impaired exit-no-internet forwarding-dropped main-rule-missing misrouted
-        no-default-route own-traffic-dropped resolver-on-link shares-diverted tunnel-misrouted
+        own-traffic-dropped resolver-on-link shares-diverted
     """,
-    "1.5.0": "",
+    "1.5.0": """
+        misrouted-by-source no-default-route no-peer tunnel-misrouted
+    """,
 }
 
 
