@@ -12,6 +12,8 @@
 # make soak            one mesh with all features on, and one mishap after another for MINUTES=30; SEED=2 draws others.
 #                      CLOCK=quick runs it in a guest whose clock jumps over waits; PAUSE=600 puts seconds between mishaps
 # make soak-day        two daemons live for HOURS=24 in such a guest, and must not keep growing
+# make week            a household goes through EVENTS=100 everyday events, and `status` and `doctor` are judged.
+#                      SERVER=home puts its server at home; CHECKOUT=... takes other daemons; SEED and CLOCK as for soak
 # make fuzz            odd bytes for each parser that reads the network, MINUTES=5 each; ONLY='dns routers' chooses some
 # make check           style, types, and the quick tests of the folders in which something has changed
 # make lint            style, types and the directions of imports
@@ -60,7 +62,7 @@ need = sh $(packaging)/needs.sh programs $(1) || exit
 need_python = sh $(packaging)/needs.sh python $(PYTHON)
 kernel_wireguard = sh $(packaging)/needs.sh kernel-wireguard
 
-.PHONY: docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines test-versions soak soak-day fuzz check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go python-packages demo-packages test-packages
+.PHONY: docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines test-versions soak soak-day week fuzz check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go python-packages demo-packages test-packages
 
 demo: .venv/installed | demo-packages
 	@KEEP='$(KEEP)' REAL='$(REAL)' $(bin)/python -m scenarios.demo
@@ -116,6 +118,14 @@ soak-day: .venv/installed-dev | test-packages kernel-packages
 	@$(bin)/python -m compileall -q smeg actors scenarios
 	SMEG_SOAK_HOURS='$(or $(HOURS),24)' $(bin)/python -m tests.kernel.run --quick-clock -- \
 	  $(bin)/python -m pytest --capture=no --tb=short tests/soak/test_day.py
+
+week: .venv/installed-dev | test-packages $(if $(CLOCK),kernel-packages)
+	$(if $(filter-out quick,$(CLOCK)),$(error CLOCK is either `quick` or not set))
+	$(if $(filter-out cloud home,$(SERVER)),$(error SERVER is either `cloud` or `home`))
+	@$(bin)/python -m compileall -q smeg actors scenarios
+	SMEG_WEEK_EVENTS='$(or $(EVENTS),100)' SMEG_WEEK_CHECKOUT='$(CHECKOUT)' SMEG_SEED='$(or $(SEED),1)' \
+	  $(if $(CLOCK),$(bin)/python -m tests.kernel.run --quick-clock --) \
+	  $(bin)/python -m pytest --capture=no --show-capture=no --tb=short -m long -k $(or $(SERVER),cloud) tests/household
 
 fuzz: .venv/installed-fuzz
 	$(bin)/python -m tests.fuzzing.suite $(addprefix --minutes=,$(MINUTES)) $(ONLY)

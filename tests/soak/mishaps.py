@@ -16,7 +16,7 @@ from tests.soak.observer import Observer
 from tests.soak.story import Story
 
 # Without its interface, wireguard-go ends. At boot, smeg-exit.service loads exit.nft.
-_AS_AFTER_BOOT = f"""
+AS_AFTER_BOOT = f"""
 for interface in $(ls /sys/class/net | grep ^smeg); do
   ip link delete $interface || [ ! -e /sys/class/net/$interface ]
 done
@@ -205,7 +205,7 @@ class Mishaps:
 
 def _lose_power(node: Node) -> None:
     node.kill9()
-    shell(node.host, _AS_AFTER_BOOT)
+    shell(node.host, AS_AFTER_BOOT)
 
 
 def _devices(node: Node) -> set[str]:

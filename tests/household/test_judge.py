@@ -1,0 +1,102 @@
+"""The judge of the household's week finds each kind of wrong verdict, and accepts true words."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+import pytest
+
+from tests.household.claims import Finding
+from tests.household.judge import Judge, Look
+from tests.household.situation import MEMBERS, SERVER_IN_CLOUD, Situation
+
+CLOSED_PORT = Finding("note", "firewall", "packets from server to TCP port 51800 of this host did not arrive", "")
+
+
+def no_peer(result: str = "no answer", gravity: str = "problem") -> Finding:
+    return Finding(gravity, "no-peer", f"no peer of home answers: server at {SERVER_IN_CLOUD}:51800 ({result})", "")
+
+
+def not_alive(message: str) -> Finding:
+    return Finding("note", "not-alive", message, "")
+
+
+class Bench:
+    def __init__(self) -> None:
+        self.situation = Situation.at_first("cloud")
+        self.judge = Judge(self.situation)
+        self.now = 0
+
+    def watch(self, seconds: int, silent: str = "", **said: Finding) -> set[tuple[str, str]]:
+        """The kinds and machines of the wrong verdicts, while no request from or to `silent` is answered."""
+        running, found = self.situation.running, set()
+        works = {pair: silent not in pair for pair in permutations(MEMBERS, 2) if pair[0] in running}
+        statuses = {member: [said[member]] if member in said else [] for member in running}
+        for _ in range(seconds):
+            self.now += 1
+            look = Look(self.now, works, statuses, dict.fromkeys(running, 1000))
+            found |= {(wrong.kind, wrong.machine) for wrong in self.judge.see(look)}
+        return found
+
+    def doctor(self, machine: str, *findings: Finding) -> list[str]:
+        return [wrong.kind for wrong in self.judge.see_doctor(machine, findings, self.now)]
+
+
+@pytest.fixture
+def bench() -> Bench:
+    made = Bench()
+    assert made.watch(10) == set()
+    return made
+
+
+@pytest.mark.parametrize("finding", [no_peer(), Finding("note", "a-new-code", "anything", "")])
+def test_while_all_works_a_finding_is_false_at_once(bench: Bench, finding: Finding) -> None:
+    assert bench.watch(1, ada=finding) == {("false word", "ada")}
+
+
+def test_a_laptop_in_the_hotel_has_30_seconds_to_name_the_cause_and_has_to_keep_naming_it(bench: Bench) -> None:
+    bench.situation.places["ada"] = "hotel"
+    assert (bench.watch(30, "ada"), bench.judge.is_waiting) == (set(), True)
+    assert bench.watch(60, "ada", ada=no_peer()) == set()
+    assert (bench.watch(1, "ada"), bench.judge.is_waiting) == ({("no cause", "ada")}, False)
+
+
+@pytest.mark.parametrize("finding", [no_peer("refused"), no_peer(gravity="note"), no_peer()._replace(message="none")])
+def test_a_wrong_result_a_mere_note_or_a_problem_without_the_address_is_no_cause(
+    bench: Bench, finding: Finding
+) -> None:
+    bench.situation.places["ada"] = "hotel"
+    assert bench.watch(31, "ada", ada=finding) == {("no cause", "ada")}
+
+
+def test_a_problem_may_outlast_its_cause_by_five_seconds(bench: Bench) -> None:
+    bench.watch(3, "ada")
+    assert bench.watch(5, ada=no_peer()) == set()
+    assert bench.watch(1, ada=no_peer()) == {("false word", "ada")}
+
+
+def test_nobody_speaks_of_a_sleeping_laptop(bench: Bench) -> None:
+    bench.situation.absent["ada"] = "asleep"
+    assert bench.watch(60, "ada") == set()
+    assert bench.watch(1, "ada", bo=not_alive("no answer from ada")) == {("false word", "bo")}
+
+
+def test_everybody_names_the_sharing_machine_that_is_cut_off_and_nobody_blames_its_daemon(bench: Bench) -> None:
+    bench.situation.is_line_down = True
+    bench.situation.places["ada"] = "cafe"
+    said = {"nas": no_peer(), "server": not_alive("no answer from nas"), "bo": not_alive("it does not run on nas")}
+    assert bench.watch(31, "nas", **said) == {("no cause", "ada"), ("false word", "bo")}
+
+
+def test_requests_that_the_networks_allow_have_to_work_within_30_seconds_whatever_is_said(bench: Bench) -> None:
+    assert bench.watch(30, "ada", ada=no_peer()) == set()
+    assert bench.watch(1, "ada", ada=no_peer()) == {("no healing", member) for member in MEMBERS}
+
+
+def test_doctor_may_not_blame_a_host_and_has_to_name_the_cause_too(bench: Bench) -> None:
+    assert bench.doctor("ada") == []
+    assert bench.doctor("ada", CLOSED_PORT) == ["false word of doctor"]
+    bench.situation.places["ada"] = "hotel"
+    bench.watch(15, "ada", ada=no_peer())
+    assert bench.doctor("ada", no_peer()._replace(code="daemon")) == []
+    assert bench.doctor("ada") == ["no cause in doctor"]

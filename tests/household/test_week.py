@@ -1,0 +1,50 @@
+"""No problem while all works, and the right cause when it does not. See `docs/internals/testing.md`."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from pathlib import Path
+
+import pytest
+
+from scenarios.real.hosts import World
+from tests.household.events import Event, endless
+from tests.household.household import Household
+from tests.household.week import Week
+from tests.left_out import need
+from tests.nodes import PATIENCE, make_world
+from tests.seeds import SEED
+
+EVENTS = int(os.environ.get("SMEG_WEEK_EVENTS") or 10)
+CHECKOUT = os.environ.get("SMEG_WEEK_CHECKOUT")
+PROGRAMS = Path(CHECKOUT).absolute() / ".venv/bin" if CHECKOUT else Path(sys.executable).parent
+
+
+@pytest.fixture
+def world() -> Iterator[World]:
+    need("bridge", "dnsmasq")
+    with make_world() as made:
+        yield made
+
+
+def play(household: Household, events: Iterable[Event], patience: float) -> None:
+    week = Week(household, SEED, patience)
+    try:
+        for event in events:
+            week.go_through(event)
+    finally:
+        print(f"server: {household.situation.places['server']}; WireGuard: {household.backend}; {week.score()}")
+    if wrong := week.wrong_verdicts():
+        pytest.fail("\n".join([*wrong, week.score()]), pytrace=False)
+
+
+@pytest.mark.long
+@pytest.mark.timeout((300 + 200 * EVENTS) * PATIENCE)
+@pytest.mark.parametrize("server", ["cloud", "home"])
+def test_in_a_week_of_everyday_events_no_machine_says_a_false_word(world: World, server: str) -> None:
+    print(f"to repeat this run: make week SERVER={server} SEED={SEED} EVENTS={EVENTS}")
+    household = Household(world, server, PROGRAMS)
+    play(household, islice(endless(household, SEED), EVENTS), PATIENCE)
