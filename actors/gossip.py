@@ -206,7 +206,7 @@ class GossipActor(Actor):
             case m.InterfaceReady():
                 self._tunnels.set_port(message.mesh, message.listen_port)
             case m.PathsChanged():
-                self._tunnels.set_members(message.mesh, message.by_tcp, now)
+                self._tunnels.set_members(message.mesh, message.by_tcp, now, message.served_by_tcp)
             case m.Resolved():
                 self.outbox.name_resolved(now)
         return []
@@ -284,6 +284,8 @@ class GossipActor(Actor):
         if message is None:
             return []
         self._only_datagrams = False
+        if message.has_moved:
+            self._watched.host_moved()
         return [message]
 
     def _has_backlog(self) -> bool:

@@ -82,7 +82,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.Watched: (ActorKind.GOSSIP, ActorKind.MESH),
     m.LinkRefused: (ActorKind.HEARTBEAT,),
     m.LinkSilent: (ActorKind.HEARTBEAT,),
-    m.LinkRestored: (ActorKind.WIREGUARD_DEVICE, ActorKind.MESH, ActorKind.NODE),
+    m.LinkRestored: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.MESH, ActorKind.NODE),
     m.DigestChanged: (ActorKind.HEARTBEAT, ActorKind.CONTROL),
     m.RoleReason: (ActorKind.CONTROL,),
     m.RecordUpkeep: (ActorKind.MESH,),

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.model.interface import PeerStats, WgPeer
+from smeg.model.path_state import LOCALHOST
 from smeg.paths.view import View
 
 
@@ -55,3 +56,19 @@ def roamed_relays(
         if used is not None and wireguard in planned and used != planned[wireguard].endpoint:
             roamed[key] = used
     return roamed
+
+
+def left_on_tcp(
+    view: View, closed: Mapping[NodeKey, int], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
+) -> dict[bytes, Endpoint]:
+    """The tunnels that still send to the local port of a tunnel by TCP that has ended, each with the right endpoint.
+    `closed` has these ports. A tunnel that only the other end can mend is left out."""
+    right = {}
+    for key, port in closed.items():
+        member = view.members.get(key)
+        if member is None or view.waits_for(member):
+            continue
+        tunnel, peer = stats.get(member.certified.wireguard), planned.get(member.certified.wireguard)
+        if tunnel and tunnel.endpoint == Endpoint(LOCALHOST, port) and peer and peer.endpoint:
+            right[member.certified.wireguard] = peer.endpoint
+    return right

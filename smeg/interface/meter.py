@@ -12,7 +12,7 @@ answer,
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from ipaddress import IPv6Network
 from itertools import count
 from math import inf
@@ -76,9 +76,9 @@ class PathMeter:
         relays = {relayed[key] for key in self._paths.small_packets_only() & relayed.keys()}
         self._paths.used({*members, *relays}, self._planner.view.mtu, now)
 
-    def restart(self) -> None:
-        """Packets may take other paths from now on."""
-        self._paths.restart()
+    def restart(self, members: Container[NodeKey] | None = None) -> None:
+        """Packets to these members, by default to all, may take other paths from now on."""
+        self._paths.restart(members)
 
     def ping_host(self, key: NodeKey, now: float) -> None:
         """Test whether the host of a member is up."""
@@ -189,10 +189,11 @@ class MeasuredPaths:
         del self._paths[oldest]
         return True
 
-    def restart(self) -> None:
-        """Measure all paths again: they may be other ones now."""
-        for path in self._paths.values():
-            path.restart()
+    def restart(self, members: Container[NodeKey] | None = None) -> None:
+        """Measure the paths to these members again, by default all paths: they may be other ones now."""
+        for key, path in self._paths.items():
+            if members is None or key in members:
+                path.restart()
 
     def due(self, schedule: Schedule) -> list[Echo]:
         """The echo requests to send now."""

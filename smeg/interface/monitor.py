@@ -23,7 +23,7 @@ from smeg.documents.keys import Entropy, NodeKey
 from smeg.interface.descriptors import Descriptors
 from smeg.interface.device_tunnels import DeviceTunnels
 from smeg.interface.diagnoser import Diagnoser
-from smeg.interface.drift import answered_through_relay, drawn_from_tcp
+from smeg.interface.drift import answered_through_relay, drawn_from_tcp, left_on_tcp
 from smeg.interface.handshakes import (
     HIGHER_KEY_WAIT,
     WAIT_AFTER_START,
@@ -36,8 +36,10 @@ from smeg.interface.reports import TunnelReports
 from smeg.interface.udp_tester import UdpTester
 from smeg.interface.underlay import Underlay
 from smeg.model.interface import PeerStats, has_session
+from smeg.model.path_state import Cause, Diagnosis
 from smeg.model.slack import Slack
 from smeg.paths.evidence.endpoint_search import AFTER_RETURN, WAKE_DELAY, EndpointSearches, Search
+from smeg.paths.evidence.outdated import OutdatedEvidence
 from smeg.paths.evidence.path_probes import PathProbes
 from smeg.paths.evidence.traffic import members_at, next_hops_to
 from smeg.paths.evidence.udp_tests import UdpTests
@@ -94,6 +96,9 @@ class TunnelMonitor:
         self._unreadable_until = 0.0
         self._planned_by_tcp: Mapping[NodeKey, Endpoint] = {}
         """The members that were reached by TCP in the last plan."""
+        self._served_by_tcp: Mapping[NodeKey, int] = {}
+        """The local port of each member that has chosen TCP."""
+        self._outdated = OutdatedEvidence()
         self._udp_restored: frozenset[NodeKey] = frozenset()
         """Members that are reached by TCP, although UDP works again."""
         self._detoured: set[NodeKey] = set()
@@ -114,11 +119,15 @@ class TunnelMonitor:
             self._poll_at = now + self._interval
 
     def handle(self, message: Message, now: float) -> None:
+        if outdated := self._outdated.after(message):
+            self._udp.forget_failures(outdated, now)
+            self._meter.restart(outdated)
         match message:
             case m.PathsChanged():
                 self._paths_changed(now)
             case m.TcpTunnels():
                 self._paths_changed(now)
+                self._leave_closed_ports(message)
                 # A member may have begun to send its packets by TCP.
                 self.poll_soon(now)
             case m.LivenessChanged():
@@ -181,6 +190,14 @@ class TunnelMonitor:
         self._interface.reset_peers(new_by_tcp.values())
         self._searches.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
         self._restart_dialled_standby()
+
+    def _leave_closed_ports(self, tcp: m.TcpTunnels) -> None:
+        interface, still_open = self._interface, tcp.all()
+        closed = {key: port for key, port in self._served_by_tcp.items() if key not in still_open}
+        self._served_by_tcp = tcp.served
+        if closed:
+            view, stats = self._planner.view, interface.read_stats()
+            interface.send_keepalives(left_on_tcp(view, closed, stats, interface.planned))
 
     def _restart_dialled_standby(self) -> None:
         """A client restarts the tunnel with its standby relay when the two begin to try a direct path.
@@ -304,12 +321,19 @@ class TunnelMonitor:
             self._wake_on_traffic(self._underlay.traffic_descriptor())
         seen = self._reports.tunnels(stats, interface.planned, self._use_answered_probes(), now)
         test_steps = self._diagnoser.poll(stats, seen, in_use, now)
-        diagnoses = self._diagnoser.asking.diagnoses
+        diagnoses = self._diagnoses()
         seen = replace(seen, udp_restored=self._udp_restored, udp_blocked=self._udp.udp_blocked, diagnoses=diagnoses)
         out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(seen), *test_steps, *devices]
         out += self._reports.traffic(active)
         worked = self._endpoints.newly_worked(answered, stats, view, now)
         return [*out, m.EndpointsWorked(self._mesh, worked)] if worked else out
+
+    def _diagnoses(self) -> Mapping[NodeKey, Diagnosis]:
+        """On a tunnel by TCP, an answered handshake means that large packets are lost only if they are being tried.
+        Until then, UDP may just have come back."""
+        untried = self._planner.view.by_tcp.keys() - self._udp.answering_by_udp
+        found = self._diagnoser.asking.diagnoses
+        return {key: each for key, each in found.items() if each.cause is not Cause.ANSWERED or key not in untried}
 
     def _try_again(self, searches: Mapping[bytes, Search], now: float) -> None:
         """Restart these tunnels. If a tunnel through a relay keeps failing, the cause may be the idle tunnel with the

@@ -121,6 +121,11 @@ class WatchedLinks:
         just_dialled = dialled_at is not None and now < dialled_at + RETRY[0]
         self._outages[curve] = _Outage(now + self._retry_delay() if just_dialled else now)
 
+    def host_moved(self) -> None:
+        """In this host's new network, a member's last endpoint may lead to another host, or to the router."""
+        for history in self._histories.values():
+            history.endpoint = None
+
     def reached(self, curve: bytes) -> None:
         """There is a connection with this member, whoever made it."""
         self._outages.pop(curve, None)

@@ -85,6 +85,11 @@ class PathsChanged(Struct, frozen=True):
         """Members to which this node's WireGuard sends over TCP."""
         return frozenset(key for key, each in self.agreements.items() if each.begins_tcp)
 
+    @property
+    def served_by_tcp(self) -> frozenset[NodeKey]:
+        """Members that have asked this node to answer over TCP."""
+        return frozenset(key for key, each in self.agreements.items() if each.serves_tcp)
+
 
 class PathStates(Struct, frozen=True):
     """The state of the path to each member that is not at rest."""

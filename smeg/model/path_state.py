@@ -42,6 +42,8 @@ class Agreement(Struct, frozen=True):
     """Whether this node sends by TCP. The other end only answers that way."""
     is_udp_too_narrow: bool = False
     """Whether either end has begun TCP because only small packets get through by UDP."""
+    serves_tcp: bool = False
+    """Whether the other end has asked for TCP, and this node has agreed."""
 
     @property
     def is_dialled(self) -> bool:

@@ -7,6 +7,7 @@
 | two peers have agreed on a detour | `THIRD_PEER` | the endpoint of the tunnel with that peer |
 | one end is a client, and the two have no direct tunnel (`derived_paths.py`) | `RELAY` | the same for the relay |
 | this node has begun a tunnel by TCP | `TCP` | a local port |
+| the member has begun a tunnel by TCP, and WireGuard answers that way | `TCP` | the same as without TCP |
 | both ends have agreed on a direct path | `THROUGH_NAT` | an endpoint from the agreement |
 | otherwise | `PUBLISHED` | an endpoint from the member's record |
 

@@ -1,10 +1,13 @@
 """The sockets on the local host that stand for members whose packets go over TCP."""
 
+import select
 import socket
+from contextlib import ExitStack, closing
 
 import pytest
 
 from smeg.edges.gossip.datagrams import TunnelSockets
+from smeg.messages import TcpTunnels
 from smeg.model.path_state import LOCALHOST
 from smeg.relaying.table import DATA, INITIATION
 from smeg.schedule import Schedule
@@ -28,3 +31,77 @@ def test_after_the_end_of_a_tunnel_only_a_handshake_begins_another(now):
         assert [list(report.served) for report in sockets.changes(Schedule(now + 10))] == [[MEMBER]]
         assert wireguard.recv(100) == INITIATION + b"new"
     sockets.close()
+
+
+class End:
+    """One end of a tunnel: its sockets, and a socket that plays its WireGuard."""
+
+    def __init__(self, stack):
+        self.sent = []
+        self.sockets = stack.enter_context(closing(TunnelSockets(lambda _, __, data: self.sent.append(data) or True)))
+        self.wireguard = stack.enter_context(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
+        self.wireguard.bind((LOCALHOST, 0))
+        self.sockets.set_port(MESH, self.wireguard.getsockname()[1])
+        self.tunnels = TcpTunnels(MESH)
+
+    def report(self, now):
+        self.tunnels = next(iter(self.sockets.changes(Schedule(now))), self.tunnels)
+        return self.tunnels
+
+    def send(self, packet, now):
+        self.wireguard.sendto(packet, (LOCALHOST, self.report(now).all()[MEMBER]))
+        assert select.select([self.sockets.descriptor], [], [], 60)[0]
+        self.sockets.forward_packets(now)
+
+    def deliver_to(self, other, now):
+        payloads, self.sent = self.sent, []
+        for payload in payloads:
+            other.sockets.receive(MESH, MEMBER, payload, now)
+
+
+@pytest.fixture
+def ends():
+    """The first end has chosen TCP, and the second end serves it."""
+    with ExitStack() as stack:
+        nas, server = End(stack), End(stack)
+        nas.sockets.set_members(MESH, [MEMBER], 0.0, served=())
+        server.sockets.set_members(MESH, [], 0.0, served=[MEMBER])
+        nas.send(INITIATION, 0.0)
+        nas.deliver_to(server, 0.0)
+        server.deliver_to(nas, 0.0)
+        yield nas, server
+
+
+def test_a_tunnel_that_one_end_has_chosen_stays(ends):
+    for sender, receiver in (ends, ends[::-1]):
+        sender.send(DATA, 1.0)
+        sender.deliver_to(receiver, 1.0)
+        receiver.deliver_to(sender, 1.0)
+    assert [(list(end.report(9.0).begun), list(end.report(9.0).served)) for end in ends] == [
+        ([MEMBER], []),
+        ([], [MEMBER]),
+    ]
+
+
+@pytest.mark.parametrize("late", [1.0, 10.0], ids=["while the socket lingers", "after the socket is closed"])
+def test_a_late_handshake_does_not_keep_both_ends_on_tcp(ends, late):
+    nas, server = ends
+    server.send(INITIATION, 0.0)
+    nas.sockets.set_members(MESH, [], 0.0, served=())
+    nas.report(late)
+    server.deliver_to(nas, late)
+    if nas.report(late).served:
+        nas.send(DATA, late)
+    nas.deliver_to(server, late)
+    server.deliver_to(nas, late)
+    assert [end.report(late).all() for end in ends] == [{}, {}]
+
+
+@pytest.mark.parametrize("has_asked", [False, True])
+def test_a_socket_that_has_just_ended_opens_again_only_for_a_member_that_has_asked(ends, has_asked):
+    """Up to release 5, a member would not say that it has not chosen TCP."""
+    nas, server = ends
+    nas.sockets.set_members(MESH, [], 0.0, served=[MEMBER] if has_asked else [])
+    server.send(INITIATION, 1.0)
+    server.deliver_to(nas, 1.0)
+    assert bool(nas.report(1.0).served) is has_asked

@@ -20,7 +20,7 @@ from smeg.interface.meter import (
     Echo,
     MeasuredPaths,
 )
-from smeg.paths.evidence.path_size import CHECK_INTERVAL, MIN_MTU, RAISE_INTERVAL, SMALL, STEP
+from smeg.paths.evidence.path_size import CHECK_INTERVAL, MIN_MTU, RAISE_INTERVAL, SMALL, STEP, PathSize
 from smeg.schedule import Schedule, act_until_settled
 from tests.builders import QUICK
 
@@ -189,3 +189,15 @@ def test_a_reply_with_an_impossible_time_counts_as_lost(claimed: float) -> None:
     link.mtu = 1340
     link.play(60)
     assert link.size == 1340
+
+
+@pytest.mark.parametrize("silent_rounds", range(1, 8))
+def test_an_outage_that_ends_between_the_large_packets_and_a_small_one_does_not_lower_the_size(silent_rounds) -> None:
+    search, now, rounds = PathSize(MTU), 0.0, 0
+    while rounds < silent_rounds + 3:
+        if sizes := search.due(Schedule(now)):
+            rounds += 1
+            for size in sizes if rounds > silent_rounds else [SMALL] if rounds == silent_rounds else []:
+                search.answered(size, now + 0.5)
+        assert search.size == MTU
+        now += 1.0

@@ -5,7 +5,7 @@ import pytest
 from actors.address import ActorKind
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
-from smeg.model.path_state import is_by_tcp
+from smeg.model.path_state import LOCALHOST, is_by_tcp
 from tests.paths.random_networks import started_stage
 from tests.paths.test_simulated_paths import talk
 
@@ -45,3 +45,14 @@ def test_a_tunnel_that_has_chosen_tcp_returns_there_after_a_late_packet_by_udp()
     actor.address.tell(m.PeerStatsNeeded(actor.mesh))
     stage.run(0.3)
     assert is_by_tcp(tunnel(stage, "hotel-1", "open-1").endpoint)
+
+
+def test_a_tunnel_that_sends_to_the_closed_port_of_a_tunnel_by_tcp_returns_to_udp():
+    stage = started_stage({"open": 2}, seed=0)
+    stuck = tunnel(stage, "open-1", "open-2")
+    by_udp, stuck.endpoint = stuck.endpoint, Endpoint(LOCALHOST, 40_000)
+    (actor,) = stage.hosts["open-1"].actors(ActorKind.WIREGUARD_DEVICE)
+    for served in ({stage.hosts["open-2"].key: 40_000}, {}):
+        actor.address.tell(m.TcpTunnels(actor.mesh, {}, served))
+        stage.run(0.05)
+    assert tunnel(stage, "open-1", "open-2").endpoint == by_udp

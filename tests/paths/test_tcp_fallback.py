@@ -12,9 +12,10 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import OwnRecord
 from smeg.edges.gossip.datagrams import SERVED_FOR
 from smeg.model.interface import PeerStats, Quality
-from smeg.model.path_state import LOCALHOST
+from smeg.model.path_state import LOCALHOST, Agreement
 from smeg.paths.evidence.path_size import SMALL
 from smeg.paths.evidence.udp_tests import ANSWER_TIMEOUT
 from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, ledger_of
@@ -148,3 +149,57 @@ def test_an_end_that_has_just_agreed_to_tcp_does_not_ask_for_it_itself(keys: lis
         mesh.send(own, m.PathsMeasured(MESH.id, {other: Quality(0.001, 0.0, SMALL)}))
         mesh.run(3 * DELAY)
     assert (mesh.reports[first].by_tcp, mesh.reports[second].by_tcp) == ({second}, set())
+
+
+def test_the_end_that_has_agreed_serves_tcp_until_its_socket_is_closed() -> None:
+    nas, server = KEYS[:2]
+    mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
+    mesh.send(nas, m.PathsMeasured(MESH.id, {server: Quality(0.001, 0.0, SMALL)}))
+    mesh.run(3 * DELAY)
+    mesh.send(server, m.TcpTunnels(MESH.id, {}, {nas: PORT}))
+    mesh.run(60.0)
+    assert mesh.reports[server].agreements == {nas: Agreement(is_udp_too_narrow=True, serves_tcp=True)}
+    mesh.send(server, m.TcpTunnels(MESH.id))
+    assert mesh.reports[server].agreements == {}
+
+
+def members_with(record: OwnRecord) -> m.MembersChanged:
+    """Two members, of which the second has published this record."""
+    ledger = ledger_of(NODES[:2])
+    ledger.take([NODES[1].record(100, record).raw])
+    return m.MembersChanged(MESH.id, ledger.members)
+
+
+def test_tcp_is_begun_by_the_end_that_can_find_out_when_large_packets_get_through_again() -> None:
+    server, nas = KEYS[:2]
+    mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
+    mesh.send_all(members_with(OwnRecord("nas", diallable=False)))
+    for own, other in ((server, nas), (nas, server)):
+        mesh.send(own, m.PathsMeasured(MESH.id, {other: Quality(0.001, 0.0, SMALL)}))
+        mesh.run(3 * DELAY)
+    assert (mesh.reports[server].by_tcp, mesh.reports[nas].by_tcp) == (set(), {server})
+
+
+@pytest.mark.parametrize(
+    "news",
+    [
+        [m.SleptOrMoved(has_slept=False, has_moved=True)],
+        [m.LinkRestored(MESH.id, KEYS[1])],
+        [m.LivenessChanged(MESH.id, None, frozenset(dead)) for dead in (KEYS[1:2], ())],
+        [members_with(OwnRecord("moved", wireguard=(Endpoint("198.51.100.9", 51820),)))],
+    ],
+    ids=["this host moves", "the connection is back", "the member is back", "the member moves"],
+)
+def test_at_a_new_address_tcp_is_asked_for_at_once_whatever_failed_before(news: list[object]) -> None:
+    own, other = KEYS[:2]
+    mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
+    mesh.dead = frozenset({other})
+    mesh.send(own, m.TunnelsSeen(MESH.id, {other: m.Silence(0.0, ())}, udp_blocked=True))
+    mesh.run(400.0)
+    mesh.dead = frozenset()
+    mesh.run(1.0)
+    assert not mesh.reports[own].by_tcp
+    for message in news:
+        mesh.send(own, message)
+    mesh.run(3 * DELAY)
+    assert mesh.reports[own].by_tcp == {other}

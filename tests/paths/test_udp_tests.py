@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.model.interface import INITIATION_BYTES, PeerStats, WgPeer
+from smeg.model.members import Members
 from smeg.model.path_state import LOCALHOST
 from smeg.model.slack import Slack
 from smeg.paths.evidence.udp_tests import (
@@ -24,6 +26,7 @@ from smeg.paths.evidence.udp_tests import (
     UdpTests,
 )
 from smeg.paths.view import View
+from smeg.replacing import replace
 from tests.builders import QUICK, WALL
 from tests.paths.test_relays import MESH, NOBODY, everybody, peers
 
@@ -147,6 +150,15 @@ def test_others_are_asked_again_if_another_tunnel_has_fallen_silent_meanwhile() 
     assert node.poll([SILENT, ANOTHER], 10.0) == {}, "there is no news"
 
 
+def test_udp_is_not_blocked_if_the_only_peer_answers_at_another_of_its_endpoints() -> None:
+    node, server = Node(), everybody()[OTHERS[0]]
+    server = replace(server, record=replace(server.record, wireguard=(LISTENS, ELSEWHERE)))
+    node.view = replace(node.view, members=Members.of({OWN: everybody()[OWN], server.key: server}))
+    (packet,) = node.poll([SILENT], 0.0).values()
+    assert node.udp.receive(response(packet), 0.1) == server.key
+    assert not node.is_blocked(ANSWER_TIMEOUT)
+
+
 # Members whose packets go over TCP.
 
 
@@ -178,6 +190,31 @@ def test_a_member_whose_tunnel_has_worked_by_udp_for_a_while_is_soon_asked_again
     node.udp.set_tcp_members((), FIRST_RETRY + STABLE_AFTER)
     node.udp.set_tcp_members(OTHERS[:1], 100.0)
     assert times(node, 100.0, 110.0) == [100.0 + FIRST_RETRY, 100.0 + FIRST_RETRY + RETRY_INTERVAL]
+
+
+def back_on_udp() -> Node:
+    """A node whose tunnel has gone to TCP, and has returned to UDP at once."""
+    node = Node()
+    node.udp.set_tcp_members(OTHERS[:1], 0.0)
+    (packet,) = node.poll((), FIRST_RETRY).values()
+    node.udp.receive(response(packet), FIRST_RETRY)
+    node.udp.set_tcp_members((), FIRST_RETRY)
+    return node
+
+
+def test_a_return_to_udp_that_has_lasted_is_no_failure_even_if_no_other_path_has_changed_since() -> None:
+    node = back_on_udp()
+    node.udp.set_tcp_members(OTHERS[:1], 100.0)
+    assert times(node, 100.0, 105.0) == [100.0 + FIRST_RETRY]
+
+
+@pytest.mark.parametrize("is_on_tcp", [False, True])
+def test_at_a_new_address_udp_is_tested_soon_whatever_failed_before(is_on_tcp: bool) -> None:
+    node = back_on_udp()
+    node.udp.set_tcp_members(OTHERS[:1] if is_on_tcp else (), 10.0)
+    node.udp.forget_failures(OTHERS[:1], 10.0)
+    node.udp.set_tcp_members(OTHERS[:1], 10.0)
+    assert times(node, 10.0, 20.0) == [10.0 + FIRST_RETRY, 10.0 + FIRST_RETRY + RETRY_INTERVAL]
 
 
 # Packets from WireGuard's own port, which have to follow each test packet.

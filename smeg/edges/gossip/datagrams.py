@@ -3,6 +3,10 @@
 This host's WireGuard sends its packets for the member to that socket, and gets the member's packets from there. So
 WireGuard does not notice the detour, and nobody but the two ends can read or forge a packet. Packets that the
 connection cannot take are dropped, as in any network.
+
+One end has chosen TCP, and ends the tunnel when UDP works again. The other end only answers. But WireGuard answers to
+wherever a packet came from, so a late packet could keep both ends on TCP, with nobody to test UDP. So a node that has
+not chosen TCP says so in each acknowledgement. If the other end has not chosen TCP either, it closes its socket.
 """
 
 from __future__ import annotations
@@ -10,7 +14,7 @@ from __future__ import annotations
 import select
 import socket
 import struct
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Container
 from contextlib import suppress
 
 from msgspec import Struct, field
@@ -37,6 +41,9 @@ MAX_PACKET = 16 * 1024
 """In bytes; a larger packet is dropped."""
 _HANDSHAKE = b"\x01\x00\x00\x00"
 """The first bytes of a packet that begins a WireGuard session."""
+_NOT_CHOSEN = b"n"
+"""The second item of an acknowledgement whose sender has not chosen TCP. Up to release 5, nodes neither send nor read
+it."""
 _NUMBER = struct.Struct(">I")
 
 Send = Callable[[str, NodeKey, bytes], bool]
@@ -70,6 +77,8 @@ class TunnelSockets:
         self._by_descriptor: dict[int, tuple[str, NodeKey]] = {}
         self._ports: dict[str, int] = {}
         """The port on which this host's WireGuard listens, by mesh."""
+        self._served: dict[str, Container[NodeKey] | None] = {}
+        """The members that have asked for TCP, by mesh."""
         self._changed = False
         self.dropped = 0
         """The number of packets that were dropped."""
@@ -86,8 +95,12 @@ class TunnelSockets:
             if other == mesh:
                 member_socket.socket.connect((LOCALHOST, port))
 
-    def set_members(self, mesh: str, members: Collection[NodeKey], now: float) -> None:
-        """From now on WireGuard sends its packets for these members, and for no others, over the gossip connection."""
+    def set_members(
+        self, mesh: str, members: Collection[NodeKey], now: float, served: Container[NodeKey] | None = None
+    ) -> None:
+        """From now on WireGuard sends its packets for these members, and for no others, over the gossip connection.
+        `served` are the members that have asked to send their packets that way, by default all members."""
+        self._served[mesh] = served
         for key in members:
             member_socket = self._socket_for(mesh, key, now)
             if member_socket is not None:
@@ -96,15 +109,19 @@ class TunnelSockets:
                 self._changed = True
         for (other, key), member_socket in self._member_sockets.items():
             if other == mesh and member_socket.is_own_choice and key not in members:
-                member_socket.is_own_choice = False
-                member_socket.ends_at = now + LINGER
-                self._changed = True
+                self._end(member_socket, now)
+
+    def _end(self, member_socket: _MemberSocket, now: float) -> None:
+        member_socket.is_own_choice = False
+        member_socket.ends_at = now + LINGER
+        self._changed = True
 
     def stop(self, mesh: str) -> None:
         """This node has left the mesh."""
         for socket_key in [key for key in self._member_sockets if key[0] == mesh]:
             self._close(socket_key)
         self._ports.pop(mesh, None)
+        self._served.pop(mesh, None)
 
     def forward_packets(self, now: float) -> None:
         """Pass on the packets that WireGuard has sent."""
@@ -128,15 +145,18 @@ class TunnelSockets:
         if not items or len(items[0]) != _NUMBER.size or kind not in (PayloadKind.DATAGRAMS, PayloadKind.DATAGRAMS_ACK):
             raise RemoteError("wrong-parts", "the message holds neither WireGuard packets nor a report about them")
         number, *packets = items
-        if kind is PayloadKind.DATAGRAMS_ACK:
-            if (mesh, key) in self._member_sockets:
-                self._member_sockets[mesh, key].window.acknowledged(_NUMBER.unpack(number)[0], now)
-            return
-        self._send(mesh, key, pack(PayloadKind.DATAGRAMS_ACK, (number,)))
         member_socket = self._member_sockets.get((mesh, key))
-        has_ended = member_socket is None or member_socket.ends_at is not None
-        if has_ended and any(packet.startswith(_HANDSHAKE) for packet in packets):
-            # The member begins a tunnel by TCP, perhaps just after this node has ended its own.
+        has_chosen = member_socket is not None and member_socket.is_own_choice
+        if kind is PayloadKind.DATAGRAMS_ACK:
+            if member_socket is not None:
+                member_socket.window.acknowledged(_NUMBER.unpack(number)[0], now)
+                if _NOT_CHOSEN in packets and not has_chosen and member_socket.ends_at is None:
+                    self._end(member_socket, now)
+            return
+        self._send(mesh, key, pack(PayloadKind.DATAGRAMS_ACK, (number,) if has_chosen else (number, _NOT_CHOSEN)))
+        # Without a socket, this node may have restarted and forgotten the member's request.
+        may_begin = member_socket is None or (member_socket.ends_at is not None and self._has_asked(mesh, key))
+        if may_begin and any(packet.startswith(_HANDSHAKE) for packet in packets):
             member_socket = self._socket_for(mesh, key, now)
             if member_socket is not None:
                 member_socket.ends_at = None
@@ -150,6 +170,10 @@ class TunnelSockets:
             # While the interface is being made, nothing listens on its port for a moment.
             with suppress(OSError):
                 member_socket.socket.send(packet)
+
+    def _has_asked(self, mesh: str, key: NodeKey) -> bool:
+        served = self._served.get(mesh)
+        return served is None or key in served
 
     def changes(self, schedule: Schedule) -> list[m.TcpTunnels]:
         """Close the sockets whose time has ended. Returns the state of each mesh if anything has changed."""

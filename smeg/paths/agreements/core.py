@@ -33,6 +33,7 @@ from smeg.paths.agreements.path_messages import WITHOUT_OWN_NUMBER, Kind, PathMe
 from smeg.paths.agreements.preshared_keys import KeyNegotiator
 from smeg.paths.agreements.silent_clients import SilentClients
 from smeg.paths.agreements.tcp_fallback import TcpFallback
+from smeg.paths.evidence.outdated import OutdatedEvidence
 from smeg.schedule import Schedule, Scheduled
 
 MESSAGE_RATE = 50.0
@@ -67,6 +68,7 @@ class Paths(Scheduled):
         self._silent_clients = SilentClients(self._context)
         self._evictions = EvictionChecks(self._context)
         self._tcp = TcpFallback(self._context, random)
+        self._outdated = OutdatedEvidence()
         self._preshared = KeyNegotiator(self._context, entropy, preshared, ml_kem)
         self._allowances = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
         self._waiting: list[tuple[PathMessage, bytes]] = []
@@ -85,6 +87,9 @@ class Paths(Scheduled):
         return []
 
     def handle(self, message: Message, now: float) -> list[Message]:
+        if outdated := self._outdated.after(message):
+            self._tcp.forget_failures(outdated)
+            self._direct.forget_failures(outdated)
         match message:
             case m.MembersChanged():
                 self._direct.end_rekeyed(message.members)

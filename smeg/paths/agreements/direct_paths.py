@@ -13,7 +13,7 @@ If relays decrypt the packets of the two, their tunnel does not use a relay. The
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from msgspec import Struct
 
@@ -97,6 +97,10 @@ class DirectPaths:
                 self._paths[key] = DirectPath(
                     State.INHERITED, endpoints=endpoints, used_at=now, fails_at=now + PROBE_TIMEOUT, confirm_at=now
                 )
+
+    def forget_failures(self, members: Iterable[NodeKey]) -> None:
+        for key in members:
+            self._pauses.succeeded(key)
 
     def has_path(self, key: NodeKey) -> bool:
         return key in self._paths

@@ -22,6 +22,8 @@ class Event(Enum):
     DIRECT_AGREED = auto()
     RELAY_AGREED = auto()
     TCP_AGREED = auto()
+    TCP_GRANTED = auto()
+    """The other end has asked for TCP, and this node has agreed."""
     TUNNEL_ANSWERED = auto()
     TUNNEL_FELL_SILENT = auto()
     NO_ANSWER = auto()
@@ -46,6 +48,8 @@ class State(Enum):
     TCP_SILENT = auto()
     """This node sends by TCP, and waits for an answer on that path."""
     TCP = auto()
+    TCP_SERVED = auto()
+    """The other end has chosen TCP, and tests when UDP works again. This node only answers by TCP."""
 
     def after(self, event: Event) -> State:
         """An event without a transition changes nothing: messages may be repeated, late, or cross each other."""
@@ -67,6 +71,7 @@ _TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
         Event.ASKED_FOR_RELAY: State.RELAY_ASKED,
         Event.RELAY_AGREED: State.DETOUR,
         Event.ASKED_FOR_TCP: State.TCP_ASKED,
+        Event.TCP_GRANTED: State.TCP_SERVED,
     },
     State.DIAL_ASKED: {Event.ENDPOINTS_LEARNED: State.PROBING, Event.DIRECT_AGREED: State.DIRECT},
     State.PROBING: {Event.ASKED_FOR_DIRECT: State.SWITCH_ASKED, Event.DIRECT_AGREED: State.DIRECT},
@@ -77,9 +82,18 @@ _TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
     State.RELAY_ASKED: {Event.RELAY_AGREED: State.DETOUR, Event.NO_ANSWER: State.DERIVED},
     State.DETOUR: {Event.ASKED_FOR_DIRECT: State.RETURN_ASKED},
     State.RETURN_ASKED: {Event.RELAY_AGREED: State.DETOUR, Event.NO_ANSWER: State.DETOUR},
-    State.TCP_ASKED: {Event.TCP_AGREED: State.TCP_SILENT, Event.NO_ANSWER: State.DERIVED},
-    State.TCP_SILENT: {Event.TUNNEL_ANSWERED: State.TCP, Event.NO_ANSWER: State.DERIVED},
-    State.TCP: {Event.TUNNEL_FELL_SILENT: State.TCP_SILENT},
+    State.TCP_ASKED: {
+        Event.TCP_AGREED: State.TCP_SILENT,
+        Event.TCP_GRANTED: State.TCP_SERVED,
+        Event.NO_ANSWER: State.DERIVED,
+    },
+    State.TCP_SILENT: {
+        Event.TUNNEL_ANSWERED: State.TCP,
+        Event.TCP_GRANTED: State.TCP_SERVED,
+        Event.NO_ANSWER: State.DERIVED,
+    },
+    State.TCP: {Event.TUNNEL_FELL_SILENT: State.TCP_SILENT, Event.TCP_GRANTED: State.TCP_SERVED},
+    State.TCP_SERVED: {Event.ASKED_FOR_TCP: State.TCP_ASKED},
 }
 _AGREED = {
     State.PROBING: AgreedPath.PROBING,

@@ -8,10 +8,14 @@ found for a long time, or only small packets get through to it.
 2. `PathsChanged.by_tcp` makes the Gossip actor open a local port for that peer (`smeg/edges/gossip/datagrams.py`),
    which becomes the peer's endpoint. The peer only has to agree, because WireGuard answers where packets come from.
 3. The WireGuard device actor goes on testing UDP. When it reports `udp_restored`, the tunnel by TCP ends.
+
+`negotiation.py` has the states of both ends. Only the end that has asked tests UDP, so a tunnel must not stay on TCP
+without such an end: `datagrams.py` sees to that.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from math import inf
 from random import Random
 
@@ -56,7 +60,9 @@ class _Tunnel(Struct):
     state: State
     request_number: int
     fails_at: float = inf
-    """When the tunnel is given up if it is still silent."""
+    """When the tunnel is given up if it is still silent, or if the other end has asked for it and does not use it."""
+    is_udp_too_narrow: bool = False
+    """Whether the reason for TCP is that only small packets get through."""
 
 
 class TcpFallback:
@@ -64,9 +70,7 @@ class TcpFallback:
         self._context = context
         self._random = random
         self._tunnels: dict[NodeKey, _Tunnel] = {}
-        """The tunnels by TCP that this node has asked for or begun."""
-        self._small_packets_only: set[NodeKey] = set()
-        """The members to which only small packets got through when their last tunnel by TCP began."""
+        """The tunnels by TCP that either end has asked for or begun."""
         self._next_at = 0.0
         """No other peer is asked before this time."""
         self._delays: dict[NodeKey, float] = {}
@@ -87,10 +91,25 @@ class TcpFallback:
             if tunnel.state is State.DERIVED:
                 del self._tunnels[key]
 
+    def _step_with_request(self, key: NodeKey, event: Event, request: PathMessage) -> _Tunnel:
+        """A request of either end replaces what was known about the tunnel."""
+        state = self._tunnels[key].state if key in self._tunnels else State.DERIVED
+        self._tunnels[key] = _Tunnel(state.after(event), request.number, is_udp_too_narrow=request.body == SMALL)
+        return self._tunnels[key]
+
     def add_to(self, agreements: dict[NodeKey, Agreement]) -> None:
-        for key in sorted({*self._begun, *(self._small_packets_only & self._context.tcp.served.keys())}):
-            begins, is_narrow = key in self._begun, key in self._small_packets_only
-            agreements[key] = replace(agreements.get(key, NO_AGREEMENT), begins_tcp=begins, is_udp_too_narrow=is_narrow)
+        for key, tunnel in sorted(self._tunnels.items()):
+            if tunnel.state is not State.TCP_ASKED:
+                agreements[key] = replace(
+                    agreements.get(key, NO_AGREEMENT),
+                    begins_tcp=tunnel.state.sends_by_tcp,
+                    serves_tcp=tunnel.state is State.TCP_SERVED,
+                    is_udp_too_narrow=tunnel.is_udp_too_narrow,
+                )
+
+    def forget_failures(self, members: Iterable[NodeKey]) -> None:
+        for key in members:
+            self._pauses.succeeded(key)
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Give up tunnels that do not answer or are not needed any more, and ask for those that are needed."""
@@ -110,6 +129,9 @@ class TcpFallback:
             elif schedule.is_due(tunnel.fails_at):
                 self._step(key, Event.NO_ANSWER)
                 self._pauses.failed(key, now)
+        for key in self._tunnels.keys() - context.tcp.served.keys():
+            if self._tunnels[key].state is State.TCP_SERVED and schedule.is_due(self._tunnels[key].fails_at):
+                self._step(key, Event.ENDED)
         return self._ask(schedule)
 
     def _ask(self, schedule: Schedule) -> list[Message]:
@@ -134,7 +156,8 @@ class TcpFallback:
             context.new_message(Kind.TCP, key, b"" if key in context.silent or context.is_decrypted(key) else SMALL)
             for key in chosen
         ]
-        self._tunnels |= {each.to: _Tunnel(State.DERIVED.after(Event.ASKED_FOR_TCP), each.number) for each in messages}
+        for message in messages:
+            self._step_with_request(message.to, Event.ASKED_FOR_TCP, message)
         return [context.send(message.to, message) for message in messages]
 
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
@@ -143,19 +166,11 @@ class TcpFallback:
         if sender != key or (key in self._asked and self._context.own < key):
             # Both ends ask at once. The request of the lower key counts.
             return []
-        self._step(key, Event.ENDED)
+        self._step_with_request(key, Event.TCP_GRANTED, message).fails_at = now + HANDSHAKE_TIMEOUT
         # This end has probably seen the same fault. Its own request would end the tunnel that it has just agreed to.
         self._pauses.succeeded(key)
         self._pauses.failed(key, now)
-        self._set_reason(key, message.body == SMALL)
         return [self._context.send(key, self._context.agreement(message))]
-
-    def _set_reason(self, key: NodeKey, small_packets_only: bool) -> None:
-        """Remember why the tunnel with this member goes over TCP."""
-        if small_packets_only:
-            self._small_packets_only.add(key)
-        else:
-            self._small_packets_only.discard(key)
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         """The first peer that agrees gets the tunnel. If this node is a client, each peer that agrees gets one."""
@@ -164,7 +179,7 @@ class TcpFallback:
             return
         self._step(key, Event.TCP_AGREED)
         self._tunnels[key].fails_at = now + HANDSHAKE_TIMEOUT
-        self._set_reason(key, key not in self._context.silent)
+        self._tunnels[key].is_udp_too_narrow = key not in self._context.silent
         if not self._is_client():
             for other in self._asked:
                 self._step(other, Event.ENDED)
@@ -214,10 +229,10 @@ class TcpFallback:
         """Whether a member cannot be dialled, and is reached in another way. Only the end that begins a tunnel by TCP
         tests UDP again, at the published endpoints, so a tunnel that begins here would never return to UDP."""
         context = self._context
-        if key not in context.silent or not context.members[key].is_undiallable_peer:
-            return False
         if not self._is_client():
             return context.waits_for(key)
+        if key not in context.silent or not context.members[key].is_undiallable_peer:
+            return False
         living = filter(context.is_live_peer, context.members.rings.peers)
         return any(context.members[peer].record.diallable for peer in living)
 

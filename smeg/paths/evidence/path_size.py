@@ -46,6 +46,8 @@ class PathSize:
         self._answered: set[int] = set()
         self._misses = 0
         """How many times in a row packets of the current size were not answered. After a miss, all sizes are tried."""
+        self._was_silent = False
+        """Whether nothing was answered when all sizes were last tried."""
         self._raise_at = inf
 
     def restart(self) -> None:
@@ -78,7 +80,9 @@ class PathSize:
     def _evaluate(self, now: float) -> None:
         self._sent_at = None
         largest = max(self._answered, default=0)
-        if largest < self.size and self._misses < self._retries(largest):
+        # An outage may have ended after the large packets were sent, and before a small packet was.
+        may_be_outage, self._was_silent = self._was_silent and largest == SMALL, self._misses > 0 and largest == 0
+        if largest < self.size and (may_be_outage or self._misses < self._retries(largest)):
             self._misses += 1
             return
         self._misses = 0

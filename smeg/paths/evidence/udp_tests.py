@@ -4,7 +4,8 @@ takes TCP.
 A *test packet* is the first packet of a handshake that is never completed (`initiation.py`), so it changes no session.
 An answer shows that packets get through both ways. Test packets go to
 
-- some other peers when a tunnel falls silent. If none answers, UDP counts as blocked.
+- some other peers when a tunnel falls silent, and to its own member if that has several endpoints. If none answers, UDP
+  counts as blocked.
 - members with several endpoints, if this node has just started and nobody answers.
 - members that are reached by TCP, every few seconds, because UDP may work again.
 
@@ -14,7 +15,7 @@ right path. So several keepalives follow each test packet. A single one might ov
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from math import inf
@@ -123,7 +124,7 @@ class UdpTests:
     def set_tcp_members(self, members: Iterable[NodeKey], now: float) -> None:
         """These members are reached by TCP now."""
         before, self._by_tcp = self._by_tcp, frozenset(members)
-        for key in self._retries.keys() - self._by_tcp:
+        for key in self._retries.keys() - (before & self._by_tcp):
             answered_at = self._retries[key].answered_at
             if answered_at is None or now - answered_at >= STABLE_AFTER:
                 del self._retries[key]
@@ -134,6 +135,13 @@ class UdpTests:
             else:
                 interval = failed.failures.failed(now)
                 self._retries[key] = _UdpRetry(now + interval, interval, failures=failed.failures)
+
+    def forget_failures(self, members: Container[NodeKey], now: float) -> None:
+        """Earlier returns to UDP no longer count for these members. Those that are reached by TCP are tested soon."""
+        for key in [key for key in self._retries if key in members]:
+            retry = self._retries.pop(key)
+            if key in self._by_tcp:
+                self._retries[key] = _UdpRetry(min(retry.next_at, now + FIRST_RETRY), answered_at=retry.answered_at)
 
     def due(
         self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats], now: float
@@ -161,6 +169,9 @@ class UdpTests:
             # If there is no peer to test, this counts as no answer.
             self._awaited_since = now
             tested += self._testable_peers(view, silent, stats)[:MEMBERS_TESTED]
+            # A laptop that comes home reaches its server only at the server's other endpoint.
+            members_of_silent = filter(None, map(view.members.with_wireguard, sorted(silent)))
+            tested += [each.key for each in members_of_silent if len(each.direct_endpoints) > 1][:MEMBERS_TESTED]
         members = {key: view.members[key].certified.wireguard for key in tested if key in view.members}
         self._nonces = {key: nonce for key, nonce in self._nonces.items() if key in view.members}
         self._nonces |= {key: self._entropy(ENTROPY) for key in members}
