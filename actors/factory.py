@@ -29,7 +29,7 @@ from smeg.membership.core import Membership
 from smeg.model.forwarding import Mode
 from smeg.model.host_plan import HostSettings
 from smeg.model.interface import InterfaceSpec
-from smeg.model.record_settings import MeshSettings, RoleSetting
+from smeg.model.record_settings import MeshSettings, RoleSetting, lan_addresses
 from smeg.model.stored import StoredMesh
 from smeg.paths.agreements.core import Paths
 from smeg.routing.core import RoutingTable
@@ -160,6 +160,8 @@ class ActorFactory:
         found = tuple(PublicEndpoint(each) for each in (*(self.seen if asks_peers else ()), *self._gossip.addresses))
         public = config.public_endpoint or found
         gossip = tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public)
+        configured = [each.host for each in config.public_endpoint]
+        lan = lan_addresses(configured, self._gossip.addresses, config.gossip_address)
         # Either no other member has said where it sees this host, or the router may still open ports.
         provisional = (asks_peers and not self.seen) or config.port_mapping
         role = RoleSetting.METERED if config.metered else RoleSetting(config.role)
@@ -173,6 +175,7 @@ class ActorFactory:
             here.services,
             self.environment.protocol,
             config.routes.forwards_for_others,
+            tuple(Endpoint(host, self._gossip.port) for host in lan),
         )
 
 

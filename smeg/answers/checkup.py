@@ -172,7 +172,10 @@ def _ports(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 def _endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
-    if config.is_client or config.public_endpoint:
+    confined = facts.daemon.confined if facts.daemon is not None else ()
+    for message, hint in confined:
+        yield Finding("endpoint", State.WARNING, message, hint)
+    if config.is_client or config.public_endpoint or (confined and facts.addresses):
         return
     if not facts.addresses:
         yield Finding("endpoint", State.WRONG, "this host has no address where others could reach it",

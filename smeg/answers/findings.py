@@ -59,6 +59,8 @@ class DaemonFacts(Struct, frozen=True):
     """None for release 4 and older."""
     wireguard_versions: tuple[str, ...] = ()
     """The versions of the processes of wireguard-go that run its interfaces."""
+    confined: tuple[tuple[str, str], ...] = ()
+    """A message and a hint for each mesh that works only in one private network."""
 
 
 class MeshTest(Struct, frozen=True):

@@ -197,4 +197,7 @@ def _other_addresses(view: MeshView, member: Member, ipv4: IPv4Address | None, w
 def _traffic(handshake: PeerStats | None) -> Traffic:
     if handshake is None:
         return {"handshake_age": None, "received": 0, "sent": 0}
-    return {"handshake_age": handshake.age, "received": handshake.received, "sent": handshake.sent}
+    traffic: Traffic = {"handshake_age": handshake.age, "received": handshake.received, "sent": handshake.sent}
+    if handshake.age is not None and handshake.endpoint is not None:
+        traffic["last_endpoint"] = str(handshake.endpoint)
+    return traffic

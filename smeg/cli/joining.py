@@ -71,11 +71,10 @@ def read_invitation(source: str | None) -> str | Code:
 
 
 def invited_by(code: Code, members: Iterable[MemberRow]) -> bool:
-    """Whether one of these members has the address that is in a code."""
-    hosts = {endpoint.host for endpoint in code.dial_endpoints}
+    """Whether one of these members has the first address in a code. Many homes use the same inner address."""
     others = [row for row in members if row.get("self") is not True]
     endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
-    return any(endpoint.rpartition(":")[0].strip("[]") in hosts for endpoint in endpoints)
+    return any(endpoint.rpartition(":")[0].strip("[]") == code.endpoint.host for endpoint in endpoints)
 
 
 def report_other_tags(mesh: str, tags: OtherTags | None) -> None:

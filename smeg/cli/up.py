@@ -40,7 +40,7 @@ from smeg.edges.system.underlay import local_addresses
 from smeg.errors import LocalError
 from smeg.public_addresses import is_public
 from smeg.steps.configuring import configured
-from smeg.steps.doctor import active_firewall, closed_ports
+from smeg.steps.doctor import active_firewall, closed_ports, confinement_hint
 from smeg.steps.inviting import new_code, private_address_note
 from smeg.steps.polling import poll_for
 
@@ -123,6 +123,7 @@ def up(
         **(_without_code(settings) if no_invite else _next_steps(settings, mesh_id)),
         "namesake": _name_conflict(settings),
         "name_hints": name_hints,
+        "confined": confinement_hint(settings.ask, mesh_id, str(membership["mesh"]["name"]), has_joined),
         "left": membership.get("left", []),
         "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],
         "viewer": _user_needing_sudo(),
@@ -230,6 +231,8 @@ def _show_result(result: Mapping[str, Any], invites: bool) -> None:
     if result["silent"]:
         report("silent", f"{', '.join(result['silent'])} did not answer; run `smeg-cli doctor` to find out why")
     report_other_tags(mesh, result.get("other_tags"))
+    if result["confined"]:
+        report("hint", clean(result["confined"]))
     if result["namesake"]:
         report("hint", result["namesake"])
     for hint in result["name_hints"]:

@@ -41,6 +41,8 @@ class Traffic(TypedDict):
     """The bytes that this node has received through the tunnel."""
     sent: int
     """The bytes that this node has sent through the tunnel."""
+    last_endpoint: NotRequired[str]
+    """The endpoint of the tunnel, if the tunnel has had a handshake. With a relay, this is the relay's endpoint."""
 
 
 class PathFields(TypedDict):

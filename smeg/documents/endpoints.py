@@ -64,6 +64,12 @@ def is_private(host: str) -> bool:
     return address is not None and any(address in network for network in _PRIVATE)
 
 
+def may_be_public_ipv4(host: str) -> bool:
+    """Whether this is a host name, or an IPv4 address that is not private. A public IPv6 address says less, because
+    nearly all hosts at home have such an address, and their routers block connections to it."""
+    return ":" not in host and not is_private(host)
+
+
 @lru_cache(maxsize=256)
 def _address(host: str) -> IPv4Address | IPv6Address | None:
     """None if `host` is not an address. The results are cached, because a record names its host several times."""

@@ -59,6 +59,8 @@ class Outcome(Enum):
     NO_TCP = "tcp"
     NO_UDP = "udp"
     NEITHER = "tcp+udp"
+    PRIVATE = "private"
+    """Only testers in the node's own network have answered, and the mesh reaches beyond that network."""
 
     @staticmethod
     def of_result(result: m.DialBackResult) -> Outcome:

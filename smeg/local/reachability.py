@@ -6,6 +6,9 @@ with the WireGuard interface. `dial_backs` has the messages. The majority of the
 Each change of a role moves tunnels, so several rounds have to agree before the accepted outcome changes
 (`hysteresis`). An answer is a proof, but a timeout is not. So a node that was dialled at its present endpoints counts
 as diallable for as long as any tester outside its network gets through.
+
+A server at home reaches the laptop beside it, but the members that come in through the router do not. So such a server,
+a *gateway*, counts as an outside tester that has failed.
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ from random import Random
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.endpoints import is_private
+from smeg.documents.endpoints import is_private, may_be_public_ipv4
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.documents.records import Record
 from smeg.gossip_versions import Since
@@ -88,6 +91,13 @@ class Testers:
     def choose_clients(self) -> list[NodeKey]:
         return self._sample(self._able(self.members.rings.clients), ())
 
+    def gateways_among(self, neighbours: Iterable[NodeKey]) -> list[NodeKey]:
+        """The testers in this node's network that can be dialled through a NAT. Empty if this node can be, too."""
+        if self._own not in self.members or _has_public_ipv4(self.members[self._own].record):
+            return []
+        records = {key: self.members[key].record for key in neighbours if key in self.members}
+        return [key for key, record in records.items() if _has_public_ipv4(record) and _private_networks(record)]
+
     def names_of_outdated_peers(self) -> list[str]:
         records = (self.members[key].record for key in self.members.rings.peers if self.is_living_peer(key))
         return sorted(record.name for record in records if record.protocol < Since.DIAL_BACKS)
@@ -111,6 +121,10 @@ class Testers:
 def _private_networks(record: Record) -> set[str]:
     """The /24 of each private IPv4 address. A record does not tell the real size of a network."""
     return {each.host.rpartition(".")[0] for each in record.gossip if "." in each.host and is_private(each.host)}
+
+
+def _has_public_ipv4(record: Record) -> bool:
+    return any(may_be_public_ipv4(each.host) for each in record.gossip)
 
 
 class StandIn:
@@ -258,6 +272,9 @@ class Reachability:
         outside = self._testers.outside = [key for key, result in ended.results.items() if result.outside]
         # Testers on the same network cannot contradict an earlier tester from outside.
         outcome = majority_outcome(ended.results.values()) if outside or not self._had_outside_tester else None
+        if not outside and (gateways := self._testers.gateways_among(ended.results)):
+            outside = self._testers.outside = gateways
+            outcome = Outcome.PRIVATE
         if self._hysteresis.is_proven and Outcome.DIALLABLE in (Outcome.of_result(ended.results[k]) for k in outside):
             outcome = Outcome.DIALLABLE
         if outside:

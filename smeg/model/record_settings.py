@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from enum import StrEnum
 
 from msgspec import Struct
 
 from smeg.documents.certificates import Role
-from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint
+from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_dialable, is_private
 from smeg.documents.profile import Service
 from smeg.documents.records import OwnRecord
 from smeg.gossip_versions import VERSION
@@ -49,6 +50,8 @@ class MeshSettings(Struct, frozen=True):
     protocol: int = VERSION
     forwards_for_others: bool = False
     """Whether the node is configured to forward packets. A client forwards nothing."""
+    lan: tuple[Endpoint, ...] = ()
+    """If `gossip` leads to a NAT in front of this host: the endpoint for members behind the same NAT."""
 
     def own_record(self, allowed: Role, port: int) -> OwnRecord:
         """The record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard
@@ -62,5 +65,17 @@ class MeshSettings(Struct, frozen=True):
             return OwnRecord(self.name, keepalive=self.keepalive)
         if self.role is RoleSetting.CLIENT:
             return OwnRecord(self.name, keepalive=self.keepalive, client=CHOSEN)
-        wireguard = tuple(dict.fromkeys(Endpoint(endpoint.host, port) for endpoint in self.gossip))
-        return OwnRecord(self.name, self.gossip[:MAX_ENDPOINTS], wireguard[:MAX_ENDPOINTS])
+        gossip = (*self.gossip, *self.lan)
+        wireguard = tuple(dict.fromkeys(Endpoint(endpoint.host, port) for endpoint in gossip))
+        return OwnRecord(self.name, gossip[:MAX_ENDPOINTS], wireguard[:MAX_ENDPOINTS])
+
+
+def lan_addresses(public: Collection[str], own: Collection[str], listens_at: str) -> list[str]:
+    """The addresses that a host publishes in addition to the `public` addresses or names from its configuration. Many
+    routers do not let the hosts behind them connect to the router's public address (they have no hairpin NAT).
+
+    `own` are the host's addresses, and `listens_at` is the address of its gossip socket."""
+    if not public or any(host in own or is_private(host) for host in public):
+        return []
+    listens_everywhere = listens_at == "*" or not is_dialable(listens_at)
+    return [host for host in own if is_private(host) and ":" not in host and (listens_everywhere or host == listens_at)]

@@ -14,6 +14,7 @@ _REASONS = {
     "tcp": "others cannot connect to its gossip port over TCP",
     "udp": "others cannot reach its WireGuard over UDP",
     "tcp+udp": "others cannot dial it",
+    "private": "it has no public IPv4 address, and no peer outside its network has dialled it",
 }
 
 

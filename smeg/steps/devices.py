@@ -66,7 +66,7 @@ def add_static_client(ask: Ask, mesh: str, name: str, expires: int | None, dns: 
     public = wireguard_text(x25519_public(key))
     plan = ask(PLAN({"mesh": mesh}))
     added = ask(ADD_STATIC({"mesh": mesh, "name": label_or_text(name), "wireguard": public, "expires": expires}))
-    shared = _shared_networks(ask, plan, added.get("endpoints") or []) if plan.get("ipv4") else []
+    shared = _shared_networks(ask, plan, (added.get("endpoints") or [])[:1]) if plan.get("ipv4") else []
     plan["routes"] = [*plan.get("routes", ()), *shared]
     client = NewClient(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
     return client, static_client(added, plan, wireguard_text(key.reveal()), dns, _dns_zone() if dns else "")
@@ -75,7 +75,7 @@ def add_static_client(ask: Ask, mesh: str, name: str, expires: int | None, dns: 
 def _shared_networks(ask: Ask, plan: InterfacePlan, endpoints: Iterable[str]) -> list[str]:
     """The shared IPv4 networks for which a static client needs routes: each by its range from `--as`, if it has one.
 
-    Networks that overlap the mesh's own are left out. So are networks that contain one of this node's `endpoints`,
+    Networks that overlap the mesh's own are left out. So are networks that contain one of the file's `endpoints`,
     because the tunnel would be routed through itself.
     """
     rows = [row for row in ask(SHARES({}))["shares"] if row["mesh"] == plan["mesh"]["name"]]

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TypedDict
 
 from smeg.answers.checkup import Finding, State, findings
+from smeg.answers.confined_meshes import confinement
 from smeg.answers.findings import DaemonFacts, Facts, MeshTest
 from smeg.answers.port_check import HOW_TO_PERSIST, commands_to_open, own_ports, ports_found_closed
 from smeg.commands.declaration import Ask
@@ -55,6 +56,15 @@ def closed_ports(ask: Ask, code_port: int = 0) -> list[str]:
     return commands_to_open(_with_firewalls(_gather_facts(ask, config, code_port), config), config)
 
 
+def confinement_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
+    """If a mesh works only in one private network: a text that says so, and how to change that. Empty if `others_exist`
+    but the daemon does not know them yet."""
+    members = ask(MEMBERS({"mesh": mesh})).get("members", [])
+    if others_exist and len(members) < 2:
+        return ""
+    return "; ".join(confinement(name, members, _configuration(None)[0]) or ())
+
+
 def active_firewall(commands: list[str]) -> tuple[str, str]:
     """The name of the firewall that these commands change, and how to make the changes permanent if they are not."""
     firewall_of = {"firewall-cmd": "firewalld", "nft": "nftables", "ip6tables": "iptables"}
@@ -76,7 +86,7 @@ def checkup(ask: Ask, config_file: Path | None) -> Checkup:
 
 
 def _gather_facts(ask: Ask, config: Config, code_port: int = 0) -> Facts:
-    daemon, error, endpoint_hosts = _daemon_facts(ask)
+    daemon, error, endpoint_hosts = _daemon_facts(ask, config)
     return replace(
         host_facts(config, daemon, error, endpoint_hosts),
         program=find_program(chosen(config.wireguard_program)),
@@ -126,14 +136,15 @@ def _configuration(config_file: Path | None) -> tuple[Config, list[tuple[str, st
         return default_config(), [(error.problem.message, error.problem.hint)]
 
 
-def _daemon_facts(ask: Ask) -> tuple[DaemonFacts | None, Problem | None, list[str]]:
+def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem | None, list[str]]:
     """The daemon's description of itself, or the reason why there is none; and the hosts in the members' endpoints."""
     try:
         status = ask(STATUS({"mesh": None}))
         meshes = status.get("meshes", [])
-        members = [row for mesh in meshes for row in ask(MEMBERS({"mesh": mesh.get("id", "")})).get("members", [])]
+        by_mesh = [(mesh, ask(MEMBERS({"mesh": mesh.get("id", "")})).get("members", [])) for mesh in meshes]
     except SmegError as error:
         return None, error.problem, []
+    members = [row for _, rows in by_mesh for row in rows]
     dns = status.get("names")
     dns_addresses, zones = (tuple(dns["served"]), dns.get("zones", [])) if dns else ((), [])
     others = (row for row in members if not row.get("self"))
@@ -152,6 +163,7 @@ def _daemon_facts(ask: Ask) -> tuple[DaemonFacts | None, Problem | None, list[st
         meshes={str(mesh.get("interface")): str(mesh.get("id", "")) for mesh in meshes},
         rights=status.get("rights"),
         wireguard_versions=tuple(str(found) for mesh in meshes if (found := mesh.get("wireguard_version"))),
+        confined=tuple(filter(None, (confinement(str(mesh.get("name")), rows, config) for mesh, rows in by_mesh))),
     )
     hosts = (endpoint.rpartition(":")[0] for row in members for endpoint in row.get("endpoints", ()))
     return daemon, None, [host for host in hosts if host and not host.startswith("[")]

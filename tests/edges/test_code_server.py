@@ -74,6 +74,12 @@ def test_a_joiner_behind_the_same_router_uses_the_inner_address() -> None:
     assert fetch_token(code) == ("the token", code.inner)
 
 
+def test_outside_the_network_of_the_inner_address_the_error_names_the_outer_address() -> None:
+    with pytest.raises(LocalError) as failed:
+        fetch_token(Code(1, "amber-fox", Endpoint("127.0.0.1", free_port()), Endpoint("127.0.0.2", free_port())))
+    assert failed.value.problem.message.startswith("127.0.0.1 has no valid code")
+
+
 def test_a_port_where_something_else_answers_is_not_taken_for_a_closed_one() -> None:
     with socket.create_server(("127.0.0.1", 0)) as other:
         endpoint = Endpoint("127.0.0.1", other.getsockname()[1])

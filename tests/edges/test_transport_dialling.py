@@ -282,6 +282,23 @@ def test_an_inbound_connection_to_a_lost_address_is_no_longer_used(outside: Outs
     assert server.events_of(InboundClosed) == [InboundClosed(client.key)]
 
 
+@pytest.mark.parametrize(
+    ("dialled", "seconds", "has_left"), [("127.0.0.2", 1, True), ("127.0.0.2", 0, False), (HOST, 1, False)]
+)
+def test_a_connection_to_a_private_address_ends_when_its_member_connects_from_another_address(
+    outside: Outside, dialled: str, seconds: int, has_left: bool
+) -> None:
+    server, laptop = outside.node(), outside.node()
+    server.transport.admit(frozenset({laptop.key}))
+    laptop.transport.admit(frozenset({server.key}))
+    server.dial(laptop, dialled)
+    began = time.monotonic()
+    assert until(lambda: server.step(began) or server.events_of(Connected), laptop)
+    laptop.dial(server)
+    assert until(lambda: server.step(began + seconds) or laptop.events_of(Connected), laptop)
+    assert bool(server.events_of(Disconnected)) is has_left
+
+
 def test_a_node_that_has_moved_is_dialled_at_its_new_endpoint(outside: Outside) -> None:
     curve = new_secret(os.urandom)
     before, after = outside.node(curve=curve), outside.node(curve=curve)

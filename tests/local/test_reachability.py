@@ -224,6 +224,30 @@ def test_a_fleet_behind_one_nat_asks_the_only_peer_outside_at_once(server: str) 
     assert wire.asker.outcome is Outcome.NEITHER
 
 
+@pytest.mark.parametrize(
+    ("laptop", "server", "outcome"),
+    [
+        ("192.168.1.30", "203.0.113.7 192.168.1.10", Outcome.PRIVATE),
+        ("192.168.1.30 2001:db8::30", "home.example.org 192.168.1.10", Outcome.PRIVATE),
+        ("192.168.1.30", "192.168.1.10 2001:db8::10", Outcome.DIALLABLE),
+        ("203.0.113.7 192.168.1.30", "203.0.113.7 192.168.1.10", Outcome.DIALLABLE),
+    ],
+)
+def test_a_node_beside_a_server_that_is_open_to_the_internet_is_a_client_unless_it_is_open_too(
+    laptop: str, server: str, outcome: Outcome
+) -> None:
+    ledger = NodeLedger(MESH.id)
+    for node, hosts in zip(NODES, (laptop, server, "192.168.1.31"), strict=False):
+        endpoints = tuple(Endpoint(host, 51800) for host in hosts.split())
+        ledger.take([*node.certificates, node.record(1, OwnRecord("node", endpoints, endpoints)).raw])
+    wire = Wire(lambda _: m.DialBackResult(True, True, False))
+    wire.know(m.MembersChanged(MESH.id, ledger.members))
+    wire.run(5)
+    assert wire.asker.outcome is outcome
+    wire.run(HOUR)
+    assert wire.asker.outcome is outcome
+
+
 def test_a_host_behind_a_nat_that_passes_its_ports_on_is_a_peer_and_publishes_the_address_of_the_nat() -> None:
     outer, moved = "8.8.4.4", "9.9.9.9"
     wire = Wire(lambda _: m.DialBackResult(True, True, True, outer))

@@ -14,7 +14,7 @@ from itertools import count
 
 import zmq
 
-from smeg.documents.endpoints import Endpoint
+from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import Secret
 from smeg.edges.gossip.descriptors import is_backing_off, own_address, round_trip, set_user_timeout
 from smeg.edges.gossip.events import (
@@ -29,6 +29,7 @@ from smeg.edges.gossip.events import (
 from smeg.edges.gossip.frames import HELLO_FRAMES
 from smeg.edges.gossip.routers import Limits, MonitorEvent, make_router, monitor_events, open_monitor, set_keepalive
 from smeg.edges.gossip.targets import Attempt, Target, literal
+from smeg.edges.system.sockets import parse_address
 from smeg.errors import RemoteError
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule
@@ -150,6 +151,18 @@ class Dialler:
                 continue
             if is_backing_off(attempt.descriptor):
                 self._reconnect(target, attempt, now)
+
+    def connected_from(self, curve: bytes, address: str, now: float) -> None:
+        """The holder of this key has just connected from this address. If this node's own connection to it leads to
+        another, private address, it has probably left that network, and the connection is made again."""
+        target, source = self._targets.get(curve), parse_address(address)
+        attempt = target.attempt if target is not None else None
+        if target is None or attempt is None or attempt.answered_at is None or source is None:
+            return
+        # Two hosts with several addresses must not take turns in this.
+        is_new = now < attempt.answered_at + self._limits.handshake
+        if not is_new and is_private(attempt.endpoint.host) and attempt.endpoint.host != str(source):
+            self._reconnect(target, attempt, now)
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
         """Use the keepalive times of these limits. Open connections are made again, because libzmq applies the times

@@ -327,6 +327,7 @@ class Transport:
                     self._events.append(InboundOpened(curve, round_trip(descriptor)))
                     # The line works. Messages must not wait on a connection that the other end has given up.
                     self._dialler.redial_backing_off((curve,), now)
+                    self._dialler.connected_from(curve, peer_address(head), now)
                     self._poller.touched(self._dialler.monitor, self._dialler.socket)
                 frames = parse(parts)
                 self._filter.check_inbound(curve, frames.channel, len(frames.payload), now)

@@ -7,26 +7,30 @@ from contextlib import suppress
 
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.edges.serving.code_server import ANSWERED, LENGTH, UNKNOWN
+from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.underlay import connect
 from smeg.errors import LocalError, RemoteError
 from smeg.local.code_exchange import MESSAGE_BYTES, Joiner
 from smeg.local.codes import Code
 
 _TIMEOUT = 10.0
-_OUTER_ADDRESS_TIMEOUT = 4.0
-"""Seconds to connect to a router's address, if the code also names an inner one."""
+_FIRST_ROUND_TIMEOUT = 3.0
+"""Seconds to connect to each address of a code that names two. If both fail, the likelier address gets more time, and
+the error is about that address."""
 _NEW_CODE_HINT = "run `smeg-cli invite --code` on that machine for a new code"
 
 
 def fetch_token(code: Code) -> tuple[str, Endpoint]:
     """Fetch the token for a code from the machine that the code names. Returns it with the endpoint that answered.
     Raises `LocalError`."""
-    *before, last = code.dial_endpoints
-    for endpoint in before:
+    if code.inner is not None:
         # If both machines are behind the same router, its own address may not work.
-        with suppress(OSError):
-            return _fetch_from(code, endpoint, connect(endpoint, _OUTER_ADDRESS_TIMEOUT)), endpoint
-    return _fetch_from(code, last, _connect_remote(last)), last
+        for endpoint in code.dial_endpoints:
+            with suppress(OSError):
+                return _fetch_from(code, endpoint, connect(endpoint, _FIRST_ROUND_TIMEOUT)), endpoint
+    is_in_same_network = code.inner is not None and read_local_networks().is_on_link(code.inner.host)
+    likeliest = code.inner if code.inner is not None and is_in_same_network else code.endpoint
+    return _fetch_from(code, likeliest, _connect_remote(likeliest)), likeliest
 
 
 def _connect_remote(endpoint: Endpoint) -> socket.socket:

@@ -1,0 +1,46 @@
+"""Finds the meshes that work only in one private network, for `up` and `doctor`.
+
+Such a mesh is healthy until a laptop leaves that network. Only the list of members is used: no service on the internet
+is asked for the router's address.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from smeg.commands.members import MemberRow
+from smeg.config.configuration import Config
+from smeg.documents.endpoints import Endpoint, is_private, may_be_public_ipv4, parse_endpoint
+
+
+def confinement(mesh: str, members: Sequence[MemberRow], config: Config) -> tuple[str, str] | None:
+    """A message and a hint if no peer of this mesh has a public address. None if the user has chosen this host's
+    address with `publicEndpoint`."""
+    peers = [row for row in members if row.get("role") == "peer"]
+    published = [parse_endpoint(each) for row in peers for each in row.get("endpoints") or ()]
+    if config.public_endpoint or not published or any(may_be_public_ipv4(each.host) for each in published):
+        return None
+    private = [each for each in published if is_private(each.host)]
+    if not private or any(map(_is_reached_at_public_address, members)):
+        return None
+    if len(private) == len(published):
+        message = f"no peer of {mesh} has a public address, so the mesh works only in the network of {private[0].host}"
+    else:
+        message = (
+            f"no peer of {mesh} has a public IPv4 address, so outside the network of {private[0].host} the mesh works "
+            "only over IPv6, and only if the router lets IPv6 connections in"
+        )
+    return message, _hint(private[0], config)
+
+
+def _is_reached_at_public_address(member: MemberRow) -> bool:
+    endpoints = filter(None, (member.get("found_at"), member.get("last_endpoint")))
+    return any(may_be_public_ipv4(parse_endpoint(each).host) for each in endpoints)
+
+
+def _hint(tunnel: Endpoint, config: Config) -> str:
+    return (
+        f"to use the mesh from other networks, have the router forward TCP ports {config.gossip_port} and "
+        f"{tunnel.port} and UDP port {tunnel.port} to a machine that stays, and run `smeg-cli up --public-endpoint "
+        "HOST` there, with the router's public address or name; or add a server that has a public address"
+    )
