@@ -41,6 +41,7 @@ from smeg.edges.system.own_process import own_process
 from smeg.edges.system.service_notice import Watchdog
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
+from smeg.problems.catalogue import is_problem
 from smeg.problems.daemon import ACTOR_STUCK
 from smeg.problems.kind import USUAL
 from smeg.replacing import replace
@@ -103,11 +104,11 @@ class ControlActor(Actor):
                 # `act` runs only when the inbox is empty, which may take long on an overloaded node.
                 self._check_actors(Schedule(now))
             case _:
-                for event in self._dashboard.update(message, self.runtime.wall()):
+                for event in self._dashboard.update(message, self.runtime.wall(), now):
                     self._log(event)
                 if isinstance(message, m.LivenessChanged):
                     leader = node_id(message.leader)[:SHORT_ID_LENGTH] if message.leader else "none"
-                    self.runtime.log("info", "liveness", mesh=message.mesh, pruned=len(message.pruned), leader=leader)
+                    self.runtime.log("debug", "liveness", mesh=message.mesh, pruned=len(message.pruned), leader=leader)
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
@@ -215,5 +216,11 @@ class ControlActor(Actor):
 
     def _log(self, event: Event) -> None:
         fields = {"mesh": event.mesh, "node": event.node, "name": event.name, "code": event.code, "text": event.text}
-        level = "warning" if event.kind == "problem" else "info"
-        self.runtime.log(level, event.kind, **{name: value for name, value in fields.items() if value})
+        self.runtime.log(_level(event), event.kind, **{name: value for name, value in fields.items() if value})
+
+
+def _level(event: Event) -> str:
+    """The leader changes with ordinary joins and sleeps, and means nothing to the owner of a mesh."""
+    if event.kind == "problem" and is_problem(event.code):
+        return "warning"
+    return "debug" if event.kind == "leader" else "info"

@@ -278,7 +278,7 @@ class SimulatedHost(Host):
     def on_message(self, message: Message) -> None:
         self._observe(self, message)
         if self.internet is not None and not isinstance(message, m.Reply):
-            self.dashboard.update(message)
+            self.dashboard.update(message, now=self._runtime.now())
             self._paths.clear()
         match message:
             case m.Reply(ticket) if ticket in self._pending:

@@ -124,7 +124,7 @@ class Host:
         if isinstance(message, m.Reply):
             self.replies[message.ticket] = message
         else:
-            self.dashboard.update(message)
+            self.dashboard.update(message, now=self._runtime.now())
 
     def _open_backend(self, spec: InterfaceSpec) -> Backend:
         self.backend = DryRunBackend()

@@ -135,18 +135,12 @@ def _forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
         config.forwarding == "mesh" and facts.can_forward_per_interface and not advertises
     ):
         yield Finding("forwarding", State.GOOD, "it is off, and the configuration lets smeg-node turn it on")
+    elif advertises or config.advertise_routes or any(each.get("advertise_routes") for each in config.meshes.values()):
+        message = f"this host does not forward IPv6 packets, but {'advertises routes' if advertises else 'is a bridge'}"
+        yield Finding("forwarding", State.WRONG, message, NO_FORWARDING.hint())
     else:
-        bridge = config.advertise_routes or any(each.get("advertise_routes") for each in config.meshes.values())
-        needed = advertises or bridge
-        hint = NO_FORWARDING.hint()
-        if advertises:
-            detail = "advertises routes"
-        elif bridge:
-            detail = "is a bridge"
-        else:
-            detail = "may have to relay for clients"
-        message = f"this host does not forward IPv6 packets, but {detail}"
-        yield Finding("forwarding", State.WRONG if needed else State.WARNING, message, hint)
+        message = "it is off, and the configuration does not need it; `smeg-cli status` says if members need it"
+        yield Finding("forwarding", State.GOOD, message)
 
 
 def _ports(facts: Facts, config: Config) -> Iterable[Finding]:

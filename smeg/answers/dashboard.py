@@ -11,16 +11,17 @@ from typing import cast
 
 from smeg import __version__
 from smeg import messages as m
+from smeg.answers.absent_members import absent_members
 from smeg.answers.forecast import forecast
 from smeg.answers.given_names import NamesReport, Service
 from smeg.answers.journal import MAX_EVENTS, Event, Journal
 from smeg.answers.members import member_rows, mesh_row, static_client_rows
 from smeg.answers.mesh_view import MeshView, find_memberships, find_mesh
 from smeg.answers.metrics import EventCounters, Process, Queue, Readings, metrics_page
-from smeg.answers.notes import all_notes, unreached_members
+from smeg.answers.notes import all_notes, by_tcp, unreached_members
 from smeg.answers.path_reports import affects_paths
 from smeg.answers.plan_reports import changes, describe
-from smeg.answers.problems import name_conflicts, path_problems
+from smeg.answers.problems import cut_off, name_conflicts, path_problems
 from smeg.answers.route_reports import RouteReports
 from smeg.answers.rules import RulesReport
 from smeg.answers.short_names import clashes_of_others, long_names, short_name_notes
@@ -38,7 +39,8 @@ from smeg.errors import LocalError, Problem
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached as reachable_shares
 from smeg.names.outside import OutsideNames
-from smeg.problems.catalogue import problems_and_notes
+from smeg.problems.catalogue import is_explained, problems_and_notes
+from smeg.problems.tunnels import ALONE
 from smeg.replacing import replace
 
 STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
@@ -87,9 +89,9 @@ class Dashboard:
         self._journal = Journal(run)
         self._counters = EventCounters()
 
-    def update(self, message: Message, wall: int = 0) -> Sequence[Event]:
+    def update(self, message: Message, wall: int = 0, now: float = 0.0) -> Sequence[Event]:
         """Store a snapshot or an event. Returns the events that follow from it. `wall` is in seconds since 1970, and is
-        only displayed."""
+        only displayed. `now` is in monotonic seconds."""
         view = self.meshes.get(getattr(message, "mesh", ""))
         events = self._journal.update(message, view, wall)
         self._counters.count(message, view)
@@ -126,11 +128,14 @@ class Dashboard:
                 self._keys_without_backup = message
             case m.GossipCounted():
                 self._gossip_counters = dict(message.counters)
+            case m.SleptOrMoved():
+                for each in self.meshes.values():
+                    each.update(message, self.node, wall, now)
             case _ if view is not None:
                 paths_affected = affects_paths(message, view)
-                view.update(message, self.node, wall)
+                view.update(message, self.node, wall, now)
                 if paths_affected:
-                    events += self._journal.compare_paths(view, self.node, wall)
+                    events += self._journal.compare_paths(view, self.node, wall, now)
         self._counters.count_problems(events)
         if view is not None and view.id in self.meshes:
             self._counters.count_events(view.id, events)
@@ -263,6 +268,9 @@ class Dashboard:
             found += self.names(view).notes()
             found += path_problems(view, self.node, now)
             found += unreached_members(view, self.node, now)
+            found += by_tcp(view, self.node, now)
+            if not cut_off(view, self.node):
+                found += absent_members(view, self.node, is_explained(ALONE, reported))
         found += all_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)
         found += short_name_notes(self._short_names_in_force, self._name)

@@ -49,6 +49,10 @@ class DaemonFacts(Struct, frozen=True):
     """The names of its interfaces, each with its UDP port."""
     is_client: bool = False
     """Whether it is a client in all of its meshes."""
+    has_public_peers: bool = False
+    """Whether each of its meshes has another living peer with a public address."""
+    has_devices: bool = False
+    """Whether devices connect to it, as their first peer or as their spare."""
     member_ports: tuple[int, ...] = ()
     """The UDP ports of other members."""
     zone: str = ""

@@ -101,9 +101,10 @@ class MeshView(Struct):
     wireguard_version: str = ""
     is_overloaded: bool = False
 
-    def update(self, message: Message, node: NodeKey, wall: int = 0) -> None:
-        """Store a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970."""
-        self.history.update(message, wall)
+    def update(self, message: Message, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
+        """Store a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970, `now` in monotonic
+        seconds."""
+        self.history.update(message, wall, now)
         match message:
             case m.MeshAnnounced():
                 self.phase = message.state

@@ -8,8 +8,7 @@ from datetime import UTC, datetime
 from smeg import __version__
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
-from smeg.answers.problems import cut_off
-from smeg.answers.silences import best_diagnosed, with_finding
+from smeg.answers.silences import best_diagnosed, is_confirmed, with_finding
 from smeg.answers.wording import first_few, with_and
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
@@ -26,10 +25,7 @@ from smeg.problems.exits import EXIT_IPV6_ONLY, EXIT_PAUSED
 from smeg.problems.interfaces import PORT_TAKEN
 from smeg.problems.members import ADMIN_KEY_ONLY_HERE, OLDER_VERSION, PAST_IS_KEPT, RULES_ON_TRIAL
 from smeg.problems.names import NAME_SHARED
-from smeg.problems.tunnels import ALONE, NO_ML_KEM, NOT_ALIVE, NOT_REACHED, RELAYS_CAN_READ, SMALL_PACKETS, UDP_BLOCKED
-
-CLIENT_SILENT_SECONDS = 3.0
-"""How long a client may be silent without a note. It tries its next relay after about 10 s, and the count restarts."""
+from smeg.problems.tunnels import NO_ML_KEM, NOT_REACHED, RELAYS_CAN_READ, SMALL_PACKETS, UDP_BLOCKED
 
 
 def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, policy: RoutePolicy) -> list[Problem]:
@@ -42,9 +38,6 @@ def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, po
     for view in views:
         notes += _relays_can_read(view)
         notes += _port_busy(view)
-        notes += _udp_blocked(view, node)
-        notes += _alone(view, node)
-        notes += _absent_members(view)
         notes += shared_name(view, node)
         notes += _rules_on_trial(view)
         notes += _past_is_kept(view)
@@ -55,7 +48,7 @@ def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, po
 def unreached_members(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
     """A note about living members that packets do not reach: clients, and peers behind relays. A peer whose own tunnel
     is silent is a problem instead (`path_problems`)."""
-    silent = {key for key, each in view.silent_tunnels.items() if now - each.since >= CLIENT_SILENT_SECONDS}
+    silent = view.silent_tunnels.keys()
     behind_relays = {key for key, state in view.path_states.items() if state.is_silent_through_relay}
     if view.hears_nobody or not (silent | behind_relays) - view.pruned:
         return []
@@ -64,13 +57,35 @@ def unreached_members(view: MeshView, node: NodeKey, now: float) -> list[Problem
         key
         for key, path in paths.all().items()
         if key in behind_relays or (path.next_hop in silent and not is_peer(key))
-        if paths.condition(key) == "unreachable"
+        if paths.condition(key) == "unreachable" and is_confirmed(view, key, now, paths.silent_member(key))
     ]
     if not unreached:
         return []
     alive = "they are alive" if len(unreached) > 1 else "it is alive"
     message = f"packets do not reach {_names(view, unreached)} in {view.name}, although {alive}"
     return [with_finding(NOT_REACHED, message, view, best_diagnosed(view, unreached))]
+
+
+def by_tcp(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
+    """Notes if packets go over TCP because UDP is blocked, or lets only small packets through."""
+    paths = PathReport(view, node)
+    reasons = {
+        key: paths.chosen(key).reason
+        for key, state in view.path_states.items()
+        if state.tcp and (state.agreement.is_udp_too_narrow or is_confirmed(view, key, now, key))
+    }
+    found = []
+    if small := _names(view, [key for key in reasons if reasons[key] is Reason.UDP_TOO_NARROW]):
+        message = f"only small UDP packets get through between this host and {small}; TCP is used, which is slower"
+        found.append(SMALL_PACKETS.problem(message))
+    if blocked := [key for key in reasons if reasons[key] is Reason.NO_ANSWER_BY_UDP]:
+        names = _names(view, blocked)
+        message = f"TCP is used, which is slower, because UDP packets got no answer between this host and {names}"
+        if begun := [key for key in blocked if view.path_states[key].own_tcp]:
+            found.append(with_finding(UDP_BLOCKED, message, view, best_diagnosed(view, begun)))
+        else:
+            found.append(UDP_BLOCKED.problem(message, "served", name=min(map(view.display_name, blocked))))
+    return found
 
 
 def _rules_on_trial(view: MeshView) -> list[Problem]:
@@ -104,14 +119,6 @@ def _paused_exit(policy: RoutePolicy) -> Iterator[Problem]:
         until = datetime.fromtimestamp(policy.paused_until, UTC)
         message = f"the exit is paused: internet traffic leaves this host directly until {until:%Y-%m-%d %H:%M:%S} UTC"
         yield EXIT_PAUSED.problem(message)
-
-
-def _alone(view: MeshView, node: NodeKey) -> list[Problem]:
-    """A note for a peer to which no other member answers. They may be switched off, so this need not be a problem."""
-    others = [key for key in view.table if key != node]
-    if node not in view.table or not others or any(key not in view.pruned for key in others) or cut_off(view, node):
-        return []
-    return [ALONE.problem(f"no other member of {view.name} answers")]
 
 
 def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Problem:
@@ -167,23 +174,6 @@ def _older_versions(view: MeshView) -> list[Problem]:
     return [OLDER_VERSION.problem(message)]
 
 
-def _absent_members(view: MeshView) -> list[Problem]:
-    """Notes about members that are not alive. If no other member is, `_alone` reports that."""
-    if view.members is None or len(view.shown_pruned) >= len(view.table) - 1:
-        return []
-    quarantined = [member.record.name for member in view.quarantined]
-    found = []
-    if pruned := view.shown_pruned:
-        found.append(NOT_ALIVE.problem(f"no answer from {_names(view, pruned)} in {view.name}"))
-    if view.down:
-        message = f"smeg-node does not run on {_names(view, view.down)} in {view.name}"
-        found.append(NOT_ALIVE.problem(message, "daemon"))
-    if quarantined:
-        message = f"no traffic for {first_few(quarantined)} in {view.name}: their invitation was used too often"
-        found.append(NOT_ALIVE.problem(message, "quarantine"))
-    return found
-
-
 def _relays_can_read(view: MeshView) -> list[Problem]:
     """A note if relays decrypt the packets of some members."""
     table = view.table
@@ -209,24 +199,6 @@ def _port_busy(view: MeshView) -> list[Problem]:
         return []
     message = f"another program uses UDP port {view.busy_port}, so {view.name} uses port {port} for now"
     return [PORT_TAKEN.problem(message, port=port)]
-
-
-def _udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:
-    """Notes if packets go over TCP because UDP is blocked, or lets only small packets through."""
-    paths = PathReport(view, node)
-    reasons = {key: paths.chosen(key).reason for key, state in view.path_states.items() if state.tcp}
-    found = []
-    if small := _names(view, [key for key in reasons if reasons[key] is Reason.UDP_TOO_NARROW]):
-        message = f"only small UDP packets get through between this host and {small}; TCP is used, which is slower"
-        found.append(SMALL_PACKETS.problem(message))
-    if blocked := [key for key in reasons if reasons[key] is Reason.NO_ANSWER_BY_UDP]:
-        names = _names(view, blocked)
-        message = f"TCP is used, which is slower, because UDP packets got no answer between this host and {names}"
-        if begun := [key for key in blocked if view.path_states[key].own_tcp]:
-            found.append(with_finding(UDP_BLOCKED, message, view, best_diagnosed(view, begun)))
-        else:
-            found.append(UDP_BLOCKED.problem(message, "served", name=min(map(view.display_name, blocked))))
-    return found
 
 
 _NO_ML_KEM = NO_ML_KEM.problem("the Python package cryptography has no ML-KEM here, so tunnels have no preshared keys")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import inf
 from typing import TypeVar
 
 from msgspec import Struct
@@ -14,6 +15,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 
 K = TypeVar("K")
+V = TypeVar("V")
 MAX_MEMBERS = 1024
 MAX_ENDPOINTS = 16
 """The limit for each member."""
@@ -46,15 +48,33 @@ class PathHistory:
     def __init__(self) -> None:
         self.changed_at: dict[NodeKey, int] = {}
         """When the path to a member changed last, in seconds since 1970."""
+        self._unchanged_since: dict[NodeKey, float] = {}
+        """When the kind of the path to a member has changed, or the member has returned, in monotonic seconds."""
+        self._interrupted_at = -inf
+        """When this host has last slept, moved, or begun to hear other members again."""
+        self._absent: frozenset[NodeKey] = frozenset()
+        self._hears_nobody = False
         self.wireguard: dict[NodeKey, Attempts] = {}
         self.gossip: dict[bytes, Attempts] = {}
         """By the CURVE key of the member."""
         self._silent: Mapping[NodeKey, m.Silence] = {}
         self._paths: Mapping[NodeKey, Path] = {}
 
-    def update(self, message: Message, wall: int) -> None:
-        """`wall` is in seconds since 1970."""
+    def update(self, message: Message, wall: int, now: float = 0.0) -> None:
+        """`wall` is in seconds since 1970, `now` in monotonic seconds."""
         match message:
+            case m.SleptOrMoved():
+                self._interrupted_at = now
+                self.wireguard.clear()
+                self.gossip.clear()
+            case m.HearingChanged():
+                if self._hears_nobody and not message.hears_nobody:
+                    self._interrupted_at = now
+                self._hears_nobody = message.hears_nobody
+            case m.LivenessChanged():
+                was_absent, self._absent = self._absent, message.pruned | message.down
+                for key in was_absent - self._absent:
+                    _set_newest(self._unchanged_since, key, now)
             case m.PathStates():
                 before = self._silent
                 self._silent = {key: state.silence for key, state in message.states.items() if state.silence}
@@ -66,26 +86,31 @@ class PathHistory:
             case m.LinkFailed():
                 _record(self.gossip, message.curve, message.endpoint, Attempt(wall, message.reason))
 
-    def compare(self, paths: Mapping[NodeKey, Path], wall: int) -> list[NodeKey]:
+    def seconds_unchanged(self, member: NodeKey, now: float) -> float:
+        """For how long the path to a member has been of its present kind, while both ends were awake and online."""
+        return now - max(self._interrupted_at, self._unchanged_since.get(member, -inf))
+
+    def compare(self, paths: Mapping[NodeKey, Path], wall: int, now: float = 0.0) -> list[NodeKey]:
         """Store the present paths. Returns the members whose paths have changed. Members that have died or are back are
         left out, because other events report them."""
         before, self._paths = self._paths, paths
         changed = [key for key, path in paths.items() if before.get(key, path) != path]
         for key in changed:
-            self.changed_at.pop(key, None)
-            self.changed_at[key] = wall
-        while len(self.changed_at) > MAX_MEMBERS:
-            del self.changed_at[next(iter(self.changed_at))]
+            _set_newest(self.changed_at, key, wall)
+            if paths[key].kind != before[key].kind:
+                _set_newest(self._unchanged_since, key, now)
         return [key for key in changed if before[key].next_hop is not None and paths[key].next_hop is not None]
 
 
 def _record(known: dict[K, Attempts], key: K, endpoint: Endpoint, attempt: Attempt) -> None:
-    """Add the newest attempt at the end. If there are too many, the oldest are removed."""
-    attempts = known.pop(key, {})
-    attempts.pop(endpoint, None)
-    attempts[endpoint] = attempt
-    known[key] = attempts
-    if len(attempts) > MAX_ENDPOINTS:
-        del attempts[next(iter(attempts))]
-    if len(known) > MAX_MEMBERS:
-        del known[next(iter(known))]
+    attempts = known.get(key, {})
+    _set_newest(attempts, endpoint, attempt, MAX_ENDPOINTS)
+    _set_newest(known, key, attempts)
+
+
+def _set_newest(values: dict[K, V], key: K, value: V, limit: int = MAX_MEMBERS) -> None:
+    """Put a value at the end. If there are too many values, the oldest is removed."""
+    values.pop(key, None)
+    values[key] = value
+    if len(values) > limit:
+        del values[next(iter(values))]

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_history import Path
-from smeg.answers.silences import finding
+from smeg.answers.silences import UNDIAGNOSED_SECONDS, finding
 from smeg.commands.members import Condition, PathFields, PathKind
 from smeg.commands.routes import AttemptRow
 from smeg.core import Message
@@ -64,6 +64,11 @@ class PathReport:
         # A node that is no member itself has no paths at all, and a problem that says so.
         is_cut_off = state == "alive" and self._own in self._view.table and self.path(member).kind == "none"
         return "unreachable" if is_cut_off else state
+
+    def silent_member(self, member: NodeKey) -> NodeKey:
+        """The end of the tunnel in which the packets for a member are lost: its relay, or else the member itself."""
+        chosen = self.chosen(member)
+        return chosen.next_hop if chosen.reason is Reason.NEXT_HOP_SILENT and chosen.next_hop is not None else member
 
     def reason(self, member: NodeKey) -> str:
         """Why the path to a member is not direct. Empty if it is."""
@@ -160,12 +165,12 @@ class PathReport:
         view, name = self._view, self._view.display_name(key)
         state = view.state_of(key)
         if state == "daemon-down":
-            return f"smeg-node does not run on {name}, and its tunnel does not answer"
+            return f"neither smeg-node on {name} nor its tunnel answers"
         if state == "unknown":
             return f"{name} has not answered since this node started, nor has any other member"
         if view.loaded_at is not None and 0 <= self._wall - view.loaded_at < STARTING_FOR and not self._endpoint(key):
             return f"this node has just started, and waits for the first handshake with {name}"
-        return _silence_reason(view, key)
+        return _silence_reason(view, key, self._now)
 
     def _failed_attempt(self, member: NodeKey) -> str:
         history = self._view.history
@@ -211,12 +216,14 @@ def pruned_reason(view: MeshView, key: NodeKey) -> str:
     return f"{view.display_name(key)} does not answer: is smeg-node running there, and the host connected?"
 
 
-def _silence_reason(view: MeshView, key: NodeKey) -> str:
+def _silence_reason(view: MeshView, key: NodeKey, now: float) -> str:
     name = view.display_name(key)
-    if gossip_failed_too(view, key):
-        question = "does a firewall separate the two hosts?"
-        return f"neither WireGuard nor gossip got an answer from {name}, but it is alive: {question}"
-    return f"WireGuard gets no answer from {name}{finding(view, key)}"
+    if not gossip_failed_too(view, key):
+        return f"WireGuard gets no answer from {name}{finding(view, key)}"
+    seen = f"neither WireGuard nor gossip got an answer from {name}"
+    # Otherwise the member may be gone and not yet pruned, or this host may be offline.
+    is_alive = not view.hears_nobody and view.history.seconds_unchanged(key, now) >= UNDIAGNOSED_SECONDS
+    return f"{seen}, but it is alive: does a firewall separate the two hosts?" if is_alive else seen
 
 
 def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:

@@ -1,6 +1,7 @@
 """Evaluates the test in which members send packets to this host, and says how to open the ports that they missed.
 
-If no member could run the test, the finding names the active firewalls instead.
+If no member could run the test, the finding names the active firewalls instead. A machine behind NAT that connects to
+other peers needs no open port, unless its owner has asked for one.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from typing import NamedTuple
 from smeg.answers.findings import Facts, Finding, Firewall, MeshTest, Port, State
 from smeg.answers.wording import with_and
 from smeg.config.configuration import Config
+from smeg.documents.endpoints import is_private
 
 OPEN_UPSTREAM = (
     "no firewall on this host drops it, so open the port at the router, or in the cloud's firewall for this host"
@@ -20,6 +22,9 @@ HOW_TO_PERSIST = {
     "iptables": "to keep the firewall rules, save them with the program that sets up your firewall",
 }
 """Advice for the firewalls that lose their rules at a reboot."""
+_NO_PORT_NEEDED = Finding(
+    "firewall", State.GOOD, "this host is behind NAT, and needs no open port: it connects to the peers itself"
+)
 
 
 class _Result(NamedTuple):
@@ -54,7 +59,7 @@ def check_ports(facts: Facts, config: Config) -> Iterator[Finding]:
     findings = [finding for test in facts.tests for finding in _test_findings(test, facts, config)]
     # Behind a router that translates addresses, members can test pings, but do not know which address to dial.
     if not any("tcp" in result or config.is_client for test in facts.tests for result in test.results):
-        findings.append(_untested_finding(facts, config))
+        findings.append(_NO_PORT_NEEDED if _only_dials_out(facts, config) else _untested_finding(facts, config))
     yield from dict.fromkeys([*findings, *_outgoing_findings(facts)])
 
 
@@ -75,9 +80,31 @@ def _nobody_answers(facts: Facts) -> bool:
     return any(test.unanswered for test in facts.tests) and not any(test.results for test in facts.tests)
 
 
+def _only_dials_out(facts: Facts, config: Config) -> bool:
+    """Whether this host is behind NAT, has peers to connect to, and is not meant to accept connections."""
+    daemon, ipv4 = facts.daemon, [address for address in facts.addresses if ":" not in address]
+    if daemon is None or daemon.has_devices or config.role != "auto" or config.public_endpoint or config.port_mapping:
+        return False
+    return bool(ipv4) and all(map(is_private, ipv4)) and (daemon.is_client or daemon.has_public_peers)
+
+
+def _needs_no_port(test: MeshTest, facts: Facts, config: Config) -> bool:
+    """Whether the closed ports in this test are no fault. If a router forwards one port, it should forward the other.
+    And the members in its own network dial a peer."""
+    if facts.daemon is None or not _only_dials_out(facts, config):
+        return False
+    tested = [result for result in test.results if "tcp" in result]
+    outside = [result for result in tested if result.get("outside", True)]
+    if any(result["tcp"] or result.get("udp") for result in outside):
+        return False
+    missed = [result for result in tested if not result["tcp"] or result.get("udp") is False]
+    return bool(missed) and (facts.daemon.is_client or missed == outside)
+
+
 def _results(test: MeshTest, facts: Facts, config: Config) -> Iterator[_Result]:
     """The result for each tested port, and for pings through the mesh."""
-    ports = [] if config.is_client else [("tcp", _gossip_port(facts, config)), ("udp", test.port)]
+    needs_ports = not config.is_client and not _needs_no_port(test, facts, config)
+    ports = [("tcp", _gossip_port(facts, config)), ("udp", test.port)] if needs_ports else []
     for port in (*ports, None):
         if port is None:
             field, label = "ping", f"{test.interface} (pings)"
@@ -95,6 +122,8 @@ def _gossip_port(facts: Facts, config: Config) -> int:
 
 def _test_findings(test: MeshTest, facts: Facts, config: Config) -> Iterator[Finding]:
     client = config.is_client or (facts.daemon is not None and facts.daemon.is_client)
+    if _needs_no_port(test, facts, config):
+        yield _NO_PORT_NEEDED
     good: list[str] = []
     for port, label, reached, missed in _results(test, facts, config):
         if not missed:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Sequence
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport, gossip_failed_too
-from smeg.answers.silences import best_diagnosed, with_finding
+from smeg.answers.silences import best_diagnosed, is_confirmed, with_finding
 from smeg.answers.wording import first_few
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
@@ -78,19 +78,17 @@ def path_problems(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
 
 def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
     """One problem for all living peers that packets do not reach."""
-    silent_since = {
-        key: silence.since
-        for key, silence in view.silent_tunnels.items()
-        if key in view.table and view.table.rings.is_peer(key) and now - silence.since >= UNREACHABLE_AFTER
-    }
-    if not silent_since:
+    silent = [key for key in view.silent_tunnels if key in view.table and view.table.rings.is_peer(key)]
+    if not silent:
         return []
     paths = PathReport(view, own, now)
-    peers = [key for key in silent_since if "silent" in paths.fields(key)]
+    # The silence of a peer's own tunnel does not count while a relay is used.
+    lost_for = {key: paths.fields(key).get("silent", 0.0) for key in silent}
+    lasting = (key for key in silent if lost_for[key] >= UNREACHABLE_AFTER)
+    peers = [key for key in lasting if is_confirmed(view, key, now, paths.silent_member(key))]
     if not peers:
         return []
-    first = min(peers, key=lambda key: silent_since[key])
-    names, seconds = first_few(map(view.display_name, peers)), now - silent_since[first]
+    names, seconds = first_few(map(view.display_name, peers)), max(lost_for[key] for key in peers)
     if all(gossip_failed_too(view, key) for key in peers):
         message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s"
         return [UNREACHABLE.problem(message, "no_gossip")]

@@ -1,4 +1,8 @@
-"""Says why a tunnel is silent, and what to do about it. A cause is named only if a test handshake has shown it."""
+"""Says why a tunnel is silent, and what to do about it. A cause is named only if a test handshake has shown it.
+
+A tunnel also falls silent when one end goes to sleep, and takes a moment to work again afterwards. So `status` reports
+the trouble of a tunnel only when the trouble is confirmed.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +16,12 @@ from smeg.gossip_versions import Since
 from smeg.model.path_state import AT_REST, Cause, Diagnosis
 from smeg.problems.kind import USUAL, ProblemKind
 
+DIAGNOSED_SECONDS = 3.0
+"""The time for which a trouble has to last if a test has found its cause."""
+UNDIAGNOSED_SECONDS = 20.0
+"""The same without a cause. By then a member that has gone to sleep is pruned, and UDP has had two more tries."""
+_INCONCLUSIVE = (Cause.ANSWERED, Cause.NO_REPORT)
+"""The tunnel may be about to work, or the member may be gone."""
 _FINDINGS: Mapping[Cause, tuple[str, str]] = {
     Cause.PORT_CLOSED: (
         "this host's packets do not arrive at UDP port {port} of {name}, although they reach another member",
@@ -32,6 +42,15 @@ _FINDINGS: Mapping[Cause, tuple[str, str]] = {
     Cause.NO_REPORT: ("{name} has not answered by gossip either, so the cause is not known", USUAL),
 }
 """The words for each cause, and the name of its remedy."""
+
+
+def is_confirmed(view: MeshView, member: NodeKey, now: float, tested: NodeKey) -> bool:
+    """Whether the trouble with the path to a member is real. `tested` is the end of the troubled tunnel: the member or
+    its relay. A cause shows that this end has answered by gossip while its tunnel has not."""
+    diagnosis = _diagnosis(view, tested)
+    has_cause = diagnosis is not None and diagnosis.cause not in _INCONCLUSIVE
+    seconds = min(view.history.seconds_unchanged(key, now) for key in (member, tested))
+    return seconds >= (DIAGNOSED_SECONDS if has_cause else UNDIAGNOSED_SECONDS)
 
 
 def finding(view: MeshView, member: NodeKey) -> str:

@@ -29,6 +29,7 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
 from smeg.cli.tables import clean
+from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.node import RELOAD, STATUS
@@ -191,12 +192,20 @@ def _ping_members(
 def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
     """The command for the next machine if this node may invite, a note about it, and commands that open the
     firewall."""
+    if not _may_be_admin(settings, mesh):
+        return _without_code(settings)
     try:
         code = new_code(settings.ask, {"mesh": mesh}, settings.socket)
     except LocalError as error:
         return _without_code(settings, "" if error.problem.code == "not-an-admin" else str(error))
     closed = closed_ports(settings.ask, (code.inner or code.endpoint).port)
     return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": closed}
+
+
+def _may_be_admin(settings: CliSettings, mesh: str) -> bool:
+    """An attempt to invite would tell that, too, but the daemon logs every command that fails."""
+    listed = settings.ask(ADMIN_LIST({"mesh": mesh}))
+    return listed["root"] or any(admin["self"] or not admin["node"] for admin in listed["admins"])
 
 
 def _without_code(settings: CliSettings, note: str = "") -> dict[str, Any]:

@@ -132,6 +132,8 @@ class PortTest(TypedDict):
     member: str
     tcp: NotRequired[bool]
     udp: NotRequired[bool | None]
+    outside: NotRequired[bool]
+    """Whether the member is outside the network of this host."""
     ping: NotRequired[bool]
 
 

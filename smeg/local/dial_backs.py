@@ -154,6 +154,7 @@ class Round:
         row: PortTest = {"member": name}
         if tester in self.results:
             row["tcp"], row["udp"] = self.results[tester].tcp, self.results[tester].udp
+            row["outside"] = self.results[tester].outside
         if tester in self._pings:
             row["ping"] = self._pings[tester]
         return row

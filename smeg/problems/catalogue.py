@@ -28,6 +28,16 @@ _RANKS = {code: rank for rank, code in enumerate(KINDS)}
 _UNEXPECTED = ProblemKind("", Gravity.PROBLEM, "An error in the routine work of the daemon can have any code.", "")
 
 
+def is_problem(code: str) -> bool:
+    """Whether a code makes the node unhealthy by itself."""
+    return KINDS.get(code, _UNEXPECTED).gravity is Gravity.PROBLEM
+
+
+def is_explained(kind: ProblemKind, found: Iterable[Problem]) -> bool:
+    """Whether any of these problems would be the cause of a problem of this kind."""
+    return any(kind.code in KINDS.get(problem.code, _UNEXPECTED).explains for problem in found)
+
+
 def problems_and_notes(found: Iterable[Problem]) -> tuple[list[Problem], list[Problem]]:
     """Causes come first. Their consequences and all repetitions are left out."""
     in_order = sorted(found, key=lambda problem: _RANKS.get(problem.code, -1))

@@ -35,7 +35,7 @@ ENDPOINT_INSIDE_MESH = ProblemKind(
 UNREACHABLE = ProblemKind(
     "unreachable",
     Gravity.PROBLEM,
-    "A peer is alive, but has not answered through its tunnel for 10 s.",
+    "A peer is alive, but has not answered through its tunnel for 10 s, or for 20 s if no cause was found.",
     explains=(),
     **_FOR_SILENT_TUNNELS,
     no_gossip="look for a firewall or missing route between the two hosts; or add a peer that reaches both: it will "
@@ -65,16 +65,17 @@ UDP_BLOCKED = ProblemKind(
 ALONE = ProblemKind(
     "alone",
     Gravity.NOTE,
-    "The node is a peer, and no other member answers.",
-    "if they are running and have new addresses, run `smeg-cli up` on an admin's machine, and on the others the "
-    "command that it prints",
+    "The node is a peer, and no other member answers, not even a member that should always be there.",
+    "check the network connection of this host, and that the others are on; if they have new addresses, run "
+    "`smeg-cli up` on an admin's machine, and on the others the command that it prints",
 )
 NOT_ALIVE = ProblemKind(
     "not-alive",
     Gravity.NOTE,
-    "Some members do not answer, run no daemon, or are in quarantine.",
-    "start and connect the machines that should run, and evict those that are gone permanently",
-    daemon="start it there with `smeg-cli up`",
+    "Members are in quarantine, or a member does not answer although others depend on it: it shares a network, is an "
+    "exit, has devices or services, or was the last peer with a public address.",
+    "check the power and the network connection of {names}, and run `smeg-cli status` there",
+    daemon="start smeg-node on {names} with `smeg-cli up`",
     quarantine="evict the members that you did not invite",
 )
 NOT_REACHED = ProblemKind(

@@ -15,11 +15,12 @@ from smeg.answers.confined_meshes import confinement
 from smeg.answers.findings import DaemonFacts, Facts, MeshTest
 from smeg.answers.port_check import HOW_TO_PERSIST, commands_to_open, own_ports, ports_found_closed
 from smeg.commands.declaration import Ask
-from smeg.commands.members import MEMBERS
+from smeg.commands.members import MEMBERS, MemberList, MemberRow
 from smeg.commands.meshes import TEST_PORTS
 from smeg.commands.node import STATUS
 from smeg.config.configuration import Config
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
+from smeg.documents.endpoints import may_be_public_ipv4, parse_endpoint
 from smeg.edges.system.commands import find_program
 from smeg.edges.system.firewall_advice import active_firewalls
 from smeg.edges.system.host_facts import facts as host_facts
@@ -141,9 +142,10 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
     try:
         status = ask(STATUS({"mesh": None}))
         meshes = status.get("meshes", [])
-        by_mesh = [(mesh, ask(MEMBERS({"mesh": mesh.get("id", "")})).get("members", [])) for mesh in meshes]
+        lists = [ask(MEMBERS({"mesh": mesh.get("id", "")})) for mesh in meshes]
     except SmegError as error:
         return None, error.problem, []
+    by_mesh = [(mesh, each.get("members", [])) for mesh, each in zip(meshes, lists, strict=True)]
     members = [row for _, rows in by_mesh for row in rows]
     dns = status.get("names")
     dns_addresses, zones = (tuple(dns["served"]), dns.get("zones", [])) if dns else ((), [])
@@ -158,6 +160,8 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
         serves=dns_addresses,
         tunnels=tuple((str(mesh.get("interface")), mesh.get("port") or 0) for mesh in meshes),
         is_client=bool(meshes) and all(mesh.get("role") == "client" for mesh in meshes),
+        has_public_peers=all(any(map(_is_other_public_peer, rows)) for _, rows in by_mesh),
+        has_devices=any(map(_has_own_devices, lists)),
         member_ports=tuple(sorted(int(port) for port in ports if port.isdecimal())),
         zone=zones[0] if dns_addresses and zones else "",
         meshes={str(mesh.get("interface")): str(mesh.get("id", "")) for mesh in meshes},
@@ -167,3 +171,15 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
     )
     hosts = (endpoint.rpartition(":")[0] for row in members for endpoint in row.get("endpoints", ()))
     return daemon, None, [host for host in hosts if host and not host.startswith("[")]
+
+
+def _is_other_public_peer(member: MemberRow) -> bool:
+    hosts = (parse_endpoint(endpoint).host for endpoint in member.get("endpoints", ()))
+    is_living_peer = member.get("role") == "peer" and member.get("state") == "alive"
+    return is_living_peer and not member.get("self") and any(map(may_be_public_ipv4, hosts))
+
+
+def _has_own_devices(listed: MemberList) -> bool:
+    own = {member.get("name") for member in listed.get("members", []) if member.get("self")}
+    peers = (device.get(field) for device in listed.get("statics", []) for field in ("via", "first_peer", "spare"))
+    return not own.isdisjoint(peers)

@@ -112,7 +112,7 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
         ({"daemon": None, "net_admin": False}, "", "permission", State.WARNING),
         ({"ipv6": False}, "", "ipv6", State.WRONG),
         ({"ipv6_disabled": True}, "", "ipv6", State.WRONG),
-        ({"can_forward_per_interface": False}, "", "forwarding", State.WARNING),
+        ({"can_forward_per_interface": False}, "", "forwarding", State.GOOD),
         ({"can_forward_per_interface": False}, "advertiseRoutes: true", "forwarding", State.WRONG),
         ({"can_forward_per_interface": False}, "meshes: {a: {advertiseRoutes: true}}", "forwarding", State.WRONG),
         ({}, "advertiseDefaults: true", "forwarding", State.WRONG),
@@ -195,6 +195,34 @@ def test_a_closed_port_is_why_a_node_is_a_client_and_does_not_keep_it_from_worki
     (closed, _) = firewall({"daemon": client, "tests": arrivals(tcp=True, udp=False, ping=True)})
     assert closed.state is State.WARNING
     assert closed.message.endswith("UDP port 51820 of this host did not arrive, so this node can only be a client")
+
+
+SERVER = {"member": "server", "outside": True, "tcp": False, "udp": False, "ping": True}
+NEIGHBOUR = {"member": "desk", "outside": False, "tcp": True, "udp": True, "ping": True}
+UNTESTED = {"member": "server", "ping": True}
+
+
+def behind_nat(*results, text="", addresses=("192.168.1.10", "2600::1"), **daemon) -> State:
+    running = DaemonFacts("1.0", 51800, tunnels=(("smeg-home", 51820),), **({"has_public_peers": True} | daemon))
+    tests = (MeshTest("smeg-home", 51820, results),)
+    found = replace(WELL, addresses=addresses, daemon=running, tests=tests, firewalls=(UFW,))
+    return states_by_topic(found, text)["firewall"]
+
+
+@pytest.mark.parametrize("is_client", [True, False], ids=["a client", "a peer that shares its network"])
+@pytest.mark.parametrize("results", [(SERVER,), (SERVER, NEIGHBOUR), (UNTESTED,)])
+def test_a_machine_behind_nat_needs_no_open_port(results, is_client) -> None:
+    assert behind_nat(*results, is_client=is_client) is State.GOOD
+
+
+def test_a_machine_behind_nat_needs_open_ports_if_others_have_to_connect_to_it() -> None:
+    assert behind_nat(SERVER, has_devices=True) is State.WRONG
+    assert behind_nat(SERVER, has_public_peers=False) is State.WRONG
+    assert behind_nat(SERVER, addresses=("198.51.100.7",)) is State.WRONG
+    for text in ("role: peer", "publicEndpoint: home.example", "portMapping: true"):
+        assert behind_nat(SERVER, text=text) is State.WRONG
+    assert behind_nat(SERVER | {"tcp": True}) is State.WRONG, "the router forwards only one of the ports"
+    assert behind_nat(SERVER, NEIGHBOUR | {"udp": False}) is not State.GOOD, "the host's own firewall is closed"
 
 
 @pytest.mark.parametrize(

@@ -45,13 +45,15 @@ class FedDashboard:
             record = OwnRecord(node.label, (GOSSIP,), (ENDPOINT,), client="tcp+udp" if node in clients else "")
             ledger.take([*node.certificates, node.record(1, record).raw])
         self.members = ledger.members
+        self.now = 0.0
+        """The monotonic time at which messages arrive."""
         self.dashboard = Dashboard(OWN.key, "own", 0.0, RoutePolicy(), 25)
         self.feed(m.MeshAnnounced(HOME.id, "home", "active"), m.MembersChanged(HOME.id, self.members))
         self.change()
 
     def feed(self, *messages: Any, wall: int = WALL) -> None:
         for message in messages:
-            self.dashboard.update(message, wall)
+            self.dashboard.update(message, wall, self.now)
 
     def change(
         self,
@@ -259,8 +261,7 @@ def test_a_mesh_of_only_clients_is_a_problem() -> None:
 def test_a_peer_without_living_members_is_healthy_and_has_a_note() -> None:
     fed = FedDashboard()
     fed.change(frozenset(node.key for node in OTHERS[1:]))
-    (note,) = fed.dashboard.status(None, NOW)["notes"]
-    assert note["message"].startswith("no answer from")
+    assert fed.dashboard.status(None, NOW)["notes"] == []
     fed.change(frozenset(node.key for node in OTHERS))
     status = fed.dashboard.status(None, NOW)
     assert status["healthy"]

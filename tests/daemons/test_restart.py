@@ -51,11 +51,6 @@ def received(node: Node) -> dict[str, int]:
     return {fields[1]: int(fields[2]) for row in rows if len(fields := row.split("\t")) == 4}
 
 
-def liveness_lines(node: Node, since: int) -> list[str]:
-    """The lines about liveness in the node's log, from the character `since` on."""
-    return [line for line in node.log()[since:].splitlines() if "liveness" in line]
-
-
 def test_a_killed_daemon_that_is_back_within_its_grace_costs_no_ping_and_no_tunnel(nodes: list[Node]) -> None:
     victim = nodes[1]
     others = [node for node in nodes if node is not victim]
@@ -78,9 +73,9 @@ def test_a_killed_daemon_that_is_back_within_its_grace_costs_no_ping_and_no_tunn
         assert all(after[peer] >= count for peer, count in before[node.name].items())
     for node in others:
         assert key in before[node.name]
-        lines = liveness_lines(node, logged[node.name])
-        assert lines
-        assert all("pruned=0" in line for line in lines), lines
+        log = node.log()[logged[node.name] :]
+        assert "daemon-down" in log
+        assert "] pruned" not in log
 
 
 @pytest.fixture(scope="module")

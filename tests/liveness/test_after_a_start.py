@@ -40,7 +40,7 @@ def test_the_tunnel_to_a_peer_that_was_stopped_is_direct_again_without_a_detour(
     ping_for(10)
     assert path_events(stage, "open-2") == []
     assert path_events(stage, "open-1") == [
-        "none: smeg-node does not run on open-2, and its tunnel does not answer",
+        "none: neither smeg-node on open-2 nor its tunnel answers",
         "direct",
     ]
 

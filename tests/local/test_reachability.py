@@ -386,7 +386,7 @@ def test_a_user_gets_the_result_of_each_tester() -> None:
     ((ticket, result),) = wire.replies
     assert ticket == 7
     assert result == {
-        "tests": [{"member": name, "tcp": True, "udp": False, "ping": True} for name in ("n1", "n2")],
+        "tests": [{"member": name, "tcp": True, "udp": False, "outside": True, "ping": True} for name in ("n1", "n2")],
         "silent": [],
         "too_old": [],
     }

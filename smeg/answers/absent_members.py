@@ -1,0 +1,86 @@
+"""The notes about members that do not answer.
+
+Laptops sleep, and machines are switched off. That is no fault, and `members` shows it. So an absent member gets a note
+only if other machines depend on the member, and the note says what these machines are missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from smeg.answers.mesh_view import MeshView
+from smeg.answers.wording import first_few, with_and
+from smeg.documents.certificates import Role
+from smeg.documents.endpoints import may_be_public_ipv4
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.errors import Problem
+from smeg.model.devices.static_clients import published
+from smeg.model.load_sharing import DEFAULT
+from smeg.model.shares import shares
+from smeg.problems.kind import USUAL
+from smeg.problems.tunnels import ALONE, NOT_ALIVE
+from smeg.routing.advertisement_labels import advertised
+
+
+def absent_members(view: MeshView, own: NodeKey, is_own_fault: bool) -> list[Problem]:
+    """`is_own_fault`: a fault of this host is known that would keep all other members from answering."""
+    others = [member for key, member in view.table.items() if key != own]
+    if own not in view.table or not others:
+        return []
+    if all(member.key in view.pruned for member in others):
+        is_missed = is_own_fault or any(_is_expected(view, view.table[own], member) for member in others)
+        return [ALONE.problem(f"no other member of {view.name} answers")] if is_missed else []
+    # A node that hears nobody cannot know which members are absent.
+    notes = [] if view.hears_nobody else list(_needed_members(view, others))
+    if quarantined := first_few(member.record.name for member in view.quarantined):
+        message = f"no traffic for {quarantined} in {view.name}: their invitation was used too often"
+        notes.append(NOT_ALIVE.problem(message, "quarantine"))
+    return notes
+
+
+def _is_expected(view: MeshView, own: Member, member: Member) -> bool:
+    """Whether this node can count on the member. The server of a private network is usually its oldest peer."""
+    is_older_peer = member.role is Role.PEER and member.certified.serial < own.certified.serial
+    return is_older_peer or _is_public_peer(member) or any(_offers(view, member))
+
+
+def _needed_members(view: MeshView, others: list[Member]) -> Iterator[Problem]:
+    absent = [member for member in others if member.key in view.pruned or member.key in view.down]
+    if not absent:
+        return
+    has_public_peer = any(_is_public_peer(each) for each in view.table.values() if view.state_of(each.key) == "alive")
+    missing = {member.key: list(_offers(view, member)) for member in absent}
+    for member in absent if not has_public_peer else ():
+        missing[member.key] += ["connections between networks"] if _is_public_peer(member) else []
+    for keys, fact, remedy in (
+        (view.pruned, "no answer from", USUAL),
+        (view.down, "smeg-node does not answer on", "daemon"),
+    ):
+        if needed := [key for key in missing if key in keys and missing[key]]:
+            purposes = with_and(sorted({purpose for key in needed for purpose in missing[key]}))
+            names, need = first_few(map(view.display_name, needed)), "are" if len(needed) > 1 else "is"
+            message = f"{fact} {names} in {view.name}, which {need} needed for {purposes}"
+            yield NOT_ALIVE.problem(message, remedy, names=names)
+
+
+def _is_public_peer(member: Member) -> bool:
+    """Whether members in other networks can connect to this member. A public IPv6 address says little: laptops at
+    home have such addresses, too."""
+    record = member.record
+    is_diallable = member.role is Role.PEER and record.diallable and not record.client
+    return is_diallable and any(may_be_public_ipv4(endpoint.host) for endpoint in record.gossip)
+
+
+def _offers(view: MeshView, member: Member) -> Iterator[str]:
+    """What a member does for other machines."""
+    annexes = view.member_annexes.get(member.key, {})
+    prefixes = advertised(annexes).keys()
+    if DEFAULT in prefixes:
+        yield "an exit"
+    if prefixes - {DEFAULT} or shares(view.table, {member.key: annexes}):
+        yield "shared networks"
+    if published(annexes):
+        yield "devices"
+    if member.record.profile.services:
+        yield "services"

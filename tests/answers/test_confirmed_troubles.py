@@ -1,0 +1,90 @@
+"""`status` reports the trouble of a tunnel only if no sleep, move or return explains the trouble."""
+
+from __future__ import annotations
+
+import pytest
+
+from smeg import messages as m
+from smeg.answers.silences import DIAGNOSED_SECONDS, UNDIAGNOSED_SECONDS
+from smeg.model.path_state import Cause, Diagnosis, PathState
+from smeg.replacing import replace
+from tests.answers.test_path_reports import ENDPOINT, GOSSIP, HOME, LOCAL, NOW, OTHERS, OWN, FedDashboard
+
+PEER, CLIENT = OTHERS[:2]
+LONG_SILENT = m.Silence(0.0, (ENDPOINT,))
+TROUBLES = {
+    "unreachable": (PEER, PathState(silence=LONG_SILENT)),
+    "not-reached": (CLIENT, PathState(is_silent_through_relay=True)),
+    "udp-blocked": (PEER, PathState(served_tcp=LOCAL)),
+}
+each_trouble = pytest.mark.parametrize("code", TROUBLES)
+
+
+def troubled(code, cause=None):
+    """A dashboard whose trouble begins at `NOW`."""
+    fed, (member, state) = FedDashboard(*OTHERS[1:]), TROUBLES[code]
+    fed.now = NOW
+    if state.tcp:
+        fed.change(tcp={member.key: LOCAL.port})
+    fed.feed(m.PathStates(HOME.id, {member.key: replace(state, diagnosis=cause and Diagnosis(cause))}))
+    return fed
+
+
+def codes(fed, seconds):
+    status = fed.dashboard.status(None, NOW + seconds)
+    return {each["code"] for each in (*status["problems"], *status["notes"])}
+
+
+@each_trouble
+@pytest.mark.parametrize("cause", [None, Cause.NO_REPORT])
+def test_without_a_cause_the_member_may_have_gone_to_sleep(code, cause) -> None:
+    fed = troubled(code, cause)
+    assert codes(fed, UNDIAGNOSED_SECONDS - 1) == set()
+    assert code in codes(fed, UNDIAGNOSED_SECONDS)
+
+
+@each_trouble
+def test_a_trouble_with_a_cause_is_reported_soon(code) -> None:
+    assert code in codes(troubled(code, Cause.NOT_ARRIVING), DIAGNOSED_SECONDS)
+
+
+@each_trouble
+def test_a_tunnel_that_has_answered_a_test_is_about_to_work(code) -> None:
+    assert codes(troubled(code, Cause.ANSWERED), UNDIAGNOSED_SECONDS - 1) == set()
+
+
+@each_trouble
+@pytest.mark.parametrize("interruption", ["this host has slept", "this host was offline", "the member was away"])
+def test_the_time_before_an_interruption_does_not_count(code, interruption) -> None:
+    fed, away = troubled(code), frozenset({TROUBLES[code][0].key})
+    fed.now = NOW + 100
+    fed.feed(
+        *{
+            "this host has slept": [m.SleptOrMoved(has_slept=True, has_moved=False)],
+            "this host was offline": [m.HearingChanged(HOME.id, each) for each in (True, False)],
+            "the member was away": [
+                m.LivenessChanged(HOME.id, None, frozenset(), each) for each in (away, frozenset())
+            ],
+        }[interruption]
+    )
+    assert codes(fed, 100 + UNDIAGNOSED_SECONDS - 1) == set()
+    assert code in codes(fed, 100 + UNDIAGNOSED_SECONDS)
+
+
+def test_the_long_silence_of_a_direct_tunnel_does_not_count_when_its_relay_falls_silent() -> None:
+    fed = FedDashboard()
+    relay = OTHERS[1]
+    fed.change(silent={PEER.key: LONG_SILENT}, hops={PEER.key: relay.key})
+    fed.change(silent={PEER.key: LONG_SILENT, relay.key: m.Silence(NOW, ())}, hops={PEER.key: relay.key})
+    fed.feed(m.PeerStatsRead(HOME.id, {}))
+    assert fed.paths()[PEER.label] == "none"
+    assert codes(fed, 1) == set()
+
+
+def test_the_log_blames_no_firewall_for_a_tunnel_that_has_just_fallen_silent() -> None:
+    fed = FedDashboard(OWN)
+    relay = next(node for node in OTHERS if fed.paths()[node.label] == "direct")
+    fed.now = NOW
+    fed.feed(m.LinkFailed(HOME.id, fed.members[relay.key].certified.curve, GOSSIP, "unreachable"))
+    fed.change(silent={relay.key: m.Silence(NOW, (ENDPOINT,))})
+    assert (relay.label, f"none: neither WireGuard nor gossip got an answer from {relay.label}") in fed.logged()
