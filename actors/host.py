@@ -3,9 +3,9 @@ routes, routing rules, forwarding, and the openings in other firewalls.
 
 1. `HostMeshes` collects the settings, and the routes that the routing table has chosen.
 2. `_check` reads the host's own networks, makes a plan (`smeg/host/plan.py`), and has `HostKeeper` apply it.
-3. `Outcome` judges the result. The problems go to `status` and to the command that waits. `OffersChecked` tells the
-   routing table which shares and exits it may advertise.
-4. `_check` runs again when an input changes, when `HostWatch` reports a change of the host, and every `CHECK_EVERY`.
+3. `Outcome` judges the result. The problems go to `status`, and `Replies` answers the command that waits.
+   `OffersChecked` tells the routing table which shares and exits it may advertise.
+4. `_check` runs again when an input changes, when `HostWatch` sees a change of the host, and when `CheckTimes` says so.
 5. A plan that was applied may still not work beside other programs. So `RouteCheck` asks the kernel where packets go,
    and `CounterCheck` reads counters that show where packets vanish.
 
@@ -16,17 +16,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import partial
-from ipaddress import IPv4Network, IPv6Network, ip_network
-from math import inf
+from ipaddress import ip_network
 from pathlib import Path
 
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
-from smeg.commands.catalogue import find
-from smeg.commands.exits import EXIT_OFFER, EXIT_USE
-from smeg.commands.shares import SHARE
 from smeg.core import Message
 from smeg.edges.host_setup.counter_check import CounterCheck
 from smeg.edges.host_setup.keeper import HostKeeper, was_kept_in
@@ -35,40 +31,22 @@ from smeg.edges.host_setup.tables import instead_of_rules
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import Problem
+from smeg.host.check_times import RETRY_AFTER, CheckTimes, interval_after
 from smeg.host.diversions import Overtaking
 from smeg.host.expected_routes import networks_that_matter
-from smeg.host.ipv6_rules import OWN_RULE
 from smeg.host.meshes import HostMeshes
 from smeg.host.misrouting import TunnelPackets
 from smeg.host.outcome import Outcome
 from smeg.host.plan import plan_host
+from smeg.host.replies import Replies
 from smeg.model.enforced_rules import Instead
 from smeg.model.host_plan import HostFacts, HostSettings
-from smeg.model.ipv4 import mapped
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.shared_here import read_network
-from smeg.problems.host import HOST_NOT_SET_UP
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 STARTUP = 10.0
 """Seconds after the start in which the meshes and their exits are still being found."""
-ROUTE_TIMEOUT = 2.0
-"""Seconds for which `exit use` and `share` wait for the routing table."""
-OFFER_TIMEOUT = 7.0
-"""Seconds for which `exit offer` waits until the offer is checked."""
-CHECK_EVERY = 30.0
-PLAIN_CHECK_SECONDS = 120.0
-"""Instead of `CHECK_EVERY` on a host that has only its tunnels: no IPv4, shares, exits or rules."""
-RETRY_AFTER = 5.0
-"""Seconds until the next check, if something could not be set up."""
-PAUSE_FACTOR = 20.0
-"""The pause after a check for the changes of other programs, as a multiple of the time that it took. They may change
-the host all the time."""
-LONGEST_PAUSE = 1.0
-"""In seconds. The pause is longer only if a check takes more than a quarter of this."""
 _NO_INTERNET = "its users get no answer from the internet"
-_STILL_BUSY = HOST_NOT_SET_UP.problem("the setting is saved, but this host is not set up for it yet", "pending")
 
 
 class HostActor(Actor):
@@ -93,8 +71,7 @@ class HostActor(Actor):
         self._startup_ends = runtime.now() + STARTUP
         self._inputs: object = None
         """The inputs of the last check."""
-        self._check_at = inf
-        self._paused_until = -inf
+        self._times = CheckTimes()
         self._outcome: Outcome | None = None
         self._filters: dict[str, m.FilterWanted] = {}
         self._new_filters: set[str] = set()
@@ -102,20 +79,19 @@ class HostActor(Actor):
         """The interfaces that are gone, and whose table for the rules was removed."""
         self._problems: dict[str, Problem] = {}
         """By code."""
-        self._waiting: list[tuple[m.Request, float]] = []
-        """The commands that wait for a reply, and when they came."""
+        self._replies = Replies(self._meshes)
         self._is_released = False
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.Request():
-                self._waiting.append((message, now))
-                self._check_at = now
+                self._replies.waiting.append((message, now))
+                self._times.check_by(now)
             case m.Readable() if any([self._watch.has_changed(), self._route_changes.has_changed(now)]):
-                self._check_at = min(self._check_at, max(now, self._paused_until))
+                self._times.check_after_pause(now)
             case m.InterfaceReady() | m.ForwardingNeeded():
                 # The interface may be a new one, or have got its addresses.
-                self._check_at = now
+                self._times.check_by(now)
             case m.FilterWanted(mesh):
                 self._filters[mesh] = message
                 self._new_filters.add(mesh)
@@ -123,27 +99,29 @@ class HostActor(Actor):
                 self._filters.pop(mesh, None)
         self._meshes.handle(message)
         if isinstance(message, m.MembersChanged) and self._meshes.tunnel_packets() != self._tunnels:
-            self._check_at = min(self._check_at, now + RETRY_AFTER)
+            self._times.check_by(now + RETRY_AFTER)
         return []
 
     def act(self, schedule: Schedule) -> Iterator[Message]:
         if self._is_released:
             return
-        is_due = schedule.is_due(self._check_at)
+        is_due = schedule.is_due(self._times.next)
         yield from self._load_filters(self._filters.keys() if is_due else self._new_filters)
         if self._awaits_meshes(schedule):
-            self._check_at = inf
+            self._times.next = None
         elif is_due or self._present_inputs() != self._inputs:
-            self._check()
-            self._schedule_check(schedule, is_due)
+            interval = interval_after(self._check(), self._has_rules())
+            self._times.checked(schedule.now, self.runtime.now(), interval)
         if self._outcome is not None:
             self._route_check.act(self._outcome.layout, self._tunnels, schedule)
-            self._check_at = min(self._check_at, max(self._route_check.needs_layout_at, self._paused_until))
-            schedule.wake_at(self._check_at)
+            if self._route_check.needs_layout_at is not None:
+                self._times.check_after_pause(self._route_check.needs_layout_at)
+            schedule.wake_at(self._times.next)
             self._counters.act(schedule)
         self._listen(schedule)
         yield from self._report(schedule)
-        yield from self._reply(schedule)
+        if self._outcome is not None:
+            yield from self._replies.act(self._outcome, schedule)
 
     def problems(self) -> Iterable[Problem]:
         return [*self._problems.values(), *self._route_check.problems, *self._counters.problems]
@@ -152,8 +130,7 @@ class HostActor(Actor):
         """While an interface is left, packets of members still arrive, and everything stays."""
         if not self._is_released and not mesh_interfaces() & self._meshes.interfaces:
             self._filters.clear()
-            self._check()
-            for problem in self._outcome.exit_problems() if self._outcome is not None else ():
+            for problem in self._check().exit_problems():
                 self.runtime.log("warning", "the host is not left as it should be", problem=str(problem))
         self._is_released = True
 
@@ -174,7 +151,7 @@ class HostActor(Actor):
     def _awaits_meshes(self, schedule: Schedule) -> bool:
         """Packets still use the routes and tables of an earlier daemon. A plan without its meshes would end that."""
         inherited = self._inherited & mesh_interfaces() if self._inherited else ()
-        if self._waiting or self._meshes.keeps_in != self._kept_in or self._meshes.knows(inherited):
+        if self._replies.waiting or self._meshes.keeps_in != self._kept_in or self._meshes.knows(inherited):
             return False
         return not schedule.is_due(self._startup_ends)
 
@@ -185,7 +162,7 @@ class HostActor(Actor):
     def _has_rules(self) -> bool:
         return any(each.filter is not None and each.filter.is_held for each in self._filters.values())
 
-    def _check(self) -> None:
+    def _check(self) -> Outcome:
         """Set up what is missing, and remove what is no longer needed."""
         meshes, existing = self._meshes, mesh_interfaces()
         self._inherited = set()
@@ -211,6 +188,7 @@ class HostActor(Actor):
         if meshes.keeps_in and not self._kept_in:
             self.runtime.log("info", "internet traffic is kept inside the mesh from now on")
         self._kept_in = meshes.keeps_in
+        return self._outcome
 
     def _read_facts(self) -> HostFacts:
         self._tunnels = self._meshes.tunnel_packets()
@@ -223,21 +201,6 @@ class HostActor(Actor):
                 overtaken[family] = priority
         can_rewrite = bool(self._meshes.settings.shared.ipv4) and self._keeper.tables.can_rewrite_packets()
         return replace(facts, overtaken=overtaken, can_rewrite_packets=can_rewrite)
-
-    def _schedule_check(self, schedule: Schedule, was_due: bool) -> None:
-        ended = self.runtime.now()
-        cost = ended - schedule.now
-        self._paused_until = ended + min(PAUSE_FACTOR * cost, max(LONGEST_PAUSE, 4 * cost))
-        has_failed = self._outcome is not None and self._outcome.applied.is_worth_retrying
-        regular = ended + (RETRY_AFTER if has_failed else PLAIN_CHECK_SECONDS if self._is_plain() else CHECK_EVERY)
-        self._check_at = regular if was_due else min(self._check_at, regular)
-        schedule.wake_at(self._check_at)
-
-    def _is_plain(self) -> bool:
-        assert self._outcome is not None, "the host was checked"
-        plan = self._outcome.plan
-        rules = [rule for rule in plan.rules if rule.priority != OWN_RULE]
-        return not (plan.keeps_in or plan.routes or rules or plan.sysctls or plan.openings or self._has_rules())
 
     def _load_filters(self, meshes: Iterable[str]) -> Iterator[Message]:
         """Load the tables with the rules of these meshes, where they differ from those in the kernel."""
@@ -275,36 +238,3 @@ class HostActor(Actor):
             else:
                 schedule.wake_at(self._startup_ends)
         self._problems = problems
-
-    def _reply(self, schedule: Schedule) -> Iterator[Message]:
-        """Answer the commands that have changed the settings. By now the host follows them, unless the reply says
-        otherwise."""
-        for request, since in list(self._waiting):
-            problem, timeout = self._result(request)
-            if not timeout or schedule.is_due(since + timeout):
-                self._waiting.remove((request, since))
-                yield m.Reply(request.ticket, None if problem else request.result, problem)
-
-    def _result(self, request: m.Request) -> tuple[Problem | None, float]:
-        """The problem of a command, and for how many seconds after its arrival a better result may still come."""
-        outcome, offer = self._outcome, _offer_in(request)
-        assert outcome is not None, "every command leads to a check"
-        if find(request.command, request.arguments) is EXIT_USE:
-            problem = next(outcome.exit_problems(), None)
-            return problem, ROUTE_TIMEOUT if problem is None and self._meshes.awaits_exit() else 0.0
-        if offer not in self._meshes.settings.routes.offers or not outcome.layout.meshes:
-            return None, 0.0
-        results = [failed.get(offer) for checked, failed in outcome.offers if offer in checked.checked]
-        if results:
-            return results[0] if all(results) else None, 0.0
-        # A share that the certificate does not allow, or that has no route, is never checked. The command finds that.
-        return (_STILL_BUSY, OFFER_TIMEOUT) if offer == DEFAULT else (None, ROUTE_TIMEOUT)
-
-
-def _offer_in(request: m.Request) -> IPv6Network | None:
-    """The network that a command offers to members. An IPv4 network is a mapped prefix."""
-    command = find(request.command, request.arguments)
-    if command is SHARE:
-        network = read_network(str(request.arguments["network"]))
-        return mapped(network) if isinstance(network, IPv4Network) else network
-    return DEFAULT if command is EXIT_OFFER and request.arguments["offer"] else None

@@ -7,7 +7,7 @@ On the admin's machine, after `smeg-cli rules apply` has sent the text to the da
 
 Gossip takes the setting to all members, like any signed document. On each of them:
 
-3. `actors/rules.py` parses the text again, and `access.targets` computes which addresses may reach which ports here.
+3. `smeg/host/rules_core.py` parses the text again. `access.targets` computes who may reach which ports here.
 4. `smeg/host/rules_filter.py` writes that for nftables. On the member `db`, the rule
    `{from: ada, to: db, ports: ssh}` becomes a jump for TCP port 22 to a chain that accepts the addresses of `ada`.
 """

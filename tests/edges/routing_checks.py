@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from contextlib import closing
 from ipaddress import ip_network
-from math import inf
 from pathlib import Path
 
 import orjson
@@ -153,10 +152,10 @@ def a_wrong_answer_counts_only_if_it_outlasts_fresh_readings_of_the_host(folder:
         sh("ip address add 192.168.7.2/24 dev wan")
         assert [codes_at(now, outdated) for now in range(5)] == [[]] * 5
         assert check.needs_layout_at <= 5
-        assert (codes_at(5, layout_of(keeper, ROUTER)), check.needs_layout_at) == ([], inf)
+        assert (codes_at(5, layout_of(keeper, ROUTER)), check.needs_layout_at) == ([], None)
         sh("ip rule add priority 9 to 10.7.0.0/16 prohibit")
         assert [codes_at(now, layout_of(keeper, ROUTER)) for now in (6, 7, 8)] == [[], [], ["misrouted"]]
-        assert check.needs_layout_at == inf
+        assert check.needs_layout_at is None
 
 
 def the_routes_that_matter_are_found_among_more_routes_than_are_listed(folder: Path) -> None:

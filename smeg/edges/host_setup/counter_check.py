@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Sequence
 from contextlib import closing
-from math import inf
 
 from smeg.edges.system.firewall_chains import listings_of_dropping_chains
 from smeg.edges.system.netlink import DUMP, HEADER_BYTES, Netlink, attributes, text_attribute
@@ -40,7 +39,9 @@ class CounterCheck:
         self._drops = DropWatch()
         self._listed: list[bytes] | None = None
         self._counts: Counter[str] = Counter()
-        self._read_at = self._busy_until = -inf
+        self._is_watching = True
+        """False while the host has no mesh, or its packet path has a known problem."""
+        self._read_at = self._busy_until = 0.0
         self._suspects: dict[tuple[object, ...], Sequence[str]] = {}
 
     def host_checked(self, outcome: Outcome) -> None:
@@ -49,14 +50,13 @@ class CounterCheck:
             self.internet = InternetSilence()
             self.problems = [each for each in self.problems if each != _NO_INTERNET]
         # A firewall that is known to be closed has a problem of its own, with the commands that open it.
-        if not outcome.layout.meshes or outcome.applied.table_error or outcome.applied.closed:
+        self._is_watching = bool(outcome.layout.meshes) and not (outcome.applied.table_error or outcome.applied.closed)
+        if not self._is_watching:
             self.problems, self._drops, self.internet = [], DropWatch(), InternetSilence()
-            self._listed, self._read_at = None, inf
-        elif self._read_at == inf:
-            self._read_at = -inf
+            self._listed, self._read_at = None, 0.0
 
     def act(self, schedule: Schedule) -> None:
-        if not schedule.is_due(self._read_at):
+        if not self._is_watching or not schedule.is_due(self._read_at):
             return
         now = schedule.now
         try:

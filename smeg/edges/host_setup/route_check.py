@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Collection
-from math import inf
 
 from smeg.edges.system.host_watch import RouteWatch
 from smeg.edges.system.route_decoding import Overlapping, is_own_route
@@ -65,17 +64,17 @@ class RouteCheck:
         self._layout: Layout | None = None
         self._tunnels: TunnelPackets = {}
         self._has_failed = False
-        self._paused_until = -inf
+        self._paused_until = 0.0
 
     @property
-    def needs_layout_at(self) -> float:
-        """When the host has to be read again, to confirm a wrong answer."""
-        return inf if self.problems == self._found[-1] else self._paused_until
+    def needs_layout_at(self) -> float | None:
+        """When the host has to be read again, to confirm a wrong answer. None if no answer waits for that."""
+        return None if self.problems == self._found[-1] else self._paused_until
 
     def act(self, layout: Layout, tunnels: TunnelPackets, schedule: Schedule) -> None:
         if layout is self._layout:
             return
-        is_settled = self.needs_layout_at == inf and not self._has_failed
+        is_settled = self.needs_layout_at is None and not self._has_failed
         if is_settled and (layout, tunnels) == (self._layout, self._tunnels):
             self._layout = layout
         elif schedule.is_due(self._paused_until):

@@ -1,0 +1,72 @@
+"""Answers the commands that change the settings of the host, such as `share` and `exit use`.
+
+The setting is saved by then. The reply waits until the host follows the setting, or has the problem that prevents it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ipaddress import IPv4Network, IPv6Network
+from typing import NamedTuple
+
+from smeg import messages as m
+from smeg.commands.catalogue import find
+from smeg.commands.exits import EXIT_OFFER, EXIT_USE
+from smeg.commands.shares import SHARE
+from smeg.errors import Problem
+from smeg.host.meshes import HostMeshes
+from smeg.host.outcome import Outcome
+from smeg.model.ipv4 import mapped
+from smeg.model.load_sharing import DEFAULT
+from smeg.model.shared_here import read_network
+from smeg.problems.host import HOST_NOT_SET_UP
+from smeg.schedule import Schedule
+
+ROUTE_TIMEOUT = 2.0
+"""Seconds for which `exit use` and `share` wait for the routing table."""
+OFFER_TIMEOUT = 7.0
+"""Seconds for which `exit offer` waits until the offer is checked."""
+_STILL_BUSY = HOST_NOT_SET_UP.problem("the setting is saved, but this host is not set up for it yet", "pending")
+
+
+class _Result(NamedTuple):
+    problem: Problem | None = None
+    timeout: float = 0.0
+    """For how many seconds after the command's arrival a better result may still come."""
+
+
+class Replies:
+    def __init__(self, meshes: HostMeshes) -> None:
+        self._meshes = meshes
+        self.waiting: list[tuple[m.Request, float]] = []
+        """The commands that have no reply yet, and when they came."""
+
+    def act(self, outcome: Outcome, schedule: Schedule) -> Iterator[m.Reply]:
+        """`outcome` has to be from a check after the arrival of all waiting commands."""
+        for request, since in list(self.waiting):
+            problem, timeout = self._result(request, outcome)
+            if schedule.is_due(since + timeout):
+                self.waiting.remove((request, since))
+                yield m.Reply(request.ticket, None if problem else request.result, problem)
+
+    def _result(self, request: m.Request, outcome: Outcome) -> _Result:
+        command = find(request.command, request.arguments)
+        if command is EXIT_USE:
+            problem = next(outcome.exit_problems(), None)
+            return _Result(timeout=ROUTE_TIMEOUT) if not problem and self._meshes.awaits_exit() else _Result(problem)
+        if command is SHARE:
+            network = read_network(str(request.arguments["network"]))
+            return self._result_of_offer(mapped(network) if isinstance(network, IPv4Network) else network, outcome)
+        if command is EXIT_OFFER and request.arguments["offer"]:
+            return self._result_of_offer(DEFAULT, outcome)
+        return _Result()
+
+    def _result_of_offer(self, offer: IPv6Network, outcome: Outcome) -> _Result:
+        """An offer has failed only if it has failed in every mesh."""
+        if offer not in self._meshes.settings.routes.offers or not outcome.layout.meshes:
+            return _Result()
+        problems = [failed.get(offer) for checked, failed in outcome.offers if offer in checked.checked]
+        if problems:
+            return _Result(problems[0] if all(problems) else None)
+        # A share that the certificate does not allow, or that has no route, is never checked. The command finds that.
+        return _Result(_STILL_BUSY, OFFER_TIMEOUT) if offer == DEFAULT else _Result(timeout=ROUTE_TIMEOUT)

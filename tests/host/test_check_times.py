@@ -1,0 +1,23 @@
+"""When the host is checked against its plan again."""
+
+from __future__ import annotations
+
+from smeg.host.check_times import CHECK_EVERY, LONGEST_PAUSE, CheckTimes
+
+
+def test_early_checks_do_not_put_off_the_regular_check() -> None:
+    times = CheckTimes()
+    times.checked(0.0, 0.0, CHECK_EVERY)
+    times.checked(10.0, 10.0, CHECK_EVERY)
+    assert times.next == CHECK_EVERY
+    times.checked(CHECK_EVERY, CHECK_EVERY, CHECK_EVERY)
+    assert times.next == 2 * CHECK_EVERY
+
+
+def test_changes_by_other_programs_wait_for_the_pause_and_commands_do_not() -> None:
+    times = CheckTimes()
+    times.checked(0.0, 0.125, CHECK_EVERY)
+    times.check_after_pause(0.25)
+    assert times.next == 0.125 + LONGEST_PAUSE
+    times.check_by(0.5)
+    assert times.next == 0.5
