@@ -32,10 +32,12 @@ from smeg.commands.catalogue import find
 from smeg.commands.checking import checked
 from smeg.commands.exits import EXIT_CHECK
 from smeg.commands.node import METRICS, MetricsText, Rights
+from smeg.commands.routes import WHY
 from smeg.config.configuration import Config
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import node_key
+from smeg.edges.host_setup.trace_check import checked_by_kernel
 from smeg.edges.serving.control import ControlServer
 from smeg.edges.system.own_process import own_process
 from smeg.edges.system.service_notice import Watchdog
@@ -77,6 +79,7 @@ class ControlActor(Actor):
         )
         self._dashboard.rights = rights
         self._exit_checker = exit_check.ExitChecker(self._dashboard, config.has_interfaces)
+        self._has_interfaces = config.has_interfaces
         self._watchdog = Watchdog()
         self._stuck_actors = StuckActors()
         self._server: ControlServer | None = None
@@ -169,6 +172,8 @@ class ControlActor(Actor):
             raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
         elif command is METRICS:
             self._reply(pending.client, MetricsText(text=self._metrics(now)))
+        elif command is WHY and self._has_interfaces:
+            self._reply(pending.client, checked_by_kernel(QUERIES[command](query, arguments)))
         elif command in QUERIES:
             self._reply(pending.client, QUERIES[command](query, arguments))
         else:

@@ -1,18 +1,21 @@
 """The answer of `why`: each step of a packet from this node to a destination, with the reason for it.
 
 Within a mesh, the steps follow the path to a member (`path_reports.py`). Beyond it they follow a route
-(`route_reports.py`).
+(`route_reports.py`). This is the plan, which `smeg/edges/host_setup/trace_check.py` compares with the kernel's answer.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address
 
 from smeg.answers.mesh_view import MeshView, find_memberships
 from smeg.answers.path_reports import PathReport, no_relay_reason, pruned_reason
 from smeg.answers.route_reports import RouteReports, Views
-from smeg.answers.withheld import why_withheld
+from smeg.answers.sharers import range_notes, sharers_of
+from smeg.answers.unrouted import is_on_internet, why_unrouted
+from smeg.answers.withheld import MAX_NOTES
 from smeg.commands.routes import Step, Trace
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import host_prefix, overlay_prefix
@@ -21,11 +24,9 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.membership.device_names import find_device
 from smeg.model.devices.numbers import device_addresses
-from smeg.model.ipv4 import EVERYTHING, mapped, plain
+from smeg.model.ipv4 import EVERYTHING, plain
+from smeg.model.kernel_routing import Address, Network
 from smeg.model.load_sharing import DEFAULT, part_of
-from smeg.model.shares import shares
-from smeg.public_addresses import is_public
-from smeg.routing.advertisement_labels import advertised
 from smeg.routing.path_vector import CandidateRoute
 
 
@@ -42,9 +43,11 @@ class Tracer:
         """For a member, the answer also has the quality of the path and the endpoints that were tried. Raises
         `LocalError` if the text is no destination."""
         if (address := _ipv4_address(text)) is not None:
-            return self._why_ipv4(address)
+            return self._with_ranges(self._why_ipv4(address), address)
         to, name = self._destination(text)
         answer = self._why_ipv6(to, name)
+        if ":" not in text:
+            answer["addresses"] += map(str, self._ipv4_beside(to))
         for view in self._views.values():
             key = view.table.at_current_or_former(to)
             if key is not None and key != self._own:
@@ -65,42 +68,67 @@ class Tracer:
             return {**answer, "reached": False, "problem": str(error)}
         return answer
 
+    def _ipv4_addresses(self, view: MeshView) -> dict[IPv6Address, IPv4Address]:
+        """The IPv4 addresses of this node and of the devices, by their IPv6 addresses."""
+        found = dict(device_addresses(view.ipv4.network, view.static_clients(self._wall)))
+        if view.routes is not None and view.routes.address is not None and self._own in view.table:
+            found[view.table[self._own].address] = view.routes.address.ip
+        return found
+
+    def _ipv4_beside(self, to: IPv6Address) -> list[IPv4Address]:
+        """The IPv4 address of the member or device with this IPv6 address, if this node has IPv4 in that mesh."""
+        for view in self._views.values():
+            if to in overlay_prefix(view.id) and view.routes is not None and view.routes.address is not None:
+                key = view.table.at_current_or_former(to)
+                prefix = view.routes.ipv4_addresses.get(key) if key is not None else None
+                found = prefix.network_address.ipv4_mapped if prefix else self._ipv4_addresses(view).get(to)
+                return [found] if found is not None else []
+        return []
+
     def _why_ipv4(self, to: IPv4Address) -> Trace:
         """The steps to a member or a device, to a machine in a shared network, or through an exit."""
         for view in self._views.values():
-            for device, address in device_addresses(view.ipv4.network, view.static_clients(self._wall)).items():
+            for owner, address in self._ipv4_addresses(view).items():
                 if address == to:
-                    return {**self._why_ipv6(device, self._name_at(device)), "destination": str(to)}
+                    return self._why_ipv6(owner, self._name_at(owner))
         routes = [
-            (network.prefixlen, view.id, network, route.via)
+            (-network.prefixlen, view.id, network, route.via)
             for view in self._views.values()
             for route in (view.routes.all_ipv4() if view.routes is not None else ())
             if isinstance(network := plain(route.prefix), IPv4Network) and to in network
-            if route.via in view.table and (network.prefixlen or is_public(to))
+            if route.via in view.table and (network.prefixlen or is_on_internet(to))
         ]
+        if steps := self._steps_to_own_share(to, [network for _, _, network, _ in routes]):
+            return {**_trace(str(to), ""), "steps": steps}
         if not routes:
-            return {**_trace(str(to), ""), "reached": False, "problem": self._why_no_share(to)}
-        _, mesh, network, via = max(routes)
+            return {**_trace(str(to), ""), "reached": False, "problem": why_unrouted(self._routes, to)}
+        _, mesh, network, via = min(routes)
         view = self._views[mesh]
-        sharer = view.table[via].address
-        found = self._why_ipv6(sharer, self._name_at(sharer))
-        if found["reached"] and network.prefixlen < to.max_prefixlen:
-            offer = f"shares {network}" if network.prefixlen else "is the exit of this node"
-            rule = f"{view.display_name(via)} {offer}"
-            found["steps"].append(_step("", view.display_name(via), str(to), rule))
-        return {**found, "destination": str(to)}
+        member = view.table[via].address
+        found = self._why_ipv6(member, self._name_at(member))
+        sharer = next((each for each in sharers_of([view], to) if each.node == via), None)
+        if sharer is not None and sharer.prefix_with(to) == network:
+            offer = sharer.offer(to)
+        elif not network.prefixlen:
+            offer = "is the exit of this node"
+        else:
+            return found
+        if found["reached"]:
+            found["steps"].append(_step("", view.display_name(via), str(to), f"{view.display_name(via)} {offer}"))
+        return {**found, "name": ""}
 
-    def _why_no_share(self, to: IPv4Address) -> str:
-        if reason := why_withheld(self._views.values(), mapped(IPv4Network(to)).network_address):
-            return reason
-        for view in self._views.values():
-            imports = self._routes.forecast.policy.of(view.id, view.name).imports
-            for node, found in shares(view.table, view.member_annexes).items():
-                for share in (each for each in found if to in each.network and not imports.passes(each.network)):
-                    return (
-                        f"{view.display_name(node)} shares {share.network}, but importRoutes of this node declines it"
-                    )
-        return f"no member shares a network with {to}; see `smeg-cli shares`"
+    def _with_ranges(self, answer: Trace, to: IPv4Address) -> Trace:
+        others = (each for each in sharers_of(self._views.values(), to) if each.node != self._own)
+        notes = [] if answer["name"] else range_notes(others, to)[:MAX_NOTES]
+        return {**answer, "destination": str(to), "addresses": [str(to)], "notes": notes}
+
+    def _steps_to_own_share(self, to: Address, routed: Iterable[Network]) -> list[Step]:
+        """One step if this node shares a network with this address, and none of the `routed` networks is narrower."""
+        longest = max((each.prefixlen for each in routed), default=0)
+        for each in sharers_of(self._views.values(), to):
+            if each.node == self._own and each.prefix_with(to).prefixlen >= longest:
+                return [_step("", "here", str(to), f"this node {each.offer(to)}")]
+        return []
 
     def _check_first_hop(self, steps: list[Step], to: IPv6Address) -> None:
         """Raise `_Unreached` if the first tunnel on the path does not answer."""
@@ -223,8 +251,10 @@ class Tracer:
             for route in view.chosen_routes
             if to in route.prefix
         ]
+        if steps := self._steps_to_own_share(to, [route.prefix for _, _, route in routes]):
+            return steps
         if not routes:
-            raise _Unreached(self._why_no_route(to))
+            raise _Unreached(why_unrouted(self._routes, to))
         _, mesh, route = max(routes, key=lambda found: (found[0], found[1]))
         view = self._views[mesh]
         candidate, candidates = self._candidate_of(view, route, to)
@@ -262,21 +292,6 @@ class Tracer:
                         return candidate, candidates
         return None, []
 
-    def _why_no_route(self, to: IPv6Address) -> str:
-        table = self._routes.forecast.table.path_vector
-        containing = [prefix for prefix in table.prefixes() if to in prefix]
-        if containing:
-            return f"{containing[-1]} is advertised, but there is no usable route to it now"
-        if reason := why_withheld(self._views.values(), to):
-            return reason
-        if is_public(to) and self._knows_an_exit():
-            return f"nobody advertises {to}, and this node does not use an exit; run `smeg-cli exit use` to use one"
-        return f"no member of this node's meshes advertises a prefix that contains {to}"
-
-    def _knows_an_exit(self) -> bool:
-        annexes = (annex for view in self._views.values() for annex in view.member_annexes.values())
-        return any(DEFAULT in advertised(annex) for annex in annexes)
-
 
 def _ipv4_address(text: str) -> IPv4Address | None:
     try:
@@ -295,4 +310,14 @@ def _step(mesh: str, at: str, to: str, rule: str) -> Step:
 
 def _trace(destination: str, name: str) -> Trace:
     """The answer before any step is known."""
-    return Trace(destination=destination, name=name, reached=True, steps=[], problem="", tried=[], endpoints=[])
+    return Trace(
+        destination=destination,
+        name=name,
+        reached=True,
+        steps=[],
+        problem="",
+        tried=[],
+        endpoints=[],
+        addresses=[destination],
+        notes=[],
+    )

@@ -10,7 +10,8 @@ from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import Cell, ago, cell_text, clean, labelled_fields, print_labelled, show_fields, show_rows
 from smeg.commands.routes import PLAN, ROUTES, WHY, InterfacePlan, PeerRow, RouteList, RouteRow, Trace
-from smeg.commands.rules import ALLOWED, Allowed
+from smeg.commands.rules import ALLOWED, Allowed, Connection
+from smeg.steps.trying_port import TriedPort, try_port
 
 
 @click.command()
@@ -90,18 +91,20 @@ def show_changes(result: InterfacePlan) -> None:
 @click.command()
 @click.argument("source", type=NODE, cls=MeshArgument, required=False)
 @click.argument("destination", type=NODE)
-@click.option("--port", help="Show whether the rules allow this port, such as 443, 53/udp or ssh.")
+@click.option("--port", help="Check this port, such as 443, 53/udp or ssh.")
 @with_settings
 def why(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:
     """Explain how packets reach a member or an address.
 
-    The command lists each hop, and why it was chosen. With --port or SOURCE, it shows instead which rule of the mesh
-    lets SOURCE (by default this node) reach DESTINATION.
+    The command lists each hop and why it was chosen, and asks the kernel whether the packets take that way. With --port
+    or SOURCE, it shows instead which rule of the mesh lets SOURCE (by default this node) reach DESTINATION. If SOURCE
+    is this node, it also tries to connect to a TCP port. The exit status is 0 whatever the answer is.
     """
     if source is None and port is None:
         settings.show(settings.ask(WHY({"destination": destination})), show_path)
         return
-    settings.show(settings.ask(ALLOWED({"source": source, "destination": destination, "port": port})), show_allowed)
+    connection: Connection = {"source": source, "destination": destination, "port": port}
+    settings.show(try_port(settings.ask, connection, settings.ask(ALLOWED(connection))), _show_tried)
 
 
 def show_path(result: Trace) -> None:
@@ -116,7 +119,12 @@ def show_path(result: Trace) -> None:
         click.echo(f"{number}  {clean(cell_text(step, 'from') + ' > ' + cell_text(step, 'to') + mesh)}")
         click.echo(f"   {clean(cell_text(step, 'rule'))}")
     if result.get("reached") is not True:
-        click.echo(f"not reached: {clean(cell_text(result, 'problem'))}")
+        label = "not through the mesh" if steps and not steps[0].get("mesh") else "not reached"
+        click.echo(f"{label}: {clean(cell_text(result, 'problem'))}")
+    if result.get("hint"):
+        print_labelled("hint", cell_text(result, "hint"), "cyan")
+    for note in result.get("notes", []):
+        print_labelled("note", note, "cyan")
     if result.get("path"):
         click.echo()
         _show_path_details(result)
@@ -168,3 +176,16 @@ def show_allowed(result: Allowed) -> None:
     print_labelled(label, f"{pair}, {why}", colour)
     for note in (*result.get("notes", ()), *([reached] if result["version"] else [])):
         print_labelled("note", note, "cyan")
+
+
+def _show_tried(result: TriedPort) -> None:
+    """Print the verdict of the rules, and then what has happened to the connections."""
+    show_allowed(result)
+    for each in result["tried"]:
+        outcome = f"{each['result']}: {each['error']}" if each["error"] else each["result"]
+        colour = "green" if outcome == "answers" else "red"
+        print_labelled("tried", f"TCP port {each['port']} at {each['address']}: {outcome}", colour)
+    if result["problem"]:
+        print_labelled("path", result["problem"], "yellow")
+    if result["hint"]:
+        print_labelled("hint", result["hint"], "cyan")

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Sequence
+from functools import partial
+
 import click
 
 from smeg.cli.network_parameters import network
@@ -10,6 +14,8 @@ from smeg.cli.program import UNHEALTHY, report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import Cell, show_rows
 from smeg.commands.shares import SHARES, UNSHARE, ShareList, ShareRow
+from smeg.errors import Problem
+from smeg.steps.share_warnings import SITE_COMES_LATER
 from smeg.steps.sharing import SharedNetwork, share_network
 
 
@@ -24,9 +30,10 @@ from smeg.steps.sharing import SharedNetwork, share_network
                    "back to the mesh.")  # fmt: skip
 @click.option("--both-ways", is_flag=True,
               help="Let machines in NETWORK begin connections to members and to other shared networks.")  # fmt: skip
+@click.option("--yes", is_flag=True, help="Do not ask, even if this looks like the wrong machine.")
 @with_settings
 def share(
-    settings: CliSettings, net: str, also_as: str | None, site: str | None, translate: bool, both_ways: bool
+    settings: CliSettings, net: str, also_as: str | None, site: str | None, translate: bool, both_ways: bool, yes: bool
 ) -> int:
     """Let all members reach NETWORK through this machine, such as 192.168.1.0/24.
 
@@ -34,12 +41,25 @@ def share(
     stays shared after a reboot. If two machines in one network share it with the same --site, each takes over when the
     other fails.
 
+    The command warns if only this machine's default route leads to NETWORK, or if it takes addresses from another
+    member's share. At a terminal, it then asks before it changes anything.
+
     The exit status is 3 if the setting is saved, but the members do not reach the network yet.
     """
-    result = share_network(settings.ask, net, site, translate, also_as or "", both_ways)
+    may_ask = not yes and settings.machine_format is None and all(os.isatty(descriptor) for descriptor in (0, 1, 2))
+    result = share_network(settings.ask, net, site, translate, also_as or "", both_ways, partial(_warn, may_ask))
     undo = f"smeg-cli unshare {net}"
     settings.show({**result, "undo": undo}, lambda _: _show_shared(result, undo))
     return UNHEALTHY if result["problems"] else 0
+
+
+def _warn(may_ask: bool, warnings: Sequence[Problem], is_new: bool) -> None:
+    for warning in warnings:
+        report("note" if warning.code == SITE_COMES_LATER else "warning", warning.message)
+        if warning.hint:
+            report("hint", warning.hint)
+    if may_ask and is_new and any(each.code != SITE_COMES_LATER for each in warnings):
+        click.confirm("Share it all the same?", abort=True, err=True)
 
 
 def _show_shared(result: SharedNetwork, undo: str) -> None:
@@ -49,6 +69,10 @@ def _show_shared(result: SharedNetwork, undo: str) -> None:
     if not result["shares"]:
         report("note", "the setting is saved, but the members cannot reach the network yet")
     for row in result["shares"]:
+        if result["warnings"]:
+            also = f", with the range {row['range']}" if row["range"] else ""
+            report("done", f"this machine shares {row['network']} in {row['mesh']}{also}")
+            continue
         report("done", f"the members of {row['mesh']} reach {row['network']} through this machine")
         if row["range"]:
             report("note", f"where {row['network']} is also a network of their own, they use {row['range']} instead")

@@ -109,6 +109,14 @@ class Trace(PathFields):
     problem: str
     endpoints: list[AttemptRow]
     """For a member: the endpoints that were tried."""
+    addresses: list[str]
+    """The destination. For the name of a member or a device, its IPv4 address follows."""
+    notes: list[str]
+    interface: NotRequired[str]
+    """The interface to which the kernel sends the packets; empty if it refuses them. The field is missing if the kernel
+    was not asked."""
+    hint: NotRequired[str]
+    """The remedy, if the kernel does not follow the plan."""
 
 
 WHY = Command(

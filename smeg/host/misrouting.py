@@ -27,7 +27,7 @@ from smeg.model.kernel_routing import (
     Routed,
 )
 from smeg.problems.host import MISROUTED, MISROUTED_BY_SOURCE, NO_DEFAULT_ROUTE, REFUSED_BY_SOURCE, TUNNEL_MISROUTED
-from smeg.problems.kind import ProblemKind
+from smeg.problems.kind import ProblemKind, encodable
 from smeg.problems.routes import SHARE_HIDDEN
 from smeg.replacing import replace
 
@@ -80,9 +80,15 @@ def explain_way(packet: Packet, routed: Routed, facts: HostFacts) -> Problem:
     """Why a packet does not enter a mesh, although the plan says so."""
     seen = f"packets for {packet.destination} {_fate(routed)}"
     culprit = _culprit(packet, routed, facts)
-    if _is_own_network(packet, routed, culprit, facts) and routed.interface:
-        return Problem(SHARE_HIDDEN.code, f"{seen}, because this host's own routes come first")
-    return _blame(MISROUTED, seen, packet, culprit)
+    if routed.kind == "local":
+        reason = "this host has that address itself"
+    elif routed.interface and routed.interface == link_at(packet.destination, facts):
+        reason = "this host's own network there has the same addresses, and comes first"
+    elif routed.interface and packet.destination in facts.servers:
+        reason = "that address is a gateway or a DNS server of this host"
+    else:
+        return _blame(MISROUTED, seen, packet, culprit)
+    return Problem(SHARE_HIDDEN.code, encodable(f"{seen}, because {reason}"))
 
 
 def _route_of(expected: Expected, look_up: LookUp) -> tuple[Packet, Routed]:

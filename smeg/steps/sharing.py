@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from ipaddress import ip_network
 from typing import TypedDict
 
@@ -13,10 +13,13 @@ from smeg.commands.shares import SHARE, SHARES, MeshOfShare, ShareRow, WithheldS
 from smeg.commands.values import ID_SHOWN, Changed, ProblemRow, problem_row
 from smeg.dns_labels import label_or_text
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.system.route_listing import routes_to
 from smeg.edges.system.underlay import source_address
 from smeg.errors import LocalError, Problem
 from smeg.steps.granting import try_grant
+from smeg.steps.network_namespace import is_beside_daemon
 from smeg.steps.polling import poll_for
+from smeg.steps.share_warnings import share_warnings
 
 PUBLISH_TIMEOUT = 10.0
 """Seconds to wait until a new share is published."""
@@ -37,17 +40,27 @@ class SharedNetwork(Changed):
     shares: list[ShareRow]
     problems: list[ProblemRow]
     """Empty if the members reach the network. The setting stays anyway."""
+    warnings: list[ProblemRow]
+    """Signs that this is the wrong machine, and the other members' shares with the same addresses."""
     router_routes: list[RouterRoute]
     """For `both_ways`, unless this host is the network's router."""
 
 
 def share_network(
-    ask: Ask, net: str, site: str | None, translate: bool, also_as: str, both_ways: bool = False
+    ask: Ask,
+    net: str,
+    site: str | None,
+    translate: bool,
+    also_as: str,
+    both_ways: bool = False,
+    warn: Callable[[Sequence[Problem], bool], None] = lambda warnings, is_new: None,
 ) -> SharedNetwork:
     """Share a network in all meshes that allow it. The arguments are the options of `share`. Raises `LocalError`.
 
     `shares` in the result has a row for each mesh in which the share is published. `problems` is empty if these are
     all. `router_routes` has the routes that the network's router needs for `both_ways`.
+
+    Before anything is changed, `warn` gets the warnings, and whether the share is new. It may raise to stop this.
     """
     networks = [net, also_as] if also_as else [net]
     existing = ask(SHARES({"networks": networks}))
@@ -73,6 +86,11 @@ def share_network(
         if not is_same_network and also_as and also_as in (row["network"], row["range"]):
             message = f"{also_as} already leads to {row['network']} at {row['site'] or row['name']}"
             raise LocalError("range-taken", message, "choose other addresses with --as")
+    present = [row for row in existing["shares"] if any(row["mesh"] == mesh["name"] for mesh in meshes)]
+    routes = routes_to([ip_network(net)]) if is_beside_daemon(status.get("meshes", ())) else []
+    warnings = share_warnings(networks, site_label, [row for row in present if row["node"] != own], routes)
+    sites = [row["site"] or site_label for row in present if (row["node"], row["network"]) == (own, net)]
+    warn(warnings, site_label not in sites)
     refused = [row for row in meshes if not row["may_share"] and not try_grant(ask, str(row["id"]), own, networks)]
     if len(refused) == len(meshes):
         options = " ".join(f"--prefix {each}" for each in networks)
@@ -90,7 +108,13 @@ def share_network(
     rows, withheld = _await_rows(ask, {"node": own, "network": net, **details}, len(expected))
     problems = _why_unpublished(ask, net, withheld) if len(rows) < len(expected) else []
     published = [mesh for mesh in expected if both_ways and any(row["mesh"] == mesh["name"] for row in rows)]
-    return {"shares": rows, "problems": problems, "router_routes": _router_routes(net, published), "changed": changed}
+    return {
+        "shares": rows,
+        "problems": problems,
+        "warnings": list(map(problem_row, warnings)),
+        "router_routes": _router_routes(net, published),
+        "changed": changed,
+    }
 
 
 def _await_rows(ask: Ask, wanted: Mapping[str, object], count: int) -> tuple[list[ShareRow], list[WithheldShare]]:

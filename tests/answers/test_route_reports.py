@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from ipaddress import IPv4Network, IPv6Network
 from typing import Any
 
@@ -134,6 +135,59 @@ def test_an_ipv4_address_is_reached_through_the_member_that_shares_its_network()
     assert "smeg-cli shares" in answer["problem"]
 
 
+def offices(*sites: str) -> tuple[Meshes, dict[str, RoutePolicy]]:
+    """Each of these members shares 192.168.1.0/24 at a site of its own. The first also shares `LAN`."""
+    world, policies = Meshes("a"), {}
+    world.add("one", "a")
+    for site in sites:
+        behind = frozenset([LAN] if site == sites[0] else [])
+        policies[site] = RoutePolicy(behind=behind, shares=(Share(IPv4Network("192.168.1.0/24"), site),))
+        world.add(site, "a", policies[site], grant(prefixes=(str(LAN), "::ffff:192.168.1.0/120")))
+    world.settle()
+    return world, policies
+
+
+def test_each_site_with_an_address_is_named_with_the_address_in_its_range() -> None:
+    world, _ = offices("oslo", "bern")
+    answer = why(world, "one", "192.168.1.20")
+    assert answer["steps"][0]["to"] == "bern"
+    for site, note in zip(("bern", "oslo"), answer["notes"], strict=True):
+        assert note.endswith(f"192.168.1.20 behind {site}")
+        last = why(world, "one", note.split()[0])["steps"][-1]
+        assert (last["from"], "192.168.1.20" in last["rule"]) == (site, True)
+
+
+def test_the_sharing_member_that_is_off_is_named() -> None:
+    world, _ = offices("bern", "oslo")
+    in_range = why(world, "one", "192.168.1.20")["notes"][0].split()[0]
+    world.daemons["bern"].alive = False
+    world.settle()
+    for destination in ("192.168.1.20", in_range, "2001:db8:1::7"):
+        answer = why(world, "one", destination)
+        assert not answer["reached"]
+        assert re.match("bern shares .*, but bern does not answer", answer["problem"]), destination
+
+
+@pytest.mark.parametrize("destination", ["192.168.1.20", "2001:db8:1::7"])
+def test_a_member_reaches_its_own_share_without_the_mesh(destination: str) -> None:
+    world, policies = offices("oslo", "bern")
+    answer = why(world, "oslo", destination, policies["oslo"])
+    assert (answer["reached"], walk(answer)) == (True, [("", "here", destination)])
+
+
+def test_a_name_stands_for_both_addresses_of_a_member() -> None:
+    world, _ = offices("oslo")
+    for name in ("one", "oslo"):
+        by_name = why(world, "one", name)
+        _, ipv4 = by_name["addresses"]
+        by_address = why(world, "one", ipv4)
+        assert (by_address["name"], by_address["addresses"], walk(by_address)) == (
+            f"{name} in a",
+            [ipv4],
+            walk(by_name),
+        )
+
+
 def test_a_prefix_behind_a_node_ends_at_that_node() -> None:
     world = chain()
     world.add("gateway", "b", RoutePolicy(behind=frozenset({LAN})))
@@ -176,6 +230,10 @@ def test_a_public_ipv4_address_is_reached_through_the_exit_and_a_private_one_is_
     world.settle()
     assert walk(why(world, "keen", "9.9.9.9", keen)) == [("a", "here", "exit"), ("", "exit", "9.9.9.9")]
     assert not why(world, "keen", "192.168.7.7", keen)["reached"]
+    world.daemons["exit"].alive = False
+    world.settle()
+    for destination in ("9.9.9.9", "2a00:1450::1"):
+        assert "exit does not answer" in why(world, "keen", destination, keen)["problem"]
 
 
 def test_routes_lists_each_route_and_marks_the_chosen_ones() -> None:

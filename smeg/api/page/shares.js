@@ -56,11 +56,27 @@ export async function shares(client, changed) {
     "Share",
     async ({ network, as: range, site }) => {
       const body = { network, as: range || null, site: site || null, both_ways: bothWays.checked };
-      const { problems, router_routes: routes } = await client.request("PUT", "/shares", body);
+      const { problems, warnings, router_routes: routes } = await client.request("PUT", "/shares", body);
       const needed = routes.map(({ to, via }) => `. Its router needs the route ${to} via ${via || "this host"}`);
+      const done = warnings.length ? `This host shares ${network}` : `The members can reach ${network}`;
       close();
-      changed(problems.length ? `Saved, but ${problems[0].message}` : `The members can reach ${network}${needed.join("")}`);
+      changed(problems.length ? `Saved, but ${problems[0].message}` : `${done}${needed.join("")}`);
+      if (warnings.length) offerToUnshare(client, network, warnings, changed);
     },
+  );
+}
+
+function offerToUnshare(client, network, warnings, changed) {
+  open(
+    `Is this the right machine to share ${network}?`,
+    warnings.map(({ message }) => h("p", {}, `${message[0].toUpperCase()}${message.slice(1)}.`)),
+    "Stop sharing",
+    async () => {
+      await client.request("DELETE", `/shares?network=${encodeURIComponent(network)}`);
+      close();
+      changed(`${network} is not shared`);
+    },
+    true,
   );
 }
 

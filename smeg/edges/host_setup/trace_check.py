@@ -1,0 +1,58 @@
+"""Asks the kernel whether packets take the way that the answer of `why` describes. Nothing is sent."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from ipaddress import ip_address, ip_network
+
+from smeg.commands.routes import Step, Trace
+from smeg.edges.host_setup.facts import read_facts
+from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.system.route_lookup import look_up
+from smeg.edges.wireguard.rtnetlink import RouteSocket
+from smeg.errors import LocalError, Problem
+from smeg.host.misrouting import explain_way, way_of
+from smeg.model.kernel_routing import DEAD_END, Packet, Routed
+from smeg.problems.kind import encodable
+
+
+def checked_by_kernel(plan: Trace) -> Trace:
+    """If the packets do not enter a mesh as planned, the answer has their real first step and the reason for it."""
+    try:
+        return _checked(plan)
+    except (OSError, LocalError) as error:
+        return {**plan, "notes": [*plan["notes"], f"this is only the plan, because the kernel was not asked: {error}"]}
+
+
+def _checked(plan: Trace) -> Trace:
+    (packet, routed), *others = (way_of(ip_address(each), look_up) for each in plan["addresses"])
+    answer: Trace = {**plan, "interface": encodable(routed.interface), "notes": list(plan["notes"])}
+    is_for_mesh = bool(plan["steps"] and plan["steps"][0]["mesh"])
+    if (is_for_mesh and not _enters_mesh(routed)) or (plan["steps"] and not routed.interface):
+        return _failure(answer, packet, routed)
+    if is_for_mesh:
+        answer["notes"] += (str(_explained(*each)) for each in others if not _enters_mesh(each[1]))
+    elif routed.kind == "unicast" and not _enters_mesh(routed) and routed.interface != DEAD_END:
+        answer["notes"].insert(0, _by_interface(routed))
+    return answer
+
+
+def _failure(plan: Trace, packet: Packet, routed: Routed) -> Trace:
+    problem = _explained(packet, routed)
+    real: Step = {"mesh": "", "from": "here", "to": plan["destination"], "rule": _by_interface(routed)}
+    steps = [real] if routed.interface else []
+    return {**plan, "reached": False, "steps": steps, "problem": problem.message, "hint": problem.hint}
+
+
+def _enters_mesh(routed: Routed) -> bool:
+    return routed.interface.startswith(MESH_PREFIX)
+
+
+def _by_interface(routed: Routed) -> str:
+    gateway = f", through the gateway {routed.gateway}" if routed.gateway else ""
+    return encodable(f"the kernel sends these packets to {routed.interface}{gateway}")
+
+
+def _explained(packet: Packet, routed: Routed) -> Problem:
+    with closing(RouteSocket()) as ip:
+        return explain_way(packet, routed, read_facts(ip, [ip_network(packet.destination)]))

@@ -1,0 +1,14 @@
+"""Tells whether this process sees the same interfaces and routes as the daemon."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from smeg.commands.meshes import MeshRow
+from smeg.edges.system.interfaces import ipv6_addresses
+
+
+def is_beside_daemon(meshes: Iterable[MeshRow]) -> bool:
+    """False if the daemon has no interfaces, or if only its socket is here, as that of a daemon in a container."""
+    here = {str(each.address) for each in ipv6_addresses() if each.in_mesh}
+    return any(mesh.get("address") in here for mesh in meshes)

@@ -1,0 +1,128 @@
+"""Tries the TCP port that `why --port` asks about. `smeg-cli` connects as the user who runs it; the daemon never does,
+because those who may only view the meshes could otherwise use its rights."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from typing import Literal, TypedDict
+
+from smeg.commands.declaration import Ask
+from smeg.commands.meshes import LIST_MESHES
+from smeg.commands.routes import WHY, Trace
+from smeg.commands.rules import Allowed, Connection
+from smeg.edges.system.pings import echoes
+from smeg.errors import LocalError
+from smeg.rules.services import read_service
+from smeg.steps.network_namespace import is_beside_daemon
+
+CONNECT_SECONDS = 5.0
+"""TCP sends its request three times in this time, so a tunnel can wake up meanwhile."""
+_ECHO_SECONDS = 2.0
+_NO_SINGLE_MACHINE = ("unknown-node", "ambiguous-node", "bad-argument")
+
+
+class Attempt(TypedDict):
+    address: str
+    port: int
+    result: Literal["answers", "refused", "no answer", "failed"]
+    error: str
+    """The kernel's words if the result is `failed`, such as "No route to host"."""
+
+
+class TriedPort(Allowed):
+    tried: list[Attempt]
+    """One attempt for each address of the destination. Empty if nothing was sent."""
+    problem: str
+    """Why packets do not reach the destination through the mesh, whatever the rules say."""
+    hint: str
+
+
+def try_port(ask: Ask, connection: Connection, verdict: Allowed) -> TriedPort:
+    """Adds to the verdict of the rules what happens to a connection, if it is one from this machine."""
+    answer: TriedPort = {**verdict, "tried": [], "problem": "", "hint": ""}
+    source, port = connection.get("source"), connection.get("port")
+    if not port or (source and not _is_this_node(_trace(ask, source))):
+        return answer
+    trace = _trace(ask, connection["destination"])
+    # Without the kernel's answer, the daemon has no interfaces, or is of an older release.
+    if trace is None or "interface" not in trace:
+        return answer
+    notes = [*answer.get("notes", ())]
+    if (number := _single_tcp_port(port)) is None:
+        notes.append("nothing was sent, because only a single TCP port can be tried")
+    elif not is_beside_daemon(ask(LIST_MESHES({}))["meshes"]):
+        notes.append("nothing was sent, because smeg-cli sees no interface of the meshes")
+    else:
+        with ThreadPoolExecutor() as pool:
+            answer["tried"] = list(pool.map(lambda address: _attempt(address, number), trace["addresses"]))
+        # By now the daemon may know more about the tunnel.
+        trace = _trace(ask, connection["destination"]) or trace
+    if not trace["reached"]:
+        return {**answer, "notes": notes + trace["notes"], "problem": trace["problem"], "hint": trace.get("hint", "")}
+    if all(each["result"] == "answers" for each in answer["tried"]):
+        return {**answer, "notes": notes}
+    is_member = bool(trace["name"])
+    # A note about a member says that the kernel sends the packets for one of its addresses elsewhere.
+    hint = "" if is_member and trace["notes"] else _hint(verdict, answer["tried"], is_member)
+    return {**answer, "notes": notes + trace["notes"], "hint": hint}
+
+
+def _trace(ask: Ask, text: str) -> Trace | None:
+    """None for a group, a tag or a network."""
+    try:
+        return ask(WHY({"destination": text}))
+    except LocalError as error:
+        if error.problem.code in _NO_SINGLE_MACHINE:
+            return None
+        raise
+
+
+def _is_this_node(trace: Trace | None) -> bool:
+    return trace is not None and trace["reached"] and not trace["steps"]
+
+
+def _single_tcp_port(text: str) -> int | None:
+    tcp = [each for each in read_service(text) if each.protocol == "tcp"]
+    return tcp[0].first if len(tcp) == 1 and tcp[0].first == tcp[0].last else None
+
+
+def _attempt(address: str, port: int) -> Attempt:
+    attempt = Attempt(address=address, port=port, result="answers", error="")
+    try:
+        socket.create_connection((address, port), CONNECT_SECONDS).close()
+    except ConnectionRefusedError:
+        attempt["result"] = "refused"
+    except TimeoutError:
+        attempt["result"] = "no answer"
+    except OSError as error:
+        attempt["result"], attempt["error"] = "failed", error.strerror or str(error)
+    return attempt
+
+
+def _hint(verdict: Allowed, attempts: Sequence[Attempt], is_member: bool) -> str:
+    """The possible causes, for attempts of which at least one has failed. A sender cannot see which cause it is."""
+    there = verdict["to"] if is_member else attempts[0]["address"]
+    results = {each["result"] for each in attempts}
+    if not verdict["allowed"]:
+        return "an admin can allow the port with `smeg-cli rules edit`"
+    if results == {"answers", "refused"}:
+        is_by_ipv6 = any(":" in each["address"] for each in attempts if each["result"] == "answers")
+        family, other = (6, "0.0.0.0") if is_by_ipv6 else (4, "::")
+        return f"the service answers only by IPv{family}; for both addresses, let it listen on `{other}` as well"
+    if results == {"refused"}:
+        return (
+            f"nothing listens on that port at {there}, or a firewall rejects the connection; run `ss -ltn` there: "
+            "a service on 127.0.0.1 or ::1 cannot be reached from other machines"
+        )
+    if "failed" in results and is_member:
+        return f"a firewall on {there} or on this host may reject the connection; allow the port for the mesh there"
+    if results & {"answers", "refused"}:
+        return f"{there} is reached at one address, so a firewall there or on this host may drop the other packets"
+    if is_member and any(":" in each["address"] and echoes(each["address"], _ECHO_SECONDS) for each in attempts):
+        return (
+            f"{there} answers pings, so a firewall there or on this host probably drops the packets for this port; "
+            "allow the port for the mesh's interface in that firewall"
+        )
+    return f"{there} may be off, or a firewall on the way may drop the packets; try `smeg-cli ping {there}`"
