@@ -53,9 +53,6 @@ class Status(TypedDict):
     problems: list[ProblemRow]
     notes: list[ProblemRow]
     """Things worth knowing that do not make the node unhealthy."""
-    overlooked: NotRequired[list[ProblemRow]]
-    """Only from `smeg-cli`, while an upgrade waits for its confirmation: the problems that the former version did not
-    look for. They are not in `problems` then."""
     meshes: list[MeshRow]
     actors: list[ActorRow]
     gossip: GossipStatus

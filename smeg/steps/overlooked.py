@@ -7,8 +7,14 @@ of an earlier release, which cannot know the checks of this version. So the memb
 from __future__ import annotations
 
 from smeg.commands.node import Status
+from smeg.commands.values import ProblemRow
 from smeg.edges.system.installation import own_folder, version_before_upgrade
 from smeg.problems.first_checked import was_overlooked
+
+
+class StatusOnTrial(Status):
+    overlooked: list[ProblemRow]
+    """The problems that the former version did not look for."""
 
 
 def set_overlooked_apart(status: Status) -> Status:
@@ -19,4 +25,5 @@ def set_overlooked_apart(status: Status) -> Status:
         return status
     overlooked = [each for each in status["problems"] if was_overlooked(each["code"], former_version)]
     others = [each for each in status["problems"] if each not in overlooked]
-    return {**status, "problems": others, "overlooked": overlooked}
+    answer: StatusOnTrial = {**status, "problems": others, "overlooked": overlooked}
+    return answer
