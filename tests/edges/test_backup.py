@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+from contextlib import closing
 from hashlib import blake2b
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -12,14 +13,16 @@ import pytest
 
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import READY, STAGED, restore_archive
+from smeg.edges.disk.endings import read_endings
 from smeg.edges.disk.sealed import seal, unseal
 from smeg.edges.disk.shares_file import read_shared, write_shared
 from smeg.edges.disk.store import Store
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
 from smeg.local.authority import create_mesh
 from smeg.messages import Loaded
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
+from smeg.model.stored import Ended
 from smeg.replacing import replace
 from tests.builders import WALL, secret
 
@@ -63,6 +66,22 @@ def test_a_backup_restores_the_state_and_counts_as_a_copy_of_the_keys(tmp_path: 
     store.close()
     with pytest.raises(LocalError, match="already meshes"):
         restore_archive(tmp_path / "new", archive)
+
+
+def test_a_backup_is_restored_beside_the_keys_of_meshes_that_were_left(tmp_path: Path) -> None:
+    old, new = tmp_path / "old", tmp_path / "new"
+    backed_up(new)
+    with closing(Store(new, os.urandom)) as store:
+        kept = store.forget_mesh(store.load().meshes[0].id, Ended("gone", Problem("evicted", "evicted", ""), WALL))
+    backed_up(old)
+    shutil.copytree(kept, old / "meshes" / kept.name)
+    with closing(Store(old, os.urandom)) as store:
+        before, archive = store.load(), store.take_backup().read_bytes()
+    assert restore_archive(new, archive) == ("home",)
+    after = load(new)
+    assert (after.identity, after.meshes[0].id) == (before.identity, before.meshes[0].id)
+    assert (after.problems, read_endings(new)) == ((), ())
+    assert len(list(new.glob("meshes/*.left-*/root.key"))) == 2
 
 
 def test_nothing_changes_when_it_is_damaged_and_a_crash_does_not_leave_half_of_it(tmp_path: Path) -> None:

@@ -23,6 +23,7 @@ from shutil import rmtree
 from smeg.documents.keys import node_key
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
+from smeg.edges.disk.endings import forget_endings
 from smeg.edges.disk.keyfiles import (
     PRIVATE_FILE,
     beside,
@@ -84,13 +85,17 @@ def _files(folder: Path) -> Iterator[Path]:
 
 
 def restore_archive(folder: Path, archive: bytes) -> tuple[str, ...]:
-    """Restore an archive into a folder that has no meshes. Returns the names of the restored meshes.
+    """Restore an archive into a folder that has no meshes. Returns the names of the restored meshes. The folders of
+    meshes that this node has left stay, because they hold root or admin keys.
 
     Only the holder of the folder's lock may call this. Raises `LocalError`: `has-meshes`, `backup-damaged`,
     `store-failed`.
     """
-    if any((folder / MESHES).glob("*/*")):
-        hint = "move that folder away first, or give a configuration with another stateDir (--config)"
+    if any(".left-" not in path.parent.name for path in (folder / MESHES).glob("*/*")):
+        hint = (
+            "if they are not needed, leave each with `smeg-cli leave-mesh` while smeg-node runs; or move that folder "
+            "away, or give a configuration with another stateDir (--config)"
+        )
         raise LocalError("has-meshes", f"there are already meshes in {folder}", hint)
     staged = folder / STAGED
     with system_calls(f"restore the state in {folder}"):
@@ -120,11 +125,22 @@ def finish_restore(folder: Path) -> None:
         if (ready / DATABASE).exists():
             # This log belongs to the old database.
             beside(folder / DATABASE, "-wal").unlink(missing_ok=True)
-        for path in [*ready.glob(f"{MESHES}/*"), *(path for path in ready.iterdir() if path.is_file())]:
-            os.replace(path, folder / path.relative_to(ready))
+        # The meshes that have ended here had other keys of this node.
+        forget_endings(folder)
+        for path in ready.glob(f"{MESHES}/*"):
+            os.replace(path, _free_place(folder / MESHES / path.name))
+        for path in [path for path in ready.iterdir() if path.is_file()]:
+            os.replace(path, folder / path.name)
         sync_folder(folder / MESHES)
         sync_folder(folder)
         _remove(ready)
+
+
+def _free_place(path: Path) -> Path:
+    """Both the state folder and the backup may have a folder of a mesh that was left. Then both folders are kept."""
+    while path.is_dir() and any(path.iterdir()):
+        path = beside(path, "-restored")
+    return path
 
 
 def _unpack(archive: bytes, folder: Path) -> None:
