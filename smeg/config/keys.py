@@ -193,8 +193,7 @@ class FileConfig:
     gossip_port: Annotated[int, Key(
         _number(0, 65535),
         "The TCP port on which nodes talk to each other, and the UDP port for their heartbeats. 0 means any free "
-        "port.",
-        restart=True)] = DEFAULT_GOSSIP_PORT
+        "port.")] = DEFAULT_GOSSIP_PORT
     gossip_address: Annotated[str, Key(
         ValueType('an IP address, or "*" (in quotes) for all IPv4 and IPv6 addresses', bind_address),
         "The address to listen on for other nodes. A client listens only on loopback.", restart=True)] = "*"
