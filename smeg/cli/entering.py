@@ -11,7 +11,9 @@ from functools import partial
 from typing import Any, TypeVar
 
 from smeg.cli.joining import invited_by, report_clock
+from smeg.cli.kept_tokens import forget_token, keep_token, kept_or_new_arguments, token_kept_on_failure
 from smeg.cli.parameters import eviction_message
+from smeg.cli.same_name import check_same_name
 from smeg.cli.settings import CliSettings
 from smeg.commands.invitations import LIST_TOKENS
 from smeg.commands.members import MEMBERS
@@ -25,7 +27,6 @@ from smeg.local.codes import Code
 from smeg.problems.members import NOT_JOINED, STAYS_OUT
 from smeg.replacing import replace
 from smeg.steps.inviting import may_belong_to_code
-from smeg.steps.joining import join_arguments
 from smeg.steps.new_mesh import create_mesh
 from smeg.steps.polling import poll_for, poll_until
 
@@ -33,19 +34,21 @@ DEFAULT_MESH = "home"
 """The default name of a new mesh."""
 _START_TIMEOUT_SECONDS = 30.0
 """For a mesh that the daemon is starting."""
+_CONTACT_TIMEOUT_SECONDS = 10.0
+"""For a daemon that has just started to hear from a member."""
 _RETRY_INTERVAL_SECONDS = 1.0
 _T = TypeVar("_T")
 
 
 def join(settings: CliSettings, invitation: str | Code, deadline: float | None) -> dict[str, Any]:
-    """Join a mesh. If this machine has joined with the same code before, returns that mesh instead.
+    """Join a mesh. If the code is used up, but its machine is a living member of a mesh here, returns that mesh.
 
     Until the monotonic time `deadline`, this is tried again while nobody answers. Without one, it is tried once.
     """
 
     def arguments() -> JoiningMesh | str:
         try:
-            return join_arguments(settings.ask, invitation)
+            return kept_or_new_arguments(settings.ask, invitation)
         except LocalError as error:
             is_used_code = error.problem.code in ("code-over", "code-unanswered")
             if is_used_code and isinstance(invitation, Code) and (name := _mesh_joined_with(settings, invitation)):
@@ -55,17 +58,24 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     request = _repeated(arguments, ("code-unanswered",), deadline or 0.0)
     if isinstance(request, str):
         return find_or_create_mesh(settings, request, deadline)
-    left = _leave_empty(settings, request["token"])
 
     def ask() -> dict[str, Any]:
         timeout = None if deadline is None else max(round(deadline - time.monotonic()), _RETRY_INTERVAL_SECONDS)
-        return {"did": "joined", **replace(settings, timeout=timeout).ask(JOIN_MESH(request)), "left": left}
+        return {"did": "joined", **replace(settings, timeout=timeout).ask(JOIN_MESH(request))}
 
     # If this node is already in the mesh, its daemon may still be starting.
     passing = ("mesh-not-ready",) if deadline is None else ("mesh-not-ready", "no-answer")
-    membership = _repeated(ask, passing, deadline or time.monotonic() + _START_TIMEOUT_SECONDS)
+    with token_kept_on_failure(invitation, request):
+        left = _leave_empty(settings, request["token"])
+        check_same_name(settings, request["token"])
+        membership = _repeated(ask, passing, deadline or time.monotonic() + _START_TIMEOUT_SECONDS)
+    if membership.get("already"):
+        # The daemon has only begun to dial the token's contacts. `up` forgets the token when a member answers.
+        keep_token(invitation, request)
+    else:
+        forget_token(invitation)
     report_clock(request["token"])
-    return membership
+    return {**membership, "left": left}
 
 
 def _repeated(step: Callable[[], _T], passing: Collection[str], deadline: float) -> _T:
@@ -121,11 +131,16 @@ def _leave_empty(settings: CliSettings, token: str) -> list[dict[str, Any]]:
 
 
 def _mesh_joined_with(settings: CliSettings, code: Code) -> str | None:
-    """The name of this node's mesh that has a member at the address in a code, if there is one."""
+    """The name of this node's mesh that has a living member at the address in a code, if there is one. If that member
+    does not answer, the user needs the new code, and has to learn why it has failed."""
     with suppress(SmegError):
         for mesh in _active_meshes(settings, None):
-            if invited_by(code, settings.ask(MEMBERS({"mesh": mesh["id"]})).get("members", [])):
-                return str(mesh["name"])
+            for _ in poll_for(_CONTACT_TIMEOUT_SECONDS):
+                rows = settings.ask(MEMBERS({"mesh": mesh["id"]})).get("members", [])
+                if invited_by(code, (row for row in rows if row.get("state") == "alive")):
+                    return str(mesh["name"])
+                if not invited_by(code, (row for row in rows if row.get("state") == "unknown")):
+                    break
     return None
 
 

@@ -17,8 +17,10 @@ from contextlib import contextmanager
 
 import click
 
+from smeg.cli.kept_tokens import forget_token, kept_or_new_arguments, token_kept_on_failure
 from smeg.cli.meshes import show_membership
 from smeg.cli.program import report, with_settings
+from smeg.cli.same_name import check_same_name
 from smeg.cli.settings import CliSettings
 from smeg.clock import TOLERATED_SKEW, how_to_set, skew_text
 from smeg.commands.members import MemberRow
@@ -29,7 +31,7 @@ from smeg.documents.pasted_tokens import bare_token, token_length
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
 from smeg.local.codes import Code, is_code, parse_code
-from smeg.steps.joining import MAX_TOKEN, join_arguments
+from smeg.steps.joining import MAX_TOKEN
 
 MAX_PASTED = 4 * MAX_TOKEN
 """The most bytes that are read. A token may be in UTF-16, and have other text around it."""
@@ -55,8 +57,12 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
     If FILE is -, the token is read from standard input. Without FILE, the command asks you to paste the token, and does
     not show it. A short code from `smeg-cli invite --code` takes the place of FILE.
     """
-    request = join_arguments(settings.ask, read_invitation(file))
-    membership = settings.ask(JOIN_MESH(request))
+    invitation = read_invitation(file)
+    request = kept_or_new_arguments(settings.ask, invitation)
+    with token_kept_on_failure(invitation, request):
+        check_same_name(settings, request["token"])
+        membership = settings.ask(JOIN_MESH(request))
+    forget_token(invitation)
     settings.show(membership, show_membership)
     if "other_tags" in membership:
         report_other_tags(membership["mesh"]["name"], membership["other_tags"])

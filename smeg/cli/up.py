@@ -22,6 +22,7 @@ from smeg.cli.connectivity import MAX_PINGED, ping_all
 from smeg.cli.daemon_process import NOT_AT_BOOT, check_may_start, daemon_answers, ensure_running, restart_daemon
 from smeg.cli.entering import DEFAULT_MESH, check_not_evicted, find_or_create_mesh, join
 from smeg.cli.joining import read_invitation, report_other_tags
+from smeg.cli.kept_tokens import forget_token
 from smeg.cli.names_ready import await_names
 from smeg.cli.parameters import name as name_type
 from smeg.cli.parameters import one_of
@@ -114,6 +115,8 @@ def up(
         if error.problem.code == "unknown-mesh":
             check_not_evicted(settings)
         raise
+    if code_or_token is not None and (reached or not silent):
+        forget_token(code_or_token)
     name_hints = await_names(settings, reached, str(membership["mesh"]["name"]))
     result = {
         **membership,
@@ -121,6 +124,7 @@ def up(
         "changed": service["changed"] or not membership.get("already"),
         "reached": reached,
         "silent": silent,
+        "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if silent and not reached else [],
         **(_without_code(settings) if no_invite else _next_steps(settings, mesh_id)),
         "namesake": _name_conflict(settings),
         "name_hints": name_hints,
@@ -238,7 +242,11 @@ def _show_result(result: Mapping[str, Any], invites: bool) -> None:
     if result["reached"]:
         click.echo(clean(f"{', '.join(result['reached'])} answered."))
     if result["silent"]:
-        report("silent", f"{', '.join(result['silent'])} did not answer; run `smeg-cli doctor` to find out why")
+        advice = "" if result["problems"] else "; run `smeg-cli doctor` to find out why"
+        report("silent", f"{', '.join(result['silent'])} did not answer{advice}")
+    for problem in result["problems"]:
+        report("problem", clean(problem["message"]))
+        report("hint", clean(problem["hint"]))
     report_other_tags(mesh, result.get("other_tags"))
     if result["confined"]:
         report("hint", clean(result["confined"]))

@@ -28,6 +28,7 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Certificate, Countersignature, Grant, new_node
+from smeg.documents.code_endpoints import WIREGUARD_PORT
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, possession, x25519_public
@@ -198,7 +199,7 @@ class ContactAttempts:
         of_silent = {endpoint for contact in silent for endpoint in contact.dial_endpoints}
         reasons |= {str(at): reason for at, reason in {**self._failures, **at_places}.items() if at not in of_silent}
         tried = ", ".join(f"{endpoints} ({reason})" for endpoints, reason in reasons.items())
-        hint = "check that smeg-node is running there and that its gossip port is open"
+        hint = f"check that smeg-node is running there and that its gossip port is open{self._ports_to_open()}"
         if self._failures and all(is_private(endpoint.host) for endpoint in self._failures):
             hint = f"{hint}. From another network, join by the code that `smeg-cli up` prints there"
         if silent:
@@ -210,6 +211,13 @@ class ContactAttempts:
             hint = "it may be busy: try again in a minute, and see what `smeg-cli status` says on that machine"
         message = f"no member of {self._token.name} answered: {tried or 'the token has no address'}"
         return Problem("no-answer", message, hint)
+
+    def _ports_to_open(self) -> str:
+        """A clause with all ports that the first contact needs. A short code has the number of its WireGuard port."""
+        if not self._contacts or not (contact := self._contacts[0]).endpoints:
+            return ""
+        tunnel = f"UDP port {contact.found.port}" if contact.found else f"its UDP port ({WIREGUARD_PORT} by default)"
+        return f": its firewall and its router have to let in TCP port {contact.endpoints[0].port}, and {tunnel}"
 
 
 class Joining:

@@ -17,7 +17,7 @@ from smeg.local.codes import Code, easiest_endpoint, lan_endpoint
 
 CODE_SECONDS = 600
 """Seconds for which a code is valid."""
-_CODE_TOKEN_SECONDS = 3600
+CODE_TOKEN_SECONDS = 3600
 """Seconds for which the token behind a code is valid. This is longer, because the clocks of two machines may differ by
 minutes."""
 
@@ -35,7 +35,7 @@ def new_code(ask: Ask, rights: Admitting, control: Path | None = None) -> Code:
     `rights` are those of a request to invite. `control` is the control socket of smeg-node: the members of its group
     can offer codes on the same port at the same time.
     """
-    token = new_token(ask, {**rights, "uses": 1, "expires": _CODE_TOKEN_SECONDS})
+    token = new_token(ask, {**rights, "uses": 1, "expires": CODE_TOKEN_SECONDS})
     rows = ask(MEMBERS({"mesh": rights["mesh"]})).get("members", [])
     published = (str(each) for row in rows if row.get("self") is True for each in row.get("endpoints") or [])
     endpoints = list(map(parse_endpoint, published))
@@ -58,7 +58,7 @@ def _uses_port_mapping(ask: Ask) -> bool:
 
 def may_belong_to_code(token: TokenRow) -> bool:
     """Whether a row of `list-tokens` may be the token behind a short code."""
-    return bool(token["uses"] == 1 and token["expires"] - token["made"] <= _CODE_TOKEN_SECONDS)
+    return bool(token["uses"] == 1 and token["expires"] - token["made"] <= CODE_TOKEN_SECONDS)
 
 
 def private_address_note(ask: Ask, code: Code) -> str:

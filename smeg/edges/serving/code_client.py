@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 from contextlib import suppress
 
+from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.edges.serving.code_server import ANSWERED, LENGTH, UNKNOWN
 from smeg.edges.system.interfaces import read_local_networks
@@ -36,21 +37,29 @@ def fetch_token(code: Code) -> tuple[str, Endpoint]:
 def _connect_remote(endpoint: Endpoint) -> socket.socket:
     """Raises `LocalError`."""
     host, port = endpoint.host, endpoint.port
-    forward = f"if {host} belongs to a router or a cloud, it has to forward TCP port {port} to that machine"
+    forward = f"if {host} belongs to a router or a cloud, it has to forward {{}} to that machine"
+    ports = f"TCP port {port}, UDP port {port} and the gossip port (TCP {DEFAULT_GOSSIP_PORT} by default)"
     try:
         return connect(endpoint, _TIMEOUT)
     except ConnectionRefusedError:
         message = f"{host} has no valid code now: the code has been used, or is older than ten minutes"
         raise LocalError(
-            "code-over", message, f"{_NEW_CODE_HINT}; {forward}" if not is_private(host) else _NEW_CODE_HINT
+            "code-over",
+            message,
+            f"{_NEW_CODE_HINT}; {forward.format(ports)}" if not is_private(host) else _NEW_CODE_HINT,
         ) from None
     except TimeoutError as error:
         message = f"{host} does not answer on TCP port {port}"
-        hint = "open that port there while you use the code, or join with a token from `smeg-cli invite --output FILE`"
-        raise LocalError("code-unanswered", message, f"{hint}; {forward}" if not is_private(host) else hint) from error
+        upstream = "this private address works only in its own network" if is_private(host) else forward.format("them")
+        hint = (
+            f"check that the machine is on, and open {ports} there; {upstream}. A token from "
+            f"`smeg-cli invite --output FILE` does not need TCP port {port}"
+        )
+        raise LocalError("code-unanswered", message, hint) from error
     except OSError as error:
         message = f"cannot connect to {host} on TCP port {port}: {error.strerror or error}"
-        raise LocalError("code-unanswered", message, "check the address after the @") from error
+        hint = f"check the address after the @ and this host's network, and that the machine lets in {ports}"
+        raise LocalError("code-unanswered", message, hint) from error
 
 
 def _fetch_from(code: Code, endpoint: Endpoint, connection: socket.socket) -> str:

@@ -1,0 +1,93 @@
+"""Keeps the token of a short code while the join has not worked, so that the same command can be typed again.
+
+A code can be exchanged only once, and the exchange uses another port than the join. The token is kept in a private
+folder of the user who runs the command. The daemon's folders are not used, because root must not trust them.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from hashlib import blake2b
+from pathlib import Path
+
+import click
+import orjson
+
+from smeg.cli.program import report
+from smeg.commands.declaration import Ask
+from smeg.commands.meshes import JoiningMesh
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, beside, private_folder, write_file
+from smeg.errors import LocalError
+from smeg.folders import default_folders
+from smeg.local.codes import Code
+from smeg.steps.inviting import CODE_TOKEN_SECONDS
+from smeg.steps.joining import join_arguments
+
+_PASSING = ("no-answer", "timeout", "mesh-not-ready", "busy", "daemon-stopping", "daemon-not-running")
+"""The codes of the errors after which the same token may work."""
+
+
+def kept_or_new_arguments(ask: Ask, invitation: str | Code) -> JoiningMesh:
+    """The arguments of `join-mesh`. A code is exchanged unless its token was kept. Raises `SmegError`."""
+    if isinstance(invitation, Code):
+        with suppress(OSError, ValueError, LookupError, LocalError):
+            path = _file_of(invitation)
+            if path.exists() and not _has_expired(path):
+                private_folder(path.parent)
+                kept = orjson.loads(path.read_bytes())
+                return {"token": kept["token"], "given_at": kept["given_at"]}
+    return join_arguments(ask, invitation)
+
+
+@contextmanager
+def token_kept_on_failure(invitation: str | Code, arguments: JoiningMesh) -> Iterator[None]:
+    """Keep the token if the block is interrupted, or fails for a reason that may pass."""
+    try:
+        yield
+    except LocalError as error:
+        problem = error.problem
+        if problem.code not in _PASSING:
+            forget_token(invitation)
+        elif keep_token(invitation, arguments):
+            hint = f"{problem.hint}. Then run the same command again: on this machine the code works for an hour"
+            raise LocalError(problem.code, problem.message, hint) from None
+        raise
+    except (KeyboardInterrupt, click.Abort):
+        keep_token(invitation, arguments)
+        raise
+
+
+def keep_token(invitation: str | Code, arguments: JoiningMesh) -> bool:
+    """Returns whether the token is kept. Only the token of a code is, because the user has any other token."""
+    if not isinstance(invitation, Code):
+        return False
+    try:
+        path = _file_of(invitation)
+        private_folder(path.parent)
+        for expired in filter(_has_expired, path.parent.iterdir()):
+            expired.unlink()
+        if not path.exists():
+            write_file(path, orjson.dumps(arguments), PRIVATE_FILE)
+    except (OSError, LocalError) as error:
+        report("warning", f"the token of this code cannot be kept, so another attempt needs a new code: {error}")
+        return False
+    return True
+
+
+def forget_token(invitation: str | Code) -> None:
+    if isinstance(invitation, Code):
+        with suppress(OSError, LocalError):
+            _file_of(invitation).unlink()
+
+
+def _file_of(code: Code) -> Path:
+    """Raises `LocalError` (`no-home`)."""
+    _, runtime_folder = default_folders(os.geteuid() == 0, os.environ)
+    return beside(runtime_folder, "-codes") / blake2b(f"{code.number}-{code.words}".encode(), digest_size=8).hexdigest()
+
+
+def _has_expired(path: Path) -> bool:
+    return time.time() - path.stat().st_mtime > CODE_TOKEN_SECONDS
