@@ -21,6 +21,7 @@ from actors.catch_ups import CatchUps
 from actors.inbox_turn import InboxTurn
 from actors.outbox import Outbox
 from actors.own_addresses import OwnAddresses
+from actors.peer_search import PeerSearch
 from actors.runtime import Runtime
 from actors.send_queue import SendQueue
 from smeg import messages as m
@@ -106,6 +107,7 @@ class GossipActor(Actor):
         self._watched = WatchedLinks(self._switchboard, self._random)
         self._lines = LineTimes(self._switchboard)
         self._resolver = Resolver()
+        self._search = PeerSearch(self._own, self._switchboard, self._resolver)
         self._outbox: Outbox | None = None
         """None until `begin` has opened the sockets."""
         self._dial_backs = DialBacks(keys.curve)
@@ -175,6 +177,8 @@ class GossipActor(Actor):
                 self._catch_ups.ask(message)
             case m.Watched():
                 self.transport.end_backing_off(self._watched.set_watched(message), now)
+            case m.HearingChanged():
+                return self._search.hearing_changed(message, now)
             case m.Dial():
                 self._switchboard.dialled(message)
                 self.outbox.dial(message.curve, message.endpoints, now)
@@ -200,6 +204,7 @@ class GossipActor(Actor):
                 self._catch_ups.mesh_stopped(mesh)
                 self._switchboard.mesh_stopped(mesh)
                 self._watched.mesh_stopped(mesh)
+                self._search.mesh_stopped(mesh)
                 self.transport.admit(self._switchboard.curves)
                 self._tunnels.stop(mesh)
                 self._reached_hosts.pop(mesh, None)
@@ -286,6 +291,10 @@ class GossipActor(Actor):
         self._only_datagrams = False
         if message.has_moved:
             self._watched.host_moved()
+        self._resolver.network_changed()
+        self.outbox.name_resolved(now)
+        self.transport.stop_waiting(now)
+        self._search.begin_again(now)
         return [message]
 
     def _has_backlog(self) -> bool:
@@ -349,6 +358,7 @@ class GossipActor(Actor):
         out += self._dial_backs.poll(schedule)
         out += self._key_queries.poll(self.outbox.resolve, schedule)
         self._redial(schedule)
+        out += self._search.act(self.outbox, schedule)
         self.outbox.expire(schedule)
         if schedule.is_due(self._addresses.refresh_at):
             out += self._refresh_addresses(now)
@@ -439,6 +449,7 @@ class GossipActor(Actor):
         """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""
         curve, endpoint, reason = event.curve, event.endpoint, event.reason
         self._resolver.resolve_again(self._switchboard.endpoints_of(curve), now)
+        self._search.connect_failed(event, self.transport)
         silent = reason is Reason.UNREACHABLE
         put_off = reason in (Reason.HANDSHAKE_TIMEOUT, Reason.NO_ANSWER)
         meshes = self._switchboard.meshes_of(curve)

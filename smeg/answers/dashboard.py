@@ -12,6 +12,7 @@ from typing import cast
 from smeg import __version__
 from smeg import messages as m
 from smeg.answers.absent_members import absent_members
+from smeg.answers.cut_off import cut_off, with_dialled_endpoints
 from smeg.answers.forecast import forecast
 from smeg.answers.given_names import NamesReport, Service
 from smeg.answers.journal import MAX_EVENTS, Event, Journal
@@ -21,7 +22,7 @@ from smeg.answers.metrics import EventCounters, Process, Queue, Readings, metric
 from smeg.answers.notes import all_notes, by_tcp, unreached_members
 from smeg.answers.path_reports import affects_paths
 from smeg.answers.plan_reports import changes, describe
-from smeg.answers.problems import cut_off, name_conflicts, path_problems
+from smeg.answers.problems import name_conflicts, path_problems
 from smeg.answers.route_reports import RouteReports
 from smeg.answers.rules import RulesReport
 from smeg.answers.short_names import clashes_of_others, long_names, short_name_notes
@@ -136,6 +137,8 @@ class Dashboard:
                 view.update(message, self.node, wall, now)
                 if paths_affected:
                     events += self._journal.compare_paths(view, self.node, wall, now)
+                if isinstance(message, m.PeersDialled):
+                    events += self._journal.compare_cut_off(view, self.node, wall)
         self._counters.count_problems(events)
         if view is not None and view.id in self.meshes:
             self._counters.count_events(view.id, events)
@@ -266,7 +269,7 @@ class Dashboard:
         for view in views:
             found += name_conflicts(view, self.node)
             found += self.names(view).notes()
-            found += path_problems(view, self.node, now)
+            found += path_problems(view, self.node, now, self.policy)
             found += unreached_members(view, self.node, now)
             found += by_tcp(view, self.node, now)
             if not cut_off(view, self.node):
@@ -274,7 +277,7 @@ class Dashboard:
         found += all_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)
         found += short_name_notes(self._short_names_in_force, self._name)
-        return problems_and_notes(found)
+        return problems_and_notes(with_dialled_endpoints(found))
 
     def metrics(self, now: float, queues: Mapping[str, Queue], process: Process) -> str:
         """All metrics, as text for Prometheus."""

@@ -34,6 +34,13 @@ def exits(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> Exi
     }
 
 
+def names_of_used_exits(view: MeshView, own: NodeKey, policy: RoutePolicy) -> list[str]:
+    """The exits of a mesh that this node is set to use, whether they are alive or not."""
+    chains = _chains(view)
+    names = {node_id(key): view.display_name(key) for key in chains}
+    return [names.get(each, each) for each in _used_here(view, chains, own, policy)]
+
+
 def _chains(view: MeshView) -> Chains:
     """The chain of each member that is set to be an exit."""
     annexes = view.member_annexes

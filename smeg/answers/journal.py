@@ -14,6 +14,7 @@ from ipaddress import IPv6Network
 from msgspec import Struct
 
 from smeg import messages as m
+from smeg.answers.cut_off import cut_off
 from smeg.answers.device_events import device_changes
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
@@ -23,6 +24,7 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
+from smeg.errors import Problem
 
 MAX_EVENTS = 4096
 MAX_PER_CHANGE = 32
@@ -65,12 +67,15 @@ class Journal:
         """Each event with its time, in seconds since 1970."""
         self._next = 1
         self.problems = Problems()
+        self._cut_off: dict[str, Problem] = {}
+        """By mesh: the problem that was last recorded while this node reaches no member."""
 
     def update(self, message: Message, view: MeshView | None, wall: int) -> list[Event]:
         """Record and return the events that follow from a message. `view` is the mesh before this message."""
         events = list(self._events_of(message, view))
         if isinstance(message, m.MeshStopped):
             self.problems.forget_mesh(message.mesh)
+            self._cut_off.pop(message.mesh, None)
         elif isinstance(message, m.ProblemsChanged) and (view is not None or not message.mesh):
             mesh = view.name if view is not None else ""
             for kind, problems in zip(("problem", "solved"), self.problems.update(message), strict=True):
@@ -85,6 +90,18 @@ class Journal:
         events = [_member_event("path", view.table[key], view, paths.describe(key)) for key in changed[:MAX_PER_CHANGE]]
         if len(changed) > MAX_PER_CHANGE:
             events.append(Event("path", view.name, text=f"{len(changed) - MAX_PER_CHANGE} more paths have changed"))
+        self._add(events, wall)
+        return events
+
+    def compare_cut_off(self, view: MeshView, own: NodeKey, wall: int) -> list[Event]:
+        """Record and return an event if the dialling of peers has a new result, or a member is heard again."""
+        events = []
+        if not view.hears_nobody and (solved := self._cut_off.pop(view.id, None)):
+            events.append(Event("solved", view.name, text=solved.message, code=solved.code))
+        for problem in cut_off(view, own) if view.hears_nobody and view.dialled else ():
+            if problem != self._cut_off.get(view.id):
+                self._cut_off[view.id] = problem
+                events.append(Event("problem", view.name, text=problem.message, code=problem.code))
         self._add(events, wall)
         return events
 

@@ -97,7 +97,9 @@ class MeshView(Struct):
     path_quality: Mapping[NodeKey, Quality] = field(default_factory=dict)
     """The quality of the paths to members with which this host exchanges packets."""
     hears_nobody: bool = False
-    """Whether this node is a client that has stopped hearing any member."""
+    dialled: tuple[m.DialledEndpoint, ...] = ()
+    """The results of dialling peers while this node hears nobody."""
+    last_contact: m.FirstContact | None = None
     wireguard_version: str = ""
     is_overloaded: bool = False
 
@@ -112,7 +114,9 @@ class MeshView(Struct):
                 # A node that joins is talking to a member.
                 self.has_contact = message.state not in ("starting", "restarting")
             case m.FirstContact():
-                self.has_contact, self.hears_nobody = True, False
+                self.has_contact, self.last_contact = True, message
+            case m.PeersDialled():
+                self.dialled = message.endpoints
             case m.HearingChanged():
                 self.hears_nobody = message.hears_nobody
             case m.OverloadChanged():

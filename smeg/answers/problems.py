@@ -9,16 +9,17 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from smeg import messages as m
+from smeg.answers.cut_off import cut_off
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport, gossip_failed_too
 from smeg.answers.silences import best_diagnosed, is_confirmed, with_finding
 from smeg.answers.wording import first_few
-from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.aliases import alias_holder, may_share_alias
+from smeg.model.route_policy import RoutePolicy
 from smeg.problems.names import ALIAS_SHARED, ALIAS_TAKEN, NAME_TAKEN
-from smeg.problems.tunnels import NO_PEER, ONLY_CLIENTS, UNREACHABLE
+from smeg.problems.tunnels import UNREACHABLE
 
 UNREACHABLE_AFTER = 10.0
 """Seconds without an answer after which a member is a problem. Until then, another endpoint or a relay may work."""
@@ -72,8 +73,8 @@ def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
     return problems
 
 
-def path_problems(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
-    return cut_off(view, own) or _unreachable_peers(view, own, now)
+def path_problems(view: MeshView, own: NodeKey, now: float, policy: RoutePolicy | None = None) -> list[Problem]:
+    return cut_off(view, own, policy) or _unreachable_peers(view, own, now)
 
 
 def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
@@ -94,18 +95,3 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
         return [UNREACHABLE.problem(message, "no_gossip")]
     message = f"WireGuard has had no answer from {names} for {seconds:.0f} s"
     return [with_finding(UNREACHABLE, message, view, best_diagnosed(view, peers))]
-
-
-def cut_off(view: MeshView, own: NodeKey) -> list[Problem]:
-    """A problem if no member can connect to this node, and no peer is left to which it could connect."""
-    table = view.members.with_hidden if view.members is not None else view.table
-    member = table.get(own)
-    peers = [key for key in table.rings.peers if key != own]
-    if member is None or not peers or not (member.role is Role.CLIENT or member.record.client):
-        return []
-    if not view.hears_nobody and any(key not in view.pruned for key in peers):
-        return []
-    if all(each.record.client for each in table.values()):
-        message = f"all members of {view.name} are clients, so none can connect to another"
-        return [ONLY_CLIENTS.problem(message)]
-    return [NO_PEER.problem(f"no peer of {view.name} answers: {first_few(map(view.display_name, peers))}")]

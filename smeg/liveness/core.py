@@ -39,7 +39,7 @@ from smeg.liveness.probes import Probes
 from smeg.liveness.pruning import Pruning
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
-from smeg.liveness.reports import LivenessReports
+from smeg.liveness.reports import SILENCE_SECONDS, LivenessReports, Others
 from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.rings import NOBODY
 from smeg.schedule import Schedule, Scheduled
@@ -117,6 +117,8 @@ class Heartbeat(Scheduled):
                 self._anti_entropy.set_root(message.root, now)
             case m.HostProbeAnswered():
                 self._probes.host_answered(message.member, now)
+            case m.SleptOrMoved():
+                self._reports.excuse(SILENCE_SECONDS, now)
             case m.LinkRefused() if self._fast:
                 return self._detector.connection_refused(message.member, now)
             case m.LinkSilent() if self._fast:
@@ -222,6 +224,7 @@ class Heartbeat(Scheduled):
         old, new = before.get(self._own), members.get(self._own)
         if old is not None and new is not None and old.record.gossip != new.record.gossip:
             self._probes.grant_grace_to_clients(before, now)
+        self._reports.own_endpoints = new.record.gossip if new is not None else ()
         self._recipients.set_members(members)
         # Answers to epochs refer to a list on which all members agree, and older releases keep the forgotten.
         forgotten = () if members.all_support_forgetting else message.forgotten
@@ -285,6 +288,7 @@ class Heartbeat(Scheduled):
         late, self._deadline = now - self._deadline, None
         self._lateness.timer_was_late(late, now)
         if late > min(STALL, SILENT_EPOCHS * self._refresh.interval):
+            self._reports.excuse(late, now)
             self._refresh.stalled(late)
             self._leadership.stalled(late, now)
 
@@ -301,14 +305,23 @@ class Heartbeat(Scheduled):
         out += self._epochs.act(schedule, self._hiding.hidden)
         out += self._hiding.dial(schedule)
         out += self._dissemination.act(schedule)
-        probes = self._probes
-        are_silent = not self._recipients.is_peer and 0 < len(probes.watched) == len(probes.timed_out)
-        out += self._reports.silence(are_silent, schedule)
+        out += self._reports.silence(self._others(), schedule)
         out += self._update_recipients(schedule)
-        out += self._reports.late_peers(self._beats.lateness_in(probes.longest_stall_of_peers()))
+        out += self._reports.late_peers(self._beats.lateness_in(self._probes.longest_stall_of_peers()))
         if not self._lateness.is_catching_up and self._is_judging_due(schedule):
             out += self._lateness.catch_up(schedule.now)
         return out
+
+    def _others(self) -> Others:
+        members, is_peer, probes = self._recipients.members, self._recipients.is_peer, self._probes
+        audible = members.ranks.keys if is_peer else members.rings.peers
+        if len(members) < 2 or not audible:
+            return Others.NONE
+        if all(self._states.is_pruned(key) or key == self._own for key in audible):
+            return Others.PRUNED
+        if self._isolation.is_active if is_peer else 0 < len(probes.watched) == len(probes.timed_out):
+            return Others.SILENT
+        return Others.WATCHED if self._fast else Others.UNWATCHED
 
     def _is_judging_due(self, schedule: Schedule) -> bool:
         times = (self._pruning.due_at, self._states.next_expiry, self._dissemination.crowd_due_at)

@@ -3,41 +3,65 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from enum import Enum, auto
 from math import inf
 
 from smeg import messages as m
 from smeg.core import Message
+from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, interned
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.watched_member import WatchedMember
 from smeg.schedule import Schedule
 
 SILENCE_SECONDS = 10.0
-"""A client whose own peers are silent tries other peers. If any of them can be reached, it answers within this time."""
+"""A node whose watched members are silent tries other peers. If any can be reached, it answers within this time."""
+
+
+class Others(Enum):
+    """The state of the members from which this node could hear: for a client the peers, and for a peer all members."""
+
+    NONE = auto()
+    """There is no other member."""
+    UNWATCHED = auto()
+    """The failure detector is off, so a silence means nothing."""
+    WATCHED = auto()
+    SILENT = auto()
+    """The watched members do not answer pings."""
+    PRUNED = auto()
 
 
 class LivenessReports:
     def __init__(self, mesh: str, states: MemberStates) -> None:
         self._mesh = mesh
         self._states = states
-        self._had_contact = False
-        self._heard_at = -inf
-        self._hears_nobody = False
+        self.own_endpoints: tuple[Endpoint, ...] = ()
+        self._contact: m.FirstContact | None = None
+        self._heard_at = inf
+        """When a member was last heard, or from when on one could have been. Infinite while there is no other."""
+        self._hears_nobody: bool | None = None
         self._lateness_of_peers: int | None = None
 
     def member_heard(self, now: float) -> list[Message]:
         self._heard_at = now
-        if self._had_contact:
+        if self._contact is not None and self._contact.endpoints == self.own_endpoints:
             return []
-        self._had_contact = True
-        return [m.FirstContact(self._mesh)]
+        self._contact = m.FirstContact(self._mesh, self.own_endpoints)
+        return [self._contact]
 
-    def silence(self, are_own_peers_silent: bool, schedule: Schedule) -> list[Message]:
-        """Report when a client stops hearing any member, and when it hears a member again."""
+    def excuse(self, seconds: float, now: float) -> None:
+        """This node could not hear anybody for so long. A silence that was reported already goes on."""
+        if not self._hears_nobody:
+            self._heard_at = min(now, self._heard_at + seconds)
+
+    def silence(self, others: Others, schedule: Schedule) -> list[Message]:
+        """Report when this node stops hearing any member, and when it hears a member again."""
+        self._heard_at = inf if others is Others.NONE else min(self._heard_at, schedule.now)
         ends_at = self._heard_at + SILENCE_SECONDS
-        # A client that turns to other peers has not heard anybody yet.
-        hears_nobody = (are_own_peers_silent or self._hears_nobody) and self._had_contact and schedule.now >= ends_at
-        if are_own_peers_silent and schedule.now < ends_at:
+        is_missed = others is Others.SILENT or (others is Others.WATCHED and self._contact is None)
+        # A node that turns to other peers has not heard anybody yet.
+        hears_nobody = others is Others.PRUNED or bool((is_missed or self._hears_nobody) and schedule.now >= ends_at)
+        if is_missed and schedule.now < ends_at:
             schedule.wake_at(ends_at)
         before, self._hears_nobody = self._hears_nobody, hears_nobody
         return [m.HearingChanged(self._mesh, hears_nobody)] if hears_nobody != before else []

@@ -300,7 +300,8 @@ class Mesh(Scheduled):
         self._behaviours.rekeying.publish_request()
         stored = self._saving.stored
         ephemeral = self._publishing.certified.grant.ephemeral
-        started = m.MeshStarted(stored.id, stored.name, str(self._publishing.address), stored.interface, ephemeral)
+        address, earlier = str(self._publishing.address), self._behaviours.role.earlier_endpoints
+        started = m.MeshStarted(stored.id, stored.name, address, stored.interface, ephemeral, earlier)
         return [started, m.OwnCertificates(stored.id, stored.admission), *self._behaviours.static_clients.announce()]
 
     def _end(self, problem: Problem | None) -> list[Message]:

@@ -7,6 +7,7 @@ decides:
 | `role` is `client` or `metered` | client | no endpoints, and that reason |
 | `role` is `peer`, or other members can dial it (`reachability`) | peer | its endpoints |
 | it has duties: devices, or packets to forward | peer | its endpoints, and that it cannot be dialled |
+| it stands in, because no peer is alive | peer | the same |
 | otherwise | client | its endpoints, for later tests, and the failed protocols |
 
 `publishing` takes the new record to all members. They accept the role in it, with one exception
@@ -42,6 +43,8 @@ class OwnRole(Behaviour):
         """None until the attempt to open ports on the router is over."""
         self._nat_address: str | None = None
         """The address of a NAT that forwards this host's ports."""
+        self.earlier_endpoints: tuple[Endpoint, ...] = ()
+        """The gossip endpoints in the record from before this start."""
 
     @property
     def _interface(self) -> m.InterfaceReady:
@@ -55,6 +58,7 @@ class OwnRole(Behaviour):
     def resume(self, record: Record | None) -> None:
         """The test results in the record from before this start hold until a new test contradicts them."""
         if record is not None:
+            self.earlier_endpoints = record.gossip
             hosts = (endpoint.host for endpoint in record.gossip)
             self._nat_address = next((host for host in hosts if not is_private(host) and self._is_behind(host)), None)
             self._reachability.resume(Outcome.in_record(record), self._nat_address)
@@ -103,7 +107,8 @@ class OwnRole(Behaviour):
         if self._settings.role is RoleSetting.PEER or outcome is Outcome.DIALLABLE:
             return contents
         contents = replace(contents, keepalive=self._settings.keepalive)
-        return replace(contents, diallable=False) if self._duty() else replace(contents, client=outcome.value)
+        stays_peer = self._duty() or self._reachability.stands_in
+        return replace(contents, diallable=False) if stays_peer else replace(contents, client=outcome.value)
 
     def update_record(self) -> None:
         """Put the current name, role and endpoints into the next record."""
@@ -156,7 +161,7 @@ class OwnRole(Behaviour):
         if duty := self._duty():
             return duty if is_diallable else f"{duty}, although other members cannot dial it"
         if not is_diallable:
-            return ""
+            return "it stands in while no other peer answers" if self._reachability.stands_in else ""
         if self._reachability.last_outcome is Outcome.DIALLABLE:
             return "others can dial it"
         return "it is not known yet whether others can dial it"

@@ -184,7 +184,12 @@ class Reachability:
     @property
     def outcome(self) -> Outcome:
         """The outcome that decides the role."""
-        return Outcome.DIALLABLE if self._stand_in.active else self._hysteresis.accepted
+        return self._hysteresis.accepted
+
+    @property
+    def stands_in(self) -> bool:
+        """Whether this node has to be a peer whatever the outcome, because all peers are dead."""
+        return self._stand_in.active
 
     def resume(self, outcome: Outcome, nat_address: str | None) -> None:
         self._hysteresis.accepted = outcome

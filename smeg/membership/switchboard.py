@@ -7,6 +7,7 @@ ask to join, and answer if this node has dialled it. What a message claims about
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from heapq import nsmallest
 
 from msgspec import Struct
 
@@ -154,6 +155,14 @@ class Switchboard:
             for key, member in members.items():
                 if member.role is Role.PEER and key != but:
                     yield member.certified.curve
+
+    def best_peers(self, mesh: str, own: NodeKey, count: int) -> list[Member]:
+        """The peers that the node `own` is most likely to reach. Peers that cannot be dialled are left out, unless
+        there are no others. Each node begins at its own key, so that not all nodes choose the same peers."""
+        members = self._members.get(mesh, Members())
+        peers = [members[key] for key in members.rings.peers if key != own]
+        peers = [peer for peer in peers if peer.record.diallable] or peers
+        return nsmallest(count, peers, key=lambda peer: (peer.certified.grant.ephemeral, peer.key < own, peer.key))
 
     def member(self, mesh: str, key: NodeKey) -> ConnectionTarget:
         """How to reach a member. Raises `RemoteError` (`unknown-member`)."""

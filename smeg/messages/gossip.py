@@ -222,6 +222,37 @@ class LinkFailed(Struct, frozen=True):
     """Whether a node listens there, but did not finish the handshake or answer the hello."""
 
 
+class DialResult(Enum):
+    """What came of dialling one endpoint of a peer. The earlier a result is listed, the more it says about the cause.
+    The values are words for a person."""
+
+    SILENT = "connected, but nothing arrives"
+    REFUSED = "refused"
+    OTHER_NODE = "another node or program answered"
+    NO_HANDSHAKE = "accepted, but no handshake"
+    NO_ANSWER = "no answer"
+    NAME_NOT_FOUND = "name not found"
+    OTHER_NETWORK = "no answer at this private address of another network"
+    NO_ROUTE = "no route"
+
+
+class DialledEndpoint(Struct, frozen=True):
+    """The last result at an endpoint that a peer has published."""
+
+    peer: NodeKey
+    endpoint: Endpoint
+    result: DialResult
+    address: str = ""
+    """The address that was dialled, if the endpoint has a host name or is reached through a NAT64."""
+
+
+class PeersDialled(Struct, frozen=True):
+    """The results of dialling peers while this node hears no member. Empty at all other times."""
+
+    mesh: str
+    endpoints: tuple[DialledEndpoint, ...]
+
+
 class LinkAccepted(Struct, frozen=True):
     """A host that was dialled for a mesh, and does not belong to a member, has accepted a connection. So the round-trip
     time of the link is now known."""

@@ -6,6 +6,7 @@ from enum import Enum
 
 from msgspec import Struct
 
+from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
 
 
@@ -46,6 +47,8 @@ class MeshStarted(Struct, frozen=True):
     interface: str
     ephemeral: bool = False
     """Whether this node leaves the mesh when its daemon is stopped for good."""
+    earlier_endpoints: tuple[Endpoint, ...] = ()
+    """The gossip endpoints in this node's record from before this start."""
 
 
 class MeshStopped(Struct, frozen=True):

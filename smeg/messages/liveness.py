@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
+from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, interned
 
 
@@ -82,16 +83,20 @@ class HostProbeAnswered(Struct, frozen=True):
 
 
 class HearingChanged(Struct, frozen=True):
-    """Whether this client has stopped hearing any member. It then cannot know which members are alive."""
+    """Whether this node hears no member, or has pruned all that it could hear. It then cannot know which members are
+    alive."""
 
     mesh: str
     hears_nobody: bool
 
 
 class FirstContact(Struct, frozen=True):
-    """For the first time since the mesh has started on this node, another member was heard."""
+    """Another member was heard for the first time since the mesh has started on this node, or since this node has got
+    new endpoints."""
 
     mesh: str
+    endpoints: tuple[Endpoint, ...] = ()
+    """The gossip endpoints that this node had at that moment."""
 
 
 class EpochSeen(Struct, frozen=True):

@@ -193,6 +193,7 @@ NO_PORT_MAPPING = ProblemKind(
     "no-port-mapping",
     Gravity.PROBLEM,
     "`portMapping` is on, but the router has opened no usable port.",
-    "turn on PCP or UPnP in the router; or forward both ports there, set publicEndpoint, and leave portMapping out",
+    "turn on PCP or UPnP in the router; or forward the ports there (by default TCP 51800, TCP 51820 and UDP 51820), "
+    "set publicEndpoint, and leave portMapping out",
     useless="leave portMapping out",
 )

@@ -13,13 +13,43 @@ _FOR_SILENT_TUNNELS = {
 }
 """`smeg/answers/silences.py` chooses among these remedies."""
 
+_NEW_CODE = "run `smeg-cli up` on an admin's machine, and here the command that it prints"
+
 NO_PEER = ProblemKind(
     "no-peer",
     Gravity.PROBLEM,
-    "The node is a client, and no peer answers.",
-    "check the network connection of this host; if it works, run `smeg-cli up` on an admin's machine, and here the "
-    "command that it prints",
+    "The node reaches no member, and the members cannot come to it: it is a client, it cannot be dialled, or it has a "
+    "new address. The message has the result for each peer that was dialled.",
+    "smeg-node is dialling them: run `smeg-cli status` again in a few seconds to see the results",
+    no_route="connect this host to a network that leads to {host}; `ip route get {host}` shows the route",
+    name_not_found="check with `getent hosts {host}` that this host has a working DNS server, and that the name "
+    f"exists; if {{name}} has another name now, {_NEW_CODE}",
+    refused="start smeg-node on {name} with `smeg-cli up`; if it runs, a firewall refuses TCP port {port}, or {name} "
+    f"has another address or port: then {_NEW_CODE}",
+    no_answer="check that {name} is on, and that its firewall or router lets in TCP port {port}. If this network "
+    "allows only web ports, {name} needs `gossipPort: 443`: see `smeg-cli manual behind-nat`. If {name} has a new "
+    f"address, {_NEW_CODE}",
+    no_answer_at_web_port="check that {name} is on, that its firewall or router lets in TCP port {port}, and that this "
+    f"network does not want you to log in. If {{name}} has a new address, {_NEW_CODE}",
+    other_node="if {name} was reinstalled, restore its backup there with `smeg-cli restore FILE`. Without a backup, or "
+    f"if {{name}} has a new address, {_NEW_CODE}; if that is a new mesh, leave the old mesh with "
+    "`smeg-cli leave-mesh {mesh}`. If this network has a login page, log in",
+    silent="smeg-node on {name} may hang, or may no longer have this node as a member: run `smeg-cli status` and "
+    "`smeg-cli members` there. If this node is not listed, run `smeg-cli leave-mesh {mesh}` here, and join again",
+    no_handshake="smeg-node on {name} may hang or be overloaded: run `smeg-cli status` there. If this network has a "
+    "login page, log in",
+    private="if this host is in the network of {name}, check that {name} is on and lets in TCP port {port}. From other "
+    "networks, {name} needs a public address: in its router, forward TCP ports {port} and {tunnel_port} and UDP port "
+    "{tunnel_port} to it; then run `smeg-cli up --public-endpoint HOST` there, and here the command that it prints. "
+    f"If {{name}} only has a new address, {_NEW_CODE}",
+    moved="run `smeg-cli up` on an admin's machine, and on another member the command that it prints; or give this "
+    "host its old address back",
+    not_dialled="start another member in this host's network; for members elsewhere, open the ports that "
+    "`smeg-cli doctor` names",
+    portal="if this network has a login page, the exit {exit} blocks it: run `smeg-cli exit off --for 5m`, and log in. "
+    "Otherwise {otherwise}",
 )
+"""`smeg/answers/cut_off.py` chooses among these remedies."""
 ONLY_CLIENTS = ProblemKind(
     "only-clients",
     Gravity.PROBLEM,

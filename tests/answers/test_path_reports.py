@@ -245,7 +245,6 @@ def test_a_client_without_a_living_peer_is_unhealthy_and_reaches_nobody() -> Non
     fed.change(frozenset(node.key for node in peers))
     (problem,) = fed.dashboard.status(None, NOW)["problems"]
     assert problem["message"] == "no peer of home answers: b, c, d"
-    assert "`smeg-cli up`" in problem["hint"]
     answer = fed.why(neighbour.label)
     assert (answer["reached"], answer["path"]) == (False, "none")
     assert answer["problem"] == answer["reason"]

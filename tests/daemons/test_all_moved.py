@@ -30,8 +30,7 @@ def test_a_new_invitation_brings_members_together_that_have_lost_each_other() ->
             node.host.run(["ip", "-4", "address", "flush", "dev", "eth0"])
             node.host.run(["ip", "address", "add", f"{moved}/24", "dev", "eth0"])
         wait_for("each misses the other", lambda: one.states(MESH)["two"] == two.states(MESH)["one"] == "pruned", 60)
-        (note,) = [note for note in two.call("status")["notes"] if note["code"] == "alone"]
-        assert "`smeg-cli up`" in note["hint"]
+        wait_for("it names the remedy", lambda: "`smeg-cli up`" in str(two.call("status")["problems"]), 30)
         wait_for("it knows where it is", lambda: "192.168.178" in one.members(MESH)["one"]["endpoints"][0], 30)
         joined = two.call("join-mesh", token=one.call("invite", mesh=MESH)["token"])
         assert (joined["already"], joined["address"]) == (True, address)

@@ -142,6 +142,30 @@ def test_a_host_that_nobody_finds_on_the_segment_is_unreachable_and_one_that_ref
     }
 
 
+def test_a_key_that_is_no_longer_at_an_endpoint_does_not_make_the_new_key_fail(outside: Outside) -> None:
+    server, client, now = outside.node(), outside.node(), time.monotonic()
+    client.transport.dial(x25519_public(new_secret(os.urandom)), (server.at(),), now)
+    client.transport.dial(server.key, (server.at(),), now)
+    client.step(now)
+    assert client.reasons() == set()
+    assert until(lambda: client.events_of(Connected), server, client)
+
+
+def test_in_a_new_network_the_wait_between_attempts_ends(outside: Outside) -> None:
+    patient = Limits(retry_first=0.02, retry_max=1000.0)
+    client, now = outside.node(patient), time.monotonic()
+    client.transport.dial(x25519_public(new_secret(os.urandom)), (Endpoint(HOST, free_port()),), now)
+    for _ in range(100):
+        now = max(now, client.deadline or now)
+        client.step(now)
+        if client.deadline > now + 10:
+            break
+    assert client.deadline > now + 10
+    client.transport.stop_waiting(now)
+    client.step(now)
+    assert client.deadline <= now + patient.retry_first
+
+
 def test_one_endpoint_for_two_keys_serves_the_first_and_fails_the_second(outside: Outside) -> None:
     server, client = outside.pair()
     liar = x25519_public(new_secret(os.urandom))

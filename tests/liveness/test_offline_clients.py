@@ -1,7 +1,9 @@
-"""A client says that it reaches nobody, exactly while that is true."""
+"""A client, or a peer with a new address, says that it reaches nobody, exactly while that is true."""
 
 import pytest
 
+from actors.address import ActorKind
+from scenarios.simulated.gossip import Moved
 from tests.local.worlds import codes
 from tests.standing_mesh import StandingMesh
 
@@ -28,3 +30,57 @@ def test_a_client_that_loses_only_its_own_peers_does_not_say_so():
     for peer in (each for each in world.hosts if each.key in own_peers):
         peer.crash()
     assert not world.run(30, lambda: "no-peer" in codes(laptop))
+
+
+def server_and_laptop():
+    world = StandingMesh(peers=1, clients=1)
+    world.begin()
+    return world, *world.hosts
+
+
+def move(world, host, address):
+    host.address = address
+    world.network.move(host.station, address)
+    for actor in host.runtime.actors:
+        if actor.kind is ActorKind.GOSSIP:
+            actor.address.tell(Moved((address,)))
+
+
+def test_a_client_that_starts_without_any_peer_says_so_within_12_seconds():
+    world = StandingMesh(peers=3, clients=1)
+    laptop = world.hosts[-1]
+    laptop.start()
+    assert not world.run(9, lambda: "no-peer" in codes(laptop))
+    assert world.run(3, lambda: codes(laptop) == {"no-peer"})
+
+
+def test_the_time_of_a_sleep_does_not_count_as_silence():
+    world = StandingMesh(peers=3, clients=1)
+    laptop = world.hosts[-1]
+    laptop.start()
+    world.run(2)
+    laptop.stall(300)
+    assert not world.run(305, lambda: "no-peer" in codes(laptop))
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_server_without_its_laptop_is_healthy_until_it_has_a_new_address(restarts):
+    world, server, laptop = server_and_laptop()
+    laptop.crash()
+    assert not world.run(60, lambda: bool(codes(server)))
+    if restarts:
+        server.crash()
+    move(world, server, "10.200.0.1")
+    if restarts:
+        server.start()
+    assert world.run(12, lambda: codes(server) == {"no-peer"})
+
+
+def test_a_peer_that_was_heard_at_its_new_address_stays_healthy_when_the_others_are_off():
+    world = StandingMesh(peers=2)
+    world.begin()
+    moving, other = world.hosts
+    move(world, moving, "10.200.0.1")
+    assert not world.run(15, lambda: bool(codes(moving)))
+    other.crash()
+    assert not world.run(60, lambda: "no-peer" in codes(moving))

@@ -177,12 +177,12 @@ def test_a_client_without_peers_stands_in_for_them_until_one_is_back() -> None:
     assert wire.asker.outcome is Outcome.NEITHER
     wire.lose(NODES[1].key)
     wire.run(STAND_IN_AFTER - 1)
-    assert wire.asker.outcome is Outcome.NEITHER
+    assert not wire.asker.stands_in
     wire.run(2)
-    assert wire.asker.outcome is Outcome.DIALLABLE
+    assert (wire.asker.stands_in, wire.asker.outcome) == (True, Outcome.NEITHER)
     asked = wire.dialled
     wire.lose()
-    assert (wire.asker.outcome, wire.dialled) == (Outcome.NEITHER, asked)
+    assert (wire.asker.stands_in, wire.dialled) == (False, asked)
 
 
 def test_neighbours_do_not_contradict_what_somebody_outside_has_found() -> None:

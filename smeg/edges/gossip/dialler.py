@@ -36,6 +36,9 @@ from smeg.schedule import Schedule
 
 _NEVER = 24 * 3600 * 1000
 """In milliseconds. libzmq adds a random time of up to the same length, and keeps the sum in 32 bits."""
+_RIVAL_SECONDS = 1.0
+"""An attempt waits this long for the attempt of another key at the same endpoint. After a host was reinstalled, its old
+key is still dialled there, and fails within this time."""
 _MONITORED_EVENTS = (
     zmq.EVENT_CONNECT_DELAYED
     | zmq.EVENT_CONNECT_RETRIED
@@ -143,6 +146,16 @@ class Dialler:
             else:
                 self._reconnect(target, attempt, now)
 
+    def stop_waiting(self, now: float) -> None:
+        """This host may be in another network now, so earlier failures mean nothing. Every key without a connection is
+        dialled again at once, also if an attempt still waits for its host to answer."""
+        self.read_monitor(now)
+        for target in self._targets.values():
+            if target.attempt is None or target.attempt.descriptor is None:
+                self._end(target)
+                target.failures = target.position = 0
+                target.retry_at = now + self._jittered(self._limits.retry_first)
+
     def redial_backing_off(self, curves: Iterable[bytes], now: float) -> None:
         """Replace the connections to these keys on which TCP is backing off."""
         for target in filter(None, map(self._targets.get, curves)):
@@ -201,6 +214,11 @@ class Dialler:
         if target is None or target.attempt is None or target.attempt.answered_at is None:
             return None
         return target.attempt.routing_id
+
+    def is_connected_to(self, endpoint: Endpoint) -> bool:
+        """Whether the holder of any key has answered at this endpoint, and the connection is still open."""
+        target = self._by_address.get(f"tcp://{endpoint}")
+        return target is not None and self.routing_id(target.curve) is not None
 
     def key_of(self, routing_id: bytes) -> bytes:
         """The key of the server on this connection, proved by its handshake. Raises `RemoteError` if the connection was
@@ -297,9 +315,12 @@ class Dialler:
         if not self.may_dial(target.curve):
             del self._targets[target.curve]
             return
-        if attempt.address in self._by_address:
+        if (rival := self._by_address.get(attempt.address)) and rival.attempt:
             # `disconnect` identifies a connection by its address, and would end the other key's connection, too.
-            self._fail(target, attempt, Reason.ENDPOINT_IN_USE, now)
+            if rival.attempt.answered_at is None and now < rival.attempt.started_at + _RIVAL_SECONDS:
+                target.retry_at = now + self._jittered(self._limits.retry_first)
+            else:
+                self._fail(target, attempt, Reason.ENDPOINT_IN_USE, now)
             return
         self.socket.setsockopt(zmq.CURVE_SERVERKEY, target.curve)
         self.socket.setsockopt(zmq.CONNECT_ROUTING_ID, attempt.routing_id)

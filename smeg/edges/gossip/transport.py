@@ -178,6 +178,12 @@ class Transport:
         self._poller.touched(self._listener.monitor, self._dialler.monitor)
         self._mark_touched()
 
+    def stop_waiting(self, now: float) -> None:
+        """Dial every key that has no connection at once, whatever failed before."""
+        self._dialler.stop_waiting(now)
+        self._poller.touched(self._dialler.monitor)
+        self._mark_touched()
+
     def end_backing_off(self, curves: Collection[bytes], now: float) -> None:
         """End the connections with these keys on which TCP is backing off. Its pauses double, so such a connection
         would stay silent for seconds after a broken line is back. Those that this node made are dialled again."""
@@ -204,6 +210,10 @@ class Transport:
     def reaches(self, curve: bytes) -> bool:
         """Whether there is a connection by which `send` can try to reach `curve`."""
         return self._sender.reaches(curve)
+
+    def is_connected_to(self, endpoint: Endpoint) -> bool:
+        """Whether this node has made a connection to this endpoint, for any key."""
+        return self._dialler.is_connected_to(endpoint)
 
     def mark_used(self, curve: bytes, now: float) -> None:
         """Count the connection that this node made to `curve` as used, so that it is not closed as idle."""

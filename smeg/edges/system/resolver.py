@@ -79,6 +79,13 @@ class Resolver:
         """The endpoints of this host with this UDP port."""
         return tuple(Endpoint(host, port) for host in sorted(read_local_networks().own))
 
+    def network_changed(self) -> None:
+        """Forget the routes and links of this host, and look each name up again when it is next needed."""
+        self._routes.clear()
+        self._links_read_at = -ROUTE_CACHE_TIME
+        with self._lock:
+            self._names.update({host: (-CACHE_TIME, addresses) for host, (_, addresses) in self._names.items()})
+
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Look these names up again, because a member does not respond at their addresses. They may have new ones."""
         with self._lock:

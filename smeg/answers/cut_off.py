@@ -1,0 +1,132 @@
+"""The problem of a node that reaches no member: what was dialled, what came of it, and the remedy for that result.
+
+A peer that others can dial at the address that they know has no such problem. The others may just be switched off.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from smeg.answers.exits import names_of_used_exits
+from smeg.answers.mesh_view import SHORT_ID_LENGTH, MeshView
+from smeg.answers.wording import MAX_NAMED, first_few
+from smeg.config.keys import DEFAULT_WIREGUARD_PORT
+from smeg.documents.certificates import Role
+from smeg.documents.endpoints import Endpoint, is_private
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.errors import Problem
+from smeg.messages import DialledEndpoint, DialResult
+from smeg.model.members import Members
+from smeg.model.route_policy import RoutePolicy
+from smeg.problems.host import NO_DEFAULT_ROUTE
+from smeg.problems.tunnels import NO_PEER, ONLY_CLIENTS
+from smeg.replacing import replace
+
+WEB_PORTS = (80, 443)
+_REMEDIES = {
+    DialResult.SILENT: "silent",
+    DialResult.REFUSED: "refused",
+    DialResult.OTHER_NODE: "other_node",
+    DialResult.NO_HANDSHAKE: "no_handshake",
+    DialResult.NO_ANSWER: "no_answer",
+    DialResult.NAME_NOT_FOUND: "name_not_found",
+    DialResult.OTHER_NETWORK: "private",
+    DialResult.NO_ROUTE: "no_route",
+}
+_NOT_FROM_A_PORTAL = (DialResult.SILENT, DialResult.OTHER_NETWORK, DialResult.NO_ROUTE)
+"""Logging in to a captive portal does not change these results."""
+
+
+def cut_off(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> list[Problem]:
+    """A problem if this node reaches no member, and the members cannot come to it."""
+    table = view.members.with_hidden if view.members is not None else view.table
+    member = table.get(own)
+    if member is None:
+        return []
+    peers = [key for key in table.rings.peers if key != own]
+    is_client = member.role is Role.CLIENT or bool(member.record.client)
+    is_diallable = member.record.diallable and not is_client
+    lost = _lost_endpoints(view, member) if is_diallable else ()
+    others = peers if is_client else [key for key in view.table if key != own]
+    if not others or (is_diallable and not lost):
+        return []
+    if not view.hears_nobody and any(key not in view.pruned for key in others):
+        return []
+    if all(each.record.client for each in table.values()):
+        return [ONLY_CLIENTS.problem(f"all members of {view.name} are clients, so none can connect to another")]
+    moved = f"they know this node only at {' and '.join(map(str, lost))}, where it no longer is"
+    if not peers:
+        message = f"no member of {view.name} answers, and {moved if lost else 'this node cannot be dialled'}"
+        return [NO_PEER.problem(message, "moved" if lost else "not_dialled")]
+    dialled = sorted((each for each in view.dialled if each.peer in table), key=_most_telling)
+    tried = _what_was_tried(view, dialled) or first_few(map(view.display_name, peers))
+    message = f"no peer of {view.name} answers: {tried}" + (f"; {moved}" if lost else "")
+    if not dialled:
+        return [NO_PEER.problem(message)]
+    hint = _remedy(view, table, dialled)
+    if dialled[0].result not in _NOT_FROM_A_PORTAL and (exits := _blocking_exits(view, own, policy)):
+        hint = NO_PEER.hint("portal", exit=first_few(exits), otherwise=hint)
+    return [replace(NO_PEER.problem(message), hint=hint)]
+
+
+def with_dialled_endpoints(found: Sequence[Problem]) -> list[Problem]:
+    """`no-default-route` is shown in place of `no-peer`, so it has to say which endpoints were dialled."""
+    tried = "".join(f"; {each.message}" for each in found if each.code == NO_PEER.code)
+    return [
+        replace(each, message=each.message + tried) if each.code == NO_DEFAULT_ROUTE.code else each for each in found
+    ]
+
+
+def _lost_endpoints(view: MeshView, own: Member) -> tuple[Endpoint, ...]:
+    """The endpoints that this node had when it last heard a member, and no longer has. IPv6 addresses often change, and
+    count only if it had no others."""
+    if view.last_contact is not None:
+        known = view.last_contact.endpoints
+    else:
+        known = view.started.earlier_endpoints if view.started is not None else ()
+    relied_on = [each for each in known if ":" not in each.host] or known
+    return tuple(each for each in relied_on if each not in own.record.gossip)
+
+
+def _most_telling(dialled: DialledEndpoint) -> int:
+    return list(DialResult).index(dialled.result)
+
+
+def _what_was_tried(view: MeshView, dialled: Sequence[DialledEndpoint]) -> str:
+    """For example `server at 203.0.113.7:51800 (refused) and at [2001:db8::7]:51800 (no route)`."""
+    peers = list(dict.fromkeys(each.peer for each in dialled))
+    texts = []
+    for peer in peers[:MAX_NAMED]:
+        places = (_place_and_result(each) for each in dialled if each.peer == peer)
+        texts.append(f"{view.display_name(peer)} {' and '.join(places)}")
+    return ", ".join(texts) + (", and others" if len(peers) > MAX_NAMED else "")
+
+
+def _place_and_result(dialled: DialledEndpoint) -> str:
+    address = f"{dialled.address}, the address of " if dialled.address else ""
+    return f"at {address}{dialled.endpoint} ({dialled.result.value})"
+
+
+def _remedy(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) -> str:
+    """The remedy for the result that says most. A private address counts as the cause only if the peer has no other
+    address to which this host has a route."""
+    first = dialled[0]
+    remedy, record = _REMEDIES[first.result], table[first.peer].record
+    if remedy in ("no_answer", "private"):
+        without_route = {each.endpoint for each in dialled if each.result is DialResult.NO_ROUTE}
+        public = [each for each in (first.endpoint, *record.gossip) if not is_private(each.host)]
+        if not (public := [each for each in public if each not in without_route or each == first.endpoint]):
+            remedy = "private"
+        else:
+            first = replace(first, endpoint=public[0])
+            remedy = "no_answer_at_web_port" if first.endpoint.port in WEB_PORTS else "no_answer"
+    host = first.address or first.endpoint.host
+    tunnel_port = record.wireguard[0].port if record.wireguard else DEFAULT_WIREGUARD_PORT
+    ports = {"port": first.endpoint.port, "tunnel_port": tunnel_port}
+    return NO_PEER.hint(remedy, name=record.name, mesh=view.id[:SHORT_ID_LENGTH], host=host, **ports)
+
+
+def _blocking_exits(view: MeshView, own: NodeKey, policy: RoutePolicy | None) -> list[str]:
+    """The exits of this mesh without which this host has no internet."""
+    return [] if policy is None or policy.or_direct or policy.paused_until else names_of_used_exits(view, own, policy)
