@@ -16,6 +16,7 @@ nav:
           - guides/add-a-machine.md
           - guides/add-over-ssh.md
           - guides/behind-nat.md
+          - guides/web-ports.md
           - guides/add-a-phone.md
           - guides/join-a-fleet.md
           - guides/remove-a-machine.md

@@ -13,11 +13,12 @@ from smeg.cli.losses import warn_of_losses
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import clean
-from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LEAVE_MESH, LIST_MESHES, MeshRow
+from smeg.commands.node import STATUS
 from smeg.commands.values import ID_SHOWN
 from smeg.documents.tokens import Token, read_token
 from smeg.errors import LocalError
+from smeg.problems.tunnels import NO_PEER
 
 
 def check_same_name(settings: CliSettings, token: str) -> None:
@@ -34,8 +35,9 @@ def check_same_name(settings: CliSettings, token: str) -> None:
 
 def _warn(settings: CliSettings, mesh: MeshRow, wanted: Token) -> None:
     name, short_id = mesh["name"], mesh["id"][:ID_SHOWN]
-    rows = settings.ask(MEMBERS({"mesh": mesh["id"]})).get("members", [])
-    is_silent = not any(row.get("state") == "alive" and row.get("self") is not True for row in rows)
+    problems = settings.ask(STATUS({"mesh": mesh["id"]})).get("problems", [])
+    # A node that hears nobody goes on counting the others as alive for a while.
+    is_silent = mesh.get("alive", 0) <= 1 or any(problem["code"] == NO_PEER.code for problem in problems)
     silent = ", in which no other member answers" if is_silent else ""
     report("warning", clean(
         f"this machine is already in another mesh called {name} ({short_id}){silent}. The invitation is for a "

@@ -27,7 +27,7 @@ NO_PEER = ProblemKind(
     refused="start smeg-node on {name} with `smeg-cli up`; if it runs, a firewall refuses TCP port {port}, or {name} "
     f"has another address or port: then {_NEW_CODE}",
     no_answer="check that {name} is on, and that its firewall or router lets in TCP port {port}. If this network "
-    "allows only web ports, {name} needs `gossipPort: 443`: see `smeg-cli manual behind-nat`. If {name} has a new "
+    "allows only web ports, {name} needs `gossipPort: 443`: see `smeg-cli manual web-ports`. If {name} has a new "
     f"address, {_NEW_CODE}",
     no_answer_at_web_port="check that {name} is on, that its firewall or router lets in TCP port {port}, and that this "
     f"network does not want you to log in. If {{name}} has a new address, {_NEW_CODE}",

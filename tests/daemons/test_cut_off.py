@@ -18,7 +18,7 @@ from scenarios.real.nat import GATEWAY
 from tests.daemons.machines import Machines, serve_names, use_resolver
 from tests.daemons.natted import Nat
 from tests.nodes import PATIENCE, make_world, wait_for
-from tests.pasting import recipes
+from tests.pasting import blocks
 
 pytestmark = pytest.mark.slow
 
@@ -122,7 +122,7 @@ def test_in_a_network_with_only_web_ports_the_guide_leads_to_port_443(home: Home
         assert f"{SERVER}:51800 (no answer)" in sh(home.laptop, "smeg-cli doctor", status=3)
         assert f"{SERVER}:51800 (no answer)" in sh(home.laptop, "cat /var/log/smeg-node.log")
         assert home.status("server")["healthy"], "its laptop may just be off"
-        on_server, on_admin, on_laptop = recipes("docs/guides/behind-nat.md")["If a network allows only web ports"]
+        on_server, on_admin, on_laptop = blocks("docs/guides/web-ports.md", "sh")
         home.machines.paste("server", on_server + "\n" + on_admin)
         home.laptop.run(["tee", "home.token"], input=home.server.run(["cat", "home.token"]).stdout)
         home.machines.paste("laptop", on_laptop)
@@ -135,8 +135,7 @@ def test_members_that_are_connected_follow_a_peer_to_another_gossip_port(home: H
     sh(home.server, "echo 'gossipPort: 443' >>/etc/smegmesh/node.yaml; smeg-cli reload")
     with firewall(home.server, "input", "tcp dport 443 drop"):
         assert home.machines.pings("laptop", "server.home.smeg")
-        sh(home.server, "smeg-cli converge home --wait")
-        sh(home.laptop, "smeg-cli service restart")
+        sh(home.server, "smeg-cli converge home --wait; smeg-cli service restart")
         assert "443`" not in home.hint_for(f"server at {SERVER}:443 (no answer)")
     home.works()
 

@@ -166,6 +166,18 @@ def test_in_a_new_network_the_wait_between_attempts_ends(outside: Outside) -> No
     assert client.deadline <= now + patient.retry_first
 
 
+def test_after_a_change_of_the_port_the_former_port_stays_open_with_its_connections(outside: Outside) -> None:
+    server, client = outside.pair()
+    first, second, third = server.transport.port, free_port(), free_port()
+    for port in (second, first, second):
+        server.transport.listen("*", port)
+    assert client.transport.send(server.key, MESH, b"M", b"still connected")
+    assert until(lambda: server.messages, server, client)
+    assert not client.events_of(Disconnected)
+    server.transport.listen("*", third)
+    assert until(lambda: Endpoint(HOST, first) in client.refusals(), server, client)
+
+
 def test_one_endpoint_for_two_keys_serves_the_first_and_fails_the_second(outside: Outside) -> None:
     server, client = outside.pair()
     liar = x25519_public(new_secret(os.urandom))

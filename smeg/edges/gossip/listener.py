@@ -75,7 +75,10 @@ class Listener:
         self.counts: Counter[str] = Counter()
         self.socket = make_server(context, curve, limits)
         self.monitor = open_monitor(context, self.socket, "listener", _MONITORED_EVENTS)
+        self._address = address
         self._bound = self._bind(address, port)
+        self._former: str | None = None
+        """The endpoint with the port before the present one, while it is still bound."""
         self._paused_until: float | None = None
         self.port = int(self._bound.rpartition(":")[2])
 
@@ -94,14 +97,27 @@ class Listener:
         raise AssertionError("the last host either binds or raises")
 
     def move(self, address: str, port: int) -> None:
-        """Listen on this address and port from now on. Connections stay. Raises `LocalError`, and then nothing has
-        changed."""
-        before = self._bound
-        self._bound = self._bind(address, port)
-        if self._paused_until is None:
-            self.socket.unbind(before)
+        """Listen on this address and port from now on. Raises `LocalError`, and then nothing has changed.
+
+        libzmq ends the connections of an endpoint that is unbound. So if only the port changes, the former port stays
+        open, and the members can learn the new port there.
+        """
+        before, is_new_port = self._bound, address == self._address and port != 0
+        if is_new_port and self._former is not None and self._former.endswith(f":{port}"):
+            self._bound, self._former = self._former, None
+        else:
+            self._bound = self._bind(address, port)
+        self._close_former()
+        self._former = before if self._paused_until is None else None
+        if not is_new_port:
+            self._close_former()
         self._resume()
-        self.port = int(self._bound.rpartition(":")[2])
+        self._address, self.port = address, int(self._bound.rpartition(":")[2])
+
+    def _close_former(self) -> None:
+        if self._former is not None:
+            self.socket.unbind(self._former)
+        self._former = None
 
     def read_monitor(self, now: float) -> None:
         for event in monitor_events(self.monitor, self._limits.batch * 4):
@@ -122,6 +138,7 @@ class Listener:
         if self._paused_until is None:
             with contextlib.suppress(zmq.ZMQError):
                 self.socket.unbind(self._bound)
+                self._close_former()
             message = f"cannot accept connections on port {self.port}: {zmq.strerror(error_number)}"
             self._pause(ACCEPT_FAILED.problem(message), now)
 
