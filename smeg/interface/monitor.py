@@ -121,6 +121,7 @@ class TunnelMonitor:
     def handle(self, message: Message, now: float) -> None:
         if outdated := self._outdated.after(message):
             self._udp.forget_failures(outdated, now)
+            self._searches.forget_failures(self._planner.wireguard_keys(outdated).values(), now)
             self._meter.restart(outdated)
         match message:
             case m.PathsChanged():

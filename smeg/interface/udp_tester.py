@@ -73,6 +73,10 @@ class UdpTester:
         ages = [each.age for each in stats.values() if each.age is not None and not is_by_tcp(each.endpoint)]
         if ages:
             self._tests.handshake_completed(now - min(ages))
+        sources = {endpoint for endpoint, _ in answers if not is_by_tcp(endpoint)}
+        if sources and any(each.endpoint in sources for each in stats.values()):
+            # WireGuard may have refused this answer, because a boot has lost the preshared key. UDP works all the same.
+            self._tests.handshake_completed(now)
         for endpoint, packet in answers:
             key = self._tests.receive(packet, now)
             member = view.members.get(key) if key is not None else None

@@ -106,6 +106,27 @@ def test_a_tunnel_that_falls_silent_is_tried_elsewhere_and_traffic_in_one_direct
     assert len(tunnel.made) == before + 1, "it was suspected once, and shook hands"
 
 
+def test_at_a_new_address_a_search_does_not_wait_for_the_end_of_its_pause() -> None:
+    tunnel = new(set())
+    tunnel.run(300.0)
+    while tunnel.searches.pending[PEER].tried:
+        tunnel.run(1.0)
+    tunnel.answering = {ENDPOINTS[1]}
+    tunnel.searches.forget_failures([PEER], tunnel.now)
+    tunnel.run(3 * ATTEMPT_TIMEOUT)
+    assert not tunnel.searches.pending
+
+
+def test_at_a_new_address_a_wrong_suspicion_from_before_does_not_delay_the_next() -> None:
+    tunnel = new({ENDPOINTS[0]})
+    tunnel.run(20.0, sends=True, answered=False)
+    tunnel.run(5.0, sends=True)
+    tunnel.answering = set()
+    tunnel.searches.forget_failures([PEER], tunnel.now)
+    tunnel.run(3 * TUNNEL_SUSPECTED_AFTER, sends=True, answered=False)
+    assert tunnel.searches.silent
+
+
 def test_a_tunnel_whose_silence_was_real_is_suspected_as_soon_the_next_time() -> None:
     tunnel = new({ENDPOINTS[0]})
     for _ in range(2):

@@ -16,6 +16,7 @@ from smeg.documents.records import OwnRecord
 from smeg.edges.gossip.datagrams import SERVED_FOR
 from smeg.model.interface import PeerStats, Quality
 from smeg.model.path_state import LOCALHOST, Agreement
+from smeg.paths.evidence.endpoint_search import AFTER_RETURN
 from smeg.paths.evidence.path_size import SMALL
 from smeg.paths.evidence.udp_tests import ANSWER_TIMEOUT
 from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, ledger_of
@@ -190,7 +191,9 @@ def test_tcp_is_begun_by_the_end_that_can_find_out_when_large_packets_get_throug
     ],
     ids=["this host moves", "the connection is back", "the member is back", "the member moves"],
 )
-def test_at_a_new_address_tcp_is_asked_for_at_once_whatever_failed_before(news: list[object]) -> None:
+def test_at_a_new_address_udp_gets_a_moment_and_then_tcp_is_asked_for_whatever_failed_before(
+    news: list[object],
+) -> None:
     own, other = KEYS[:2]
     mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
     mesh.dead = frozenset({other})
@@ -201,5 +204,7 @@ def test_at_a_new_address_tcp_is_asked_for_at_once_whatever_failed_before(news: 
     assert not mesh.reports[own].by_tcp
     for message in news:
         mesh.send(own, message)
-    mesh.run(3 * DELAY)
+    mesh.run(AFTER_RETURN - DELAY)
+    assert not mesh.reports[own].by_tcp
+    mesh.run(4 * DELAY)
     assert mesh.reports[own].by_tcp == {other}

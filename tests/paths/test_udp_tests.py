@@ -8,6 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from scenarios.playing.stage import PlannedAct
+from scenarios.script.actions import PowerOff, Start
+from scenarios.script.selectors import Everyone
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.model.interface import INITIATION_BYTES, PeerStats, WgPeer
@@ -28,6 +31,7 @@ from smeg.paths.evidence.udp_tests import (
 from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.builders import QUICK, WALL
+from tests.paths.random_networks import started_stage
 from tests.paths.test_relays import MESH, NOBODY, everybody, peers
 
 OWN, *OTHERS = peers()
@@ -259,3 +263,17 @@ def test_a_member_that_only_asks_for_a_handshake_has_not_answered(asked: int, be
     assert not PeerStats(None, None, before + asked * INITIATION_BYTES, 0).has_answered(before)
     # Packets with data are multiples of 16 bytes.
     assert PeerStats(None, None, before + 16 * parts, 0).has_answered(before)
+
+
+@pytest.mark.parametrize("source", ["the peer", "a stranger"])
+def test_udp_is_not_blocked_if_answers_arrive_that_wireguard_refuses(source: str) -> None:
+    """That happens after a boot, until the two ends have compared their preshared keys."""
+    stage = started_stage({"open": 1, "home": 1}, seed=0)
+    sender = Endpoint(stage.internet.sites["open-1"].addresses[0], 51820) if source == "the peer" else ELSEWHERE
+    stage.do(PlannedAct(PowerOff(Everyone()), ("home-1",)))
+    stage.internet.blocked.add(frozenset(stage.hosts))
+    stage.do(PlannedAct(Start(Everyone()), ("home-1",)))
+    for _ in range(30):
+        stage.run(0.1)
+        stage.tunnels.arrived["home-1", 51820].append((sender, response(bytes(8))))
+    assert (stage.path("home-1", "open-1") == "tcp") is (source == "a stranger")

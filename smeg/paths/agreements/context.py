@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 
 from smeg import messages as m
@@ -37,7 +37,7 @@ class PathContext:
         self.down: frozenset[NodeKey] = frozenset()
         """Members whose daemon is down while their host is up."""
         self._returned_at: dict[NodeKey, float] = {}
-        """When the daemons came back that were down, if that was just now or their tunnels are still silent."""
+        """When daemons came back, or paths may have changed, if that was just now or the tunnels are still silent."""
         self.silent: Mapping[NodeKey, m.Silence] = {}
         self.silent_through_relay: frozenset[NodeKey] = frozenset()
         self.direct_works: frozenset[NodeKey] = frozenset()
@@ -87,7 +87,11 @@ class PathContext:
 
     def note_returns(self, message: m.LivenessChanged, now: float) -> None:
         """Call this before `update`."""
-        returns = self._returned_at | dict.fromkeys(self.down - message.down, now)
+        self.give_time_to_answer(self.down - message.down, now)
+
+    def give_time_to_answer(self, members: Iterable[NodeKey], now: float) -> None:
+        """The silence of these tunnels until now is no reason for another path."""
+        returns = self._returned_at | dict.fromkeys(members, now)
         self._returned_at = {key: at for key, at in returns.items() if key in self.silent or now < at + AFTER_RETURN}
 
     def silent_since(self, key: NodeKey) -> float:

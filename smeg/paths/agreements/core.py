@@ -90,6 +90,7 @@ class Paths(Scheduled):
         if outdated := self._outdated.after(message):
             self._tcp.forget_failures(outdated)
             self._direct.forget_failures(outdated)
+            self._context.give_time_to_answer(self._context.silent.keys() & outdated, now)
         match message:
             case m.MembersChanged():
                 self._direct.end_rekeyed(message.members)

@@ -194,6 +194,16 @@ class EndpointSearches:
         for key in self.pending.keys() & keys:
             self.pending[key].next_attempt_at = min(self.pending[key].next_attempt_at, now)
 
+    def forget_failures(self, keys: Iterable[bytes], now: float) -> None:
+        """These tunnels may have another path now. Their searches begin a new round without a pause, and an earlier
+        wrong suspicion no longer delays the next suspicion."""
+        for key in keys:
+            self._trusted_until.pop(key, None)
+            if (search := self.pending.get(key)) is not None and search.is_silent:
+                search.tried.clear()
+                search.pauses.succeeded()
+                search.next_attempt_at = min(search.next_attempt_at, now + self._stagger(key))
+
     def forget(self, keys: Iterable[bytes]) -> None:
         """These tunnels take another path now, so earlier failures do not count."""
         for key in keys:
