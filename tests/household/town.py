@@ -55,8 +55,8 @@ class Town:
     def _router(self, place: str) -> Host:
         router = self._world.host(f"{place}-router")
         plug(self._world, router, f"{NETWORKS[place]}.1/24", place)
-        shell(router, "sysctl -qw net.ipv4.ip_forward=1 net.netfilter.nf_conntrack_tcp_loose=0")
         router.run(["nft", "-f", "-"], input=RULES.replace("@", " fully-random" if place in _RANDOM_PORTS else ""))
+        shell(router, "sysctl -qw net.ipv4.ip_forward=1 net.netfilter.nf_conntrack_tcp_loose=0")
         self.connect_to_internet(router, next(self._public_addresses))
         return router
 
