@@ -70,7 +70,7 @@ def _troubles(household: Household) -> Iterator[Choice]:
     yield 1, "nas gets a new address", partial(household.move, "nas", "home")
     yield 1, "the daemon of server is stopped", partial(household.stop_daemon, "server")
     for machine in NEEDED:
-        yield 1, f"the daemon of {machine} is restarted", partial(household.start, machine)
+        yield 1, f"the daemon of {machine} is restarted", partial(household.restart_daemon, machine)
         yield 1, f"{machine} reboots", partial(_reboot, household, machine)
         yield 1, f"{machine} loses power", partial(household.lose_power, machine)
 

@@ -14,7 +14,8 @@ import json
 from pathlib import Path
 from typing import Any
 
-from scenarios.real.hosts import World
+from scenarios.real.hosts import Host, World
+from smeg.errors import LocalError
 from tests.daemons.fresh import fresh
 from tests.daemons.phones import Phone
 from tests.household.situation import MEMBERS, NAME_OF_HOME, SERVER_AT_HOME, SERVER_IN_CLOUD, Situation
@@ -115,10 +116,15 @@ class Household:
         self.situation.absent[machine] = "stopped"
 
     def start(self, machine: str) -> None:
-        """Boot the machine or start its daemon. A daemon that runs is restarted."""
-        self._town.reconnect(self.hosts[machine])
-        self.cli(machine, "service", "install" if machine in self.situation.absent else "restart")
-        self.situation.absent.pop(machine, None)
+        """Start the daemon, as a service manager does at boot."""
+        host = self.hosts[machine]
+        self._town.reconnect(host)
+        host.run(["sh", "-c", 'setsid --fork "$0" >>/var/log/smeg-node.log 2>&1', str(self.programs / "smeg-node")])
+        wait_for(f"the daemon of {machine} answers", lambda: _answers(host), 30)
+        del self.situation.absent[machine]
+
+    def restart_daemon(self, machine: str) -> None:
+        self.cli(machine, "service", "restart")
 
     def _signal(self, machine: str, name: str) -> None:
         # A child of the daemon may have ended by itself since it was listed.
@@ -151,3 +157,11 @@ class Household:
             self._phone.up(self._phone_file)
         else:
             self._phone.down()
+
+
+def _answers(host: Host) -> bool:
+    try:
+        ask_daemon(host, "status")
+    except LocalError:
+        return False
+    return True
