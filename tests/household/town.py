@@ -79,6 +79,8 @@ class Town:
         """The router at home gets another public address, forgets its connections, and updates its name in the DNS."""
         address = next(self._public_addresses)
         self.connect_to_internet(self.routers["home"], address)
+        # Otherwise packets for the old address would still be sent to the router.
+        shell(self._internet, "ip neighbour flush all")
         if self._dns_server is not None:
             self._dns_server.terminate()
             self._dns_server.wait(GENEROUS)
