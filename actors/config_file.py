@@ -14,7 +14,7 @@ from smeg.edges.as_root.obstacles import refuse_exposed_files
 from smeg.edges.disk.restored_name import read_name
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.serving.known_meshes import known_meshes
-from smeg.edges.system.config_source import ConfigSource, ConfigText
+from smeg.edges.system.config_source import ConfigSource, ConfigText, config_source
 from smeg.edges.system.daemon_user import belongs_to_daemon
 from smeg.errors import LocalError
 from smeg.replacing import replace
@@ -23,7 +23,7 @@ from smeg.replacing import replace
 def read_config(path: Path | None, state_dir: Path | None = None, environ: Mapping[str, str] = os.environ) -> Config:
     """The configuration from the variables, a file and the defaults. `state_dir` overrides them all. Raises
     `LocalError` with every mistake."""
-    source = ConfigSource(path, state_dir, environ)
+    source = config_source(path, state_dir, environ)
     return _with_state_folder(source, source.read() if path is not None else ConfigText())
 
 
@@ -43,7 +43,7 @@ class ConfigFile:
     ) -> None:
         """`state_dir` overrides the value in the file."""
         self.environ = environ
-        self.source = ConfigSource(named, state_dir, self.environ)
+        self.source = config_source(named, state_dir, self.environ)
         self._found = ConfigText()
 
     def read(self) -> Config:

@@ -18,9 +18,7 @@ from smeg.config.variables import TOKEN_VARIABLE
 from smeg.decoding import decode
 from smeg.documents.pasted_tokens import without_comments
 from smeg.documents.tokens import Token, read_token
-from smeg.edges.disk.configured_token import read_token_file
-from smeg.edges.system import root_helper
-from smeg.edges.system.root_requests import ReadToken
+from smeg.edges.as_root.host_files import token_text
 from smeg.errors import LocalError, Problem
 from smeg.problems.members import NOT_JOINED, STAYS_OUT
 from smeg.schedule import Schedule
@@ -138,7 +136,7 @@ class ConfiguredJoin:
             return
         self._read_from, self._read_at = config, schedule.now
         try:
-            text = _token_text(config.token_file) if config.token is None else decode(config.token.reveal())
+            text = token_text(config.token_file) if config.token is None else decode(config.token.reveal())
             if not text.strip():
                 raise LocalError("token-empty", "it is empty", "put a token from `smeg-cli invite` into it")
             if not without_comments(text).strip():
@@ -168,7 +166,3 @@ class ConfiguredJoin:
         if failure is None:
             return [NOT_JOINED.problem(message)]
         return [NOT_JOINED.problem(f"{message}: {failure.message}", "failed", advice=failure.hint)]
-
-
-def _token_text(path: str) -> str:
-    return root_helper.ask(ReadToken(), str) if root_helper.is_connected() else read_token_file(path)

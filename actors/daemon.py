@@ -29,6 +29,7 @@ from actors.threads import ThreadedRuntime
 from smeg import __version__
 from smeg.config.configuration import Config
 from smeg.config.variables import misspelt_variables
+from smeg.edges.as_root.splitting import UNSPLIT, Split
 from smeg.edges.disk.configured_token import Marks
 from smeg.edges.disk.lock import wait_until_unlocked
 from smeg.edges.disk.store import Store
@@ -61,12 +62,12 @@ END_TIMEOUT = LEAVE_TIMEOUT_SECONDS + sum(timeout for _, timeout in STAGES) + 2.
 
 
 def production(
-    config: Config, runtime: Runtime, read_config: Callable[[], Config] | None = None, why_root: str = ""
+    config: Config, runtime: Runtime, read_config: Callable[[], Config] | None = None, split: Split = UNSPLIT
 ) -> ActorEnvironment:
     """The environment of the daemon, which touches the real world. Raises `LocalError`."""
 
     def for_config(changed: Config) -> ActorEnvironment:
-        environment = production(changed, runtime, read_config, why_root)
+        environment = production(changed, runtime, read_config, split)
         configure_logs(changed.log_level, changed.log_format)
         return environment
 
@@ -75,7 +76,7 @@ def production(
         config,
         open_disk=lambda: Store(config.state_dir, runtime.entropy),
         gossip=lambda keys: _gossip(config, runtime, keys),
-        control=lambda keys: ControlActor(runtime, keys, config, own_rights(why_root)),
+        control=lambda keys: ControlActor(runtime, keys, config, own_rights(split.has_helper, split.obstacle)),
         open_backend=lambda spec: open_backend(config.backend, config.wireguard_program, spec),
         underlay=Underlay,
         optional=optional_actors(config, runtime),
@@ -102,14 +103,15 @@ def _end_with_helper() -> None:
     os._exit(1)
 
 
+def _take_output_from_helper(output: OutputFiles) -> None:
+    for stream, descriptor in enumerate(root_helper.ask_for_descriptors(ReopenLog()), start=1):
+        os.dup2(descriptor, stream)
+        os.close(descriptor)
+
+
 def _reopen_log(output: OutputFiles) -> None:
     try:
-        if not root_helper.is_connected():
-            output.reopen()
-            return
-        for stream, descriptor in enumerate(root_helper.ask_for_descriptors(ReopenLog()), start=1):
-            os.dup2(descriptor, stream)
-            os.close(descriptor)
+        root_helper.here_or_in_helper(OutputFiles.reopen, _take_output_from_helper)(output)
     except OSError as error:
         log("error", "log not reopened", {"file": error.filename, "problem": error.strerror})
     except LocalError as error:
@@ -139,13 +141,13 @@ class _MainQueue:
         return self._queue.get()
 
 
-def serve(config: Config, read: Callable[[], Config], clean_up_only: bool, why_root: str = "") -> Problem | None:
+def serve(config: Config, read: Callable[[], Config], clean_up_only: bool, split: Split = UNSPLIT) -> Problem | None:
     """Run until a signal ends the daemon. Returns the problem if it could not work. `read` reads the configuration
     again. `clean_up_only`: see `Node`."""
     runtime = ThreadedRuntime()
     # The signal handlers only put messages for `Node` here. The last event is the result of the daemon.
     events = _MainQueue()
-    node = Node(runtime, production(config, runtime, read, why_root), events.put, clean_up_only)
+    node = Node(runtime, production(config, runtime, read, split), events.put, clean_up_only)
     output = OutputFiles()
 
     def stop(number: int, frame: object) -> None:
@@ -179,14 +181,14 @@ def serve(config: Config, read: Callable[[], Config], clean_up_only: bool, why_r
     return event
 
 
-def run(config: Config, read: Callable[[], Config], clean_up: bool, why_root: str = "") -> Problem | None:
+def run(config: Config, read: Callable[[], Config], clean_up: bool, split: Split = UNSPLIT) -> Problem | None:
     """Wait until an earlier daemon has ended, then `serve`. `clean_up`: only remove the interfaces that it has left.
-    `why_root` is the result of `give_up_root`."""
+    `split` is the result of `give_up_root`."""
     configure_logs(config.log_level, config.log_format)
-    if root_helper.is_connected():
+    if split.has_helper:
         threading.Thread(target=_end_with_helper, name="root helper", daemon=True).start()
-    if why_root:
-        log("warning", "the daemon stays root", {"reason": why_root})
+    if split.obstacle is not None:
+        log("warning", "the daemon stays root", {"reason": split.obstacle})
     for remark in misspelt_variables(os.environ):
         log("warning", remark, {})
     if clean_up and not any(config.state_dir.glob("meshes/*/mesh.json")):
@@ -195,6 +197,6 @@ def run(config: Config, read: Callable[[], Config], clean_up: bool, why_root: st
     try:
         if not clean_up:
             wait_until_unlocked(config.state_dir, LOCK_TIMEOUT, END_TIMEOUT)
-        return serve(config, read, clean_up, why_root)
+        return serve(config, read, clean_up, split)
     except LocalError as error:
         return error.problem

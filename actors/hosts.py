@@ -13,7 +13,7 @@ from actors.short_names import ShortNameKeeper
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.system.host_routes import RoutedIpv4
-from smeg.edges.system.hosts_file import HostsFile
+from smeg.edges.system.hosts_file import hosts_file_at
 from smeg.edges.system.short_names import Network
 from smeg.errors import LocalError, Problem
 from smeg.names.hosts_file import usable, without_addresses_in
@@ -45,7 +45,7 @@ class HostsActor(Actor):
     ) -> None:
         """`meanings` is the file that keeps the meanings of short names, and `path` the hosts file."""
         super().__init__(runtime)
-        self._file = HostsFile(path, zone)
+        self._file = hosts_file_at(path, zone)
         self._zone = Zone((), runtime.wall, tuple(zone.split(".")))
         self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=True, is_metered=is_metered)
         self._routed = RoutedIpv4()

@@ -7,7 +7,6 @@ from typing import Any
 
 from msgspec import Struct
 
-from actors.accepting import checked_domain, mesh_zones
 from actors.address import ActorKind
 from actors.configured_join import ConfiguredJoin
 from actors.device_support import DeviceSupport
@@ -26,6 +25,7 @@ from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, NEW_MESH, Founding, Join
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackedUp
 from smeg.commands.rules import RULES_APPLY, ApplyingRules
 from smeg.commands.values import InMesh, Nothing
+from smeg.config.accepting import checked_domain, mesh_zones
 from smeg.core import Message
 from smeg.documents.tokens import read_token
 from smeg.edges.system.device_host import read_peer_host

@@ -45,15 +45,14 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool)
     # Whatever is imported before the root helper is forked takes memory in that process, too.
     with _without_collection():
         from smeg.config.variables import TOKEN_VARIABLE
-        from smeg.edges.as_root.splitting import give_up_root
+        from smeg.edges.as_root.splitting import UNSPLIT, give_up_root
         from smeg.edges.system import root_helper
         from smeg.edges.system.config_source import ConfigSource
     # The programs that the daemon starts must not inherit the token.
     os.environ.pop(TOKEN_VARIABLE, None)
-    root_helper.connect_after_exec()
     try:
         refuse_replaced_files("actors", "smeg")
-        why_root = "" if check else give_up_root(ConfigSource(path, state_dir, environ), clean_up)
+        split = UNSPLIT if check else give_up_root(ConfigSource(path, state_dir, environ), clean_up)
         with _without_collection():
             from actors.config_file import ConfigFile
         file = ConfigFile(path, state_dir, environ)
@@ -68,7 +67,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool)
     with _without_collection():
         from actors.daemon import run
     sys.setswitchinterval(SWITCH_INTERVAL)
-    problem = run(config, file.read_again, clean_up, why_root)
+    problem = run(config, file.read_again, clean_up, split)
     if problem is not None and problem.code in (REPLACED.code, SECOND_DAEMON.code):
         # Another machine has the same keys as this one. The next start makes new keys here.
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environ | root_helper.variables_for_exec())

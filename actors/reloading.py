@@ -10,7 +10,6 @@
 
 from __future__ import annotations
 
-from actors.accepting import save_acceptance
 from actors.address import ActorKind
 from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory, host_settings
@@ -22,9 +21,11 @@ from smeg import messages as m
 from smeg.commands.catalogue import find
 from smeg.commands.names import ChangedDomain
 from smeg.commands.node import Reloaded
+from smeg.config.accepting import after_accepting
 from smeg.config.configuration import Config
 from smeg.config.reloading import Change, compare
 from smeg.core import Message
+from smeg.edges.as_root.host_files import save_domains, saved_domains
 from smeg.edges.disk.exit_switch import write_switch
 from smeg.errors import LocalError, Problem
 from smeg.limits import LONGEST_PAUSE
@@ -89,8 +90,11 @@ class ReloadHandler:
         """Accept a domain for a mesh, or with None for no mesh. Raises `LocalError`."""
         if self._factory.environment.for_config is None:
             raise LocalError("no-configuration", "a simulated host accepts no domains")
-        config = self._factory.config
-        change = compare(config, save_acceptance(config, self._meshes.names(), domain, mesh))
+        config, names = self._factory.config, self._meshes.names()
+        wanted, is_unsaved = after_accepting(config, names, domain, mesh, lambda: saved_domains(config.state_dir))
+        if is_unsaved:
+            save_domains(wanted, f"decline {domain}" if mesh is None else f"accept {names[mesh]} {domain}")
+        change = compare(config, wanted)
         out = self._apply(change, self._environment_for(change), now)
         answer = ChangedDomain(domain=domain, changed=bool(change.at_once))
         return [*out, *self.accepted_names(), m.Reply(ticket, answer)]

@@ -12,7 +12,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from actors.accepting import with_accepted
 from smeg.answers.queries import Query, objects_to
 from smeg.commands.declaration import A, Command, R
 from smeg.commands.exits import EXIT_OFFER, EXIT_PAUSE, EXIT_USE, ChoosingExit, OfferingExit, Pausing
@@ -23,6 +22,7 @@ from smeg.config.configuration import Config, defaults
 from smeg.config.offers import ANY_EXIT, NO_EXIT
 from smeg.dns_labels import LABEL_RULE, is_label, label
 from smeg.documents.addresses import node_id
+from smeg.edges.as_root.host_files import with_accepted
 from smeg.edges.disk.exit_switch import read_switch, write_switch
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.disk.shares_file import read_shared, write_shared

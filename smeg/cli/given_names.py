@@ -26,8 +26,9 @@ from smeg.commands.names import (
     NameList,
     NameRow,
 )
+from smeg.config.accepting import with_domain
 from smeg.domains import outside_domain
-from smeg.edges.disk.accepted_names import FILE, read_accepted, with_domain, write_accepted
+from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
 from smeg.edges.disk.keyfiles import system_calls
 from smeg.edges.system.user_files import PUBLIC
 from smeg.errors import LocalError, SmegError

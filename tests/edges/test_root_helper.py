@@ -16,7 +16,7 @@ import pytest
 from smeg.edges.system import root_helper
 from smeg.edges.system import root_requests as r
 from smeg.edges.system.firewalls import Firewalls
-from smeg.edges.system.hosts_file import HostsFile
+from smeg.edges.system.hosts_file import hosts_file_at
 from smeg.errors import LocalError
 from smeg.model.openings import Opening
 from smeg.replacing import replace
@@ -93,7 +93,7 @@ def takes_calls() -> bool:
 
 
 def test_the_names_of_members_come_and_go(folder: Path) -> None:
-    file = HostsFile(str(folder / "hosts"))
+    file = hosts_file_at(str(folder / "hosts"))
     assert file.write([("web", "home", (ADDRESS,))], {})
     assert (folder / "hosts").read_text() == OTHERS + "fd00::1 web.home.smeg web # smeg-node\n"
     assert file.short_names == {"web"}
@@ -102,7 +102,7 @@ def test_the_names_of_members_come_and_go(folder: Path) -> None:
 
 
 def test_an_outside_name_needs_the_key_or_the_file_beside_the_configuration(folder: Path) -> None:
-    file, names = HostsFile(str(folder / "hosts")), [("nas.office.lan", (ADDRESS,)), ("shop.example", (ADDRESS,))]
+    file, names = hosts_file_at(str(folder / "hosts")), [("nas.office.lan", (ADDRESS,)), ("shop.example", (ADDRESS,))]
     in_state, beside = folder / "state/accepted-names", folder / "accepted-names"
     in_state.parent.mkdir(exist_ok=True)
     in_state.write_text(f"Shop.example. {'a' * 32}\r\n", encoding="utf-8-sig")
@@ -181,14 +181,14 @@ def test_a_reload_cannot_make_root_use_a_file_in_the_state_folder(folder: Path, 
 
 def test_a_call_that_times_out_is_not_carried_out_when_the_helper_goes_on(folder, stopped) -> None:
     with stopped(), pytest.raises(LocalError, match="has not answered WriteHosts"):
-        HostsFile(str(folder / "hosts")).write([("web", "home", (ADDRESS,))], {})
+        hosts_file_at(str(folder / "hosts")).write([("web", "home", (ADDRESS,))], {})
     assert (folder / "hosts").read_text() == OTHERS
 
 
 def test_a_request_that_does_not_fit_into_the_socket_times_out_too(folder, stopped) -> None:
     names = [(f"web{number}", "home", (ADDRESS,)) for number in range(30_000)]
     with stopped(), pytest.raises(LocalError, match="has not read WriteHosts"):
-        HostsFile(str(folder / "hosts")).write(names, {})
+        hosts_file_at(str(folder / "hosts")).write(names, {})
 
 
 def test_no_call_blocks_when_the_queue_of_the_helper_is_full(stopped) -> None:

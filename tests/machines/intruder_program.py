@@ -47,8 +47,8 @@ def is_carried_out(request):
 
 
 if __name__ == "__main__":
-    give_up_root(ConfigSource(None, None, os.environ), clean_up=False)
+    split = give_up_root(ConfigSource(None, None, os.environ), clean_up=False)
     possible = [what for what, line in COMMANDS.items() if subprocess.call(["sh", "-c", line], stdout=2) == 0]
-    if root_helper.is_connected():
+    if split.has_helper:
         possible += [what for what, request in REQUESTS.items() if is_carried_out(request)]
     print(json.dumps(possible))

@@ -11,7 +11,6 @@ from typing import Any
 import dns.message
 import dns.rdatatype
 
-from actors.accepting import with_accepted
 from actors.switches import with_switches
 from actors.virtual import WALL_START
 from scenarios.simulated.simulation import Host, World
@@ -19,6 +18,7 @@ from smeg.config.configuration import defaults
 from smeg.config.variables import with_variables
 from smeg.core import Message
 from smeg.documents.keys import node_key, x25519_public
+from smeg.edges.as_root.host_files import with_accepted
 from smeg.edges.disk.store import Store
 from smeg.messages import NamesAccepted
 from smeg.names.dns_messages import Responder

@@ -10,6 +10,7 @@ import socket
 import traceback
 from itertools import chain
 from pathlib import Path
+from typing import NamedTuple
 
 from smeg.config.configuration import Config
 from smeg.edges.as_root.duties import Duties
@@ -31,23 +32,33 @@ _LOCK_SECONDS = 30.0
 _MANUAL = "see `smeg-cli manual rights`"
 
 
-def give_up_root(source: ConfigSource, clean_up: bool) -> str:
-    """Returns why the daemon stays root although the unit asks for a user; otherwise nothing. The process must have
-    only one thread. Raises `LocalError`."""
+class Split(NamedTuple):
+    has_helper: bool
+    obstacle: str | None = None
+    """Why the daemon stays root although the unit asks for a user."""
+
+
+UNSPLIT = Split(has_helper=False)
+
+
+def give_up_root(source: ConfigSource, clean_up: bool) -> Split:
+    """The process must have only one thread. Raises `LocalError`."""
+    if root_helper.connect_after_exec():
+        return Split(has_helper=True)
     if os.geteuid() != 0:
-        return ""
+        return UNSPLIT
     found = source.read()
     config, user = source.parse(found), daemon_user()
     folder = state_folder(config.state_dir)
     is_handed_over = belongs_to_daemon(folder)
     if not is_handed_over and (clean_up or os.environ.get(VARIABLE) != "yes"):
-        return ""
+        return UNSPLIT
     if user is None:
-        return f"this host has no user {NAME}"
+        return Split(has_helper=False, obstacle=f"this host has no user {NAME}")
     if is_handed_over:
         refuse_exposed_files(config, found.path)
     elif obstacle := next(chain(exposed_files(config, found.path), missing_access(config)), ""):
-        return obstacle
+        return Split(has_helper=False, obstacle=obstacle)
     else:
         _hand_over(folder, user)
     _make_memory_folder(user)
@@ -58,7 +69,7 @@ def give_up_root(source: ConfigSource, clean_up: bool) -> str:
     except OSError as error:
         hint = f"leave the service the capabilities SETUID, SETGID and SETPCAP, or {_MANUAL}"
         raise LocalError("no-permission", f"cannot become the user {NAME}: {error.strerror}", hint) from error
-    return ""
+    return Split(has_helper=True)
 
 
 def _hand_over(folder: Path, user: User) -> None:

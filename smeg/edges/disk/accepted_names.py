@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from smeg.decoding import decode
-from smeg.domains import MAX_DOMAINS, outside_domain
+from smeg.domains import outside_domain
 from smeg.edges.disk.keyfiles import write_file
 from smeg.errors import LocalError
 
@@ -38,15 +38,6 @@ def read_accepted(folder: Path) -> dict[str, str]:
             message = f"{path}:{number}: expected a domain and the id of a mesh"
             raise LocalError("bad-configuration", message, "correct or remove this line") from None
     return found
-
-
-def with_domain(accepted: Mapping[str, str], domain: str, mesh: str | None) -> dict[str, str]:
-    """The domains after one is accepted for a mesh, or with None for no mesh. Raises `LocalError`."""
-    others = {each: its_mesh for each, its_mesh in accepted.items() if each != domain}
-    if mesh is not None and len(others) >= MAX_DOMAINS:
-        hint = "give one up with `smeg-cli name decline DOMAIN`"
-        raise LocalError("too-many-names", f"a host can accept at most {MAX_DOMAINS} domains", hint)
-    return others if mesh is None else {**others, domain: mesh}
 
 
 def write_accepted(folder: Path, accepted: Mapping[str, str], mode: int) -> None:

@@ -36,16 +36,15 @@ class ControlGroups(NamedTuple):
 
 
 @contextmanager
-def bound_control_socket(
-    path: Path, group: str, viewers: str = VIEWERS
-) -> Iterator[tuple[socket.socket, ControlGroups]]:
-    """A socket that does not listen yet. `ControlServer` describes the arguments and the errors."""
-    if root_helper.is_connected():
-        with closing(root_helper.Call(BindControlSocket())) as call:
-            groups = call.answer(ControlGroups)
-            with socket.socket(fileno=call.descriptors[0]) as bound:
-                yield bound, groups
-        return
+def _bound_by_helper(path: Path, group: str, viewers: str = VIEWERS) -> Iterator[tuple[socket.socket, ControlGroups]]:
+    with closing(root_helper.Call(BindControlSocket())) as call:
+        groups = call.answer(ControlGroups)
+        with socket.socket(fileno=call.descriptors[0]) as bound:
+            yield bound, groups
+
+
+@contextmanager
+def _bound_here(path: Path, group: str, viewers: str = VIEWERS) -> Iterator[tuple[socket.socket, ControlGroups]]:
     groups = _prepare_folder(path.parent, group, viewers)
     # The lock comes first, because `_bind` would take the path away from a running daemon.
     with closing(StateLock(path.parent)), socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as bound:
@@ -61,6 +60,10 @@ def bound_control_socket(
             with suppress(OSError):
                 if os.path.samestat(path.lstat(), own_file):
                     path.unlink()
+
+
+bound_control_socket = root_helper.here_or_in_helper(_bound_here, _bound_by_helper)
+"""A socket that does not listen yet. `ControlServer` describes the arguments and the errors."""
 
 
 def _prepare_folder(folder: Path, group: str, viewers: str) -> ControlGroups:

@@ -34,8 +34,11 @@ class ConfigSource:
         self._file = named
         self._state_dir = state_dir
         self._environ = environ
-        self._is_for_system = os.geteuid() == 0 or root_helper.is_connected()
+        self._is_for_system = self._is_for_system_daemon()
         self.default_files = config_files(self._is_for_system, environ)
+
+    def _is_for_system_daemon(self) -> bool:
+        return os.geteuid() == 0
 
     @property
     def folder(self) -> Path:
@@ -43,8 +46,6 @@ class ConfigSource:
         return (self._file or self.default_files[0]).parent
 
     def read(self) -> ConfigText:
-        if root_helper.is_connected():
-            return root_helper.ask(ReadConfiguration(), ConfigText)
         # Once a file was read, it is an error if it is missing. A deleted file must not bring the defaults back.
         if (path := self._file or next(filter(os.path.exists, self.default_files), None)) is None:
             return ConfigText()
@@ -70,3 +71,14 @@ class ConfigSource:
     def _in_file(self, found: ConfigText, default_name: str = "") -> Config:
         base = defaults(socket.gethostname(), self._is_for_system, self._environ)
         return parse(found.text, found.path, replace(base, name=default_name or base.name))
+
+
+class _SourceInHelper(ConfigSource):
+    def _is_for_system_daemon(self) -> bool:
+        return True
+
+    def read(self) -> ConfigText:
+        return root_helper.ask(ReadConfiguration(), ConfigText)
+
+
+config_source = root_helper.here_or_in_helper(ConfigSource, _SourceInHelper)

@@ -19,9 +19,9 @@ from typing import Any
 import orjson
 from msgspec import Struct
 
-from smeg.edges.system import root_helper
 from smeg.edges.system.commands import find_program, run
 from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.system.root_helper import ask, here_or_in_helper
 from smeg.edges.system.root_requests import HasLegacyIptables
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.replacing import replace
@@ -156,11 +156,12 @@ def listings_of_dropping_chains(hook: str, families: Collection[int]) -> list[st
     ]
 
 
-def has_legacy(family: int) -> bool:
-    """Whether the legacy variant of iptables has rules, beside nftables. Only root can read that."""
-    if root_helper.is_connected():
-        return root_helper.ask(HasLegacyIptables(family), bool)
+def _has_legacy_here(family: int) -> bool:
     return "filter" in read_kernel_file("/proc/net/ip_tables_names" if family == 4 else "/proc/net/ip6_tables_names")
+
+
+has_legacy = here_or_in_helper(_has_legacy_here, lambda family: ask(HasLegacyIptables(family), bool))
+"""Whether the legacy variant of iptables has rules, beside nftables. Only root can read that."""
 
 
 def _read_nftables(hooks: Collection[str], skipped: Collection[str]) -> tuple[list[FilterChain], list[str]]:

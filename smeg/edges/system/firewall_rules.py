@@ -66,6 +66,19 @@ class AcceptRule(Struct, frozen=True):
         return "" if self.established else " ".join(["ufw route allow", *words])
 
 
+class RuleChange(Struct, frozen=True):
+    program: str
+    action: str
+    chain: str
+    words: list[str]
+
+    @property
+    def command(self) -> list[str]:
+        if self.program == "nft":
+            return ["nft", " ".join([self.action, "rule", self.chain, *self.words])]
+        return [self.program, "-w", "4", self.action, self.chain, *self.words]
+
+
 def needed_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
     """The rules that a chain needs for an opening. None if it lets the packets pass, or if its owner has decided."""
     if opening.family not in chain.families or not chain.drops_by_default:
@@ -87,22 +100,23 @@ def interface_of(rule: FilterRule) -> str:
     return rule.comment.removeprefix(COMMENT_PREFIX).partition(" ")[0]
 
 
-def insert_commands(chain: FilterChain, rules: Collection[AcceptRule]) -> list[list[str]]:
+def insertions(chain: FilterChain, rules: Collection[AcceptRule]) -> list[RuleChange]:
     """iptables can read the rules of nft that name only interfaces and addresses."""
     is_stateful = any(rule.established or rule.redirected_to for rule in rules)
-    return [insert_command(chain.for_changes if is_stateful else chain, rule) for rule in rules]
+    return [_insertion(chain.for_changes if is_stateful else chain, rule) for rule in rules]
 
 
-def insert_command(chain: FilterChain, rule: AcceptRule) -> list[str]:
+def _insertion(chain: FilterChain, rule: AcceptRule) -> RuleChange:
     if chain.program == "nft":
-        return ["nft", f"insert rule {chain.name} {rule.nftables()}"]
-    return [chain.program, "-w", "4", "-I", chain.name, *rule.iptables()]
+        return RuleChange("nft", "insert", chain.name, [rule.nftables()])
+    return RuleChange(chain.program, "-I", chain.name, rule.iptables())
 
 
-def delete_command(chain: FilterChain, rule: FilterRule) -> list[str]:
+def deletion(chain: FilterChain, rule: FilterRule) -> RuleChange:
     if chain.program == "nft":
-        return ["nft", f"delete rule {chain.name} handle {rule.handle}"]
-    return [chain.program, "-w", "4", "-D", *shlex.split(rule.text)[1:]]
+        return RuleChange("nft", "delete", chain.name, [f"handle {rule.handle}"])
+    _, name, *words = shlex.split(rule.text)
+    return RuleChange(chain.program, "-D", name, words)
 
 
 def command_for_user(chain: FilterChain, rule: AcceptRule) -> str:
@@ -112,7 +126,7 @@ def command_for_user(chain: FilterChain, rule: AcceptRule) -> str:
     """
     if chain.manager == "ufw":
         return rule.ufw()
-    return shlex.join(insert_command(chain.for_changes, replace(rule, comment="", family=None)))
+    return shlex.join(_insertion(chain.for_changes, replace(rule, comment="", family=None)).command)
 
 
 def _name(opening: Opening) -> str:

@@ -20,10 +20,11 @@ from smeg.edges.system.commands import TIMEOUT, run
 from smeg.edges.system.firewall_chains import FilterChain, has_legacy, read_filters
 from smeg.edges.system.firewall_rules import (
     AcceptRule,
+    RuleChange,
     added_rules,
     command_for_user,
-    delete_command,
-    insert_commands,
+    deletion,
+    insertions,
     interface_of,
     needed_rules,
 )
@@ -60,7 +61,7 @@ class Firewalls:
     """The firewalls of all other programs on this host. One thread at a time may use it."""
 
     def __init__(self) -> None:
-        self._policy = firewalld.PolicyInHelper() if root_helper.is_connected() else firewalld.Policy()
+        self._policy = root_helper.here_or_in_helper(firewalld.Policy, firewalld.PolicyInHelper)()
         self._fingerprint: Fingerprint | None = None
         self._chains: list[FilterChain] = []
         """The chains as they were read last, after `_fingerprint` was taken."""
@@ -138,14 +139,14 @@ class Firewalls:
         plain = [chain for chain in self._chains if chain.manager != "firewalld"]
         for chain in plain:
             for opening in wanted:
-                for command in insert_commands(chain, _missing_rules(chain, opening)):
-                    self._run(chain, command)
-        obsolete = [(chain, command) for chain in plain for command in _removals(chain, wanted, request)]
-        # After a reload, the handles in these commands could belong to rules of other programs.
+                for change in insertions(chain, _missing_rules(chain, opening)):
+                    self._run(chain, change)
+        obsolete = [(chain, change) for chain in plain for change in _removals(chain, wanted, request)]
+        # After a reload, the handles in these changes could belong to rules of other programs.
         is_current = not obsolete or _fingerprint() == self._fingerprint
         if is_current:
-            for chain, command in obsolete:
-                self._run(chain, command)
+            for chain, change in obsolete:
+                self._run(chain, change)
         for chain in filter(_is_closed_firewalld, self._chains):
             # firewall-cmd is slow, and firewalld logs an error when it is asked for a policy that it does not have.
             if not request.is_empty or any(f"policy_{firewalld.POLICY}" in text for text in chain.reachable_rules):
@@ -154,8 +155,8 @@ class Firewalls:
                     self._errors[chain.program, chain.name] = error
         return is_current
 
-    def _run(self, chain: FilterChain, command: list[str]) -> None:
-        if error := _change_rule(command):
+    def _run(self, chain: FilterChain, change: RuleChange) -> None:
+        if error := _change_here(change) if change.program == "nft" else _change_iptables(change):
             self._errors.setdefault((chain.program, chain.name), error)
 
     def _error(self, chain: FilterChain) -> str:
@@ -180,16 +181,20 @@ class Firewalls:
         return self._policy.commands_for_user(opening) if _is_closed_firewalld(chain) else []
 
 
-def _change_rule(command: list[str]) -> str:
-    """Returns an error message, which is empty on success. Only root can take the lock of legacy iptables."""
-    match command:
-        case [program, "-w", _, action, chain, *words] if root_helper.is_connected():
-            options = [" ".join(words[at : at + 2]) for at in range(0, len(words), 2)]
-            try:
-                return root_helper.ask(ChangeIptables(program, action, chain, options), str, TIMEOUT)
-            except LocalError as error:
-                return error.problem.message
-    return run(command).error
+def _change_here(change: RuleChange) -> str:
+    return run(change.command).error
+
+
+def _change_in_helper(change: RuleChange) -> str:
+    options = [" ".join(change.words[at : at + 2]) for at in range(0, len(change.words), 2)]
+    try:
+        return root_helper.ask(ChangeIptables(change.program, change.action, change.chain, options), str, TIMEOUT)
+    except LocalError as error:
+        return error.problem.message
+
+
+_change_iptables = root_helper.here_or_in_helper(_change_here, _change_in_helper)
+"""Returns an error message, which is empty on success. Only root can take the lock of legacy iptables."""
 
 
 def _is_closed_firewalld(chain: FilterChain) -> bool:
@@ -202,13 +207,13 @@ def _missing_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
     return [rule for rule in needed_rules(chain, opening) if rule.comment not in present]
 
 
-def _removals(chain: FilterChain, wanted: Collection[Opening], request: _Request) -> Iterator[list[str]]:
-    """The commands that remove smegmesh's obsolete rules from a chain."""
+def _removals(chain: FilterChain, wanted: Collection[Opening], request: _Request) -> Iterator[RuleChange]:
+    """The changes that remove smegmesh's obsolete rules from a chain."""
     needed = {rule.comment for opening in wanted for rule in needed_rules(chain, opening)}
     of_others = request.existing - request.interfaces
     for rule in added_rules(chain):
         if rule.comment not in needed and interface_of(rule) not in of_others:
-            yield delete_command(chain, rule)
+            yield deletion(chain, rule)
 
 
 def _fingerprint() -> Fingerprint:

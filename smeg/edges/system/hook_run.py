@@ -50,12 +50,7 @@ def _problem(hook: Hook, error: str) -> Problem | None:
     return HOOK_FAILED.problem(f"{hook}: {error}", hook=hook) if error else None
 
 
-def start_hook(
-    hooks: Hooks, hook: Hook, interface: str, addresses: tuple[str, ...], now: float
-) -> HookRun | HookInHelper:
-    """Start a hook: in the root helper if there is one, and otherwise in this process."""
-    if not root_helper.is_connected():
-        return run_hook(hooks, hook, interface, addresses, now)
+def _run_in_helper(hooks: Hooks, hook: Hook, interface: str, addresses: tuple[str, ...], now: float) -> HookInHelper:
     mesh, mesh_name, node_name = (hooks.variables[name] for name in NAME_VARIABLES)
     return HookInHelper(RunHook(hook, mesh, mesh_name, node_name, interface, addresses), _limit(hooks, hook))
 
@@ -63,6 +58,9 @@ def start_hook(
 def run_hook(hooks: Hooks, hook: Hook, interface: str, addresses: tuple[str, ...], now: float) -> HookRun:
     environment = hooks.environment(hook, interface, addresses)
     return HookRun(hook, hooks.of(hook, interface), environment, _limit(hooks, hook), now)
+
+
+start_hook = root_helper.here_or_in_helper(run_hook, _run_in_helper)
 
 
 def _limit(hooks: Hooks, hook: Hook) -> float:

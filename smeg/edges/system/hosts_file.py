@@ -64,13 +64,6 @@ class HostsFile:
         Returns False if another program has the file open. Then call this again later. With `last`, the file is written
         even then. `now` is in monotonic seconds. Raises `LocalError`.
         """
-        if root_helper.is_connected():
-            packed = [(label, mesh, [each.packed for each in addresses]) for label, mesh, addresses in names]
-            zones = {str(network): zones for network, zones in meshes.items()}
-            long = tuple((name, [each.packed for each in addresses]) for name, addresses in long_names)
-            request = WriteHosts((self._path, self._zone), packed, zones, list(resolvable), last, long)
-            is_written, self.short_names = root_helper.ask(request, tuple[bool, frozenset[str]])
-            return is_written
         self._meshes.update(meshes)
         long_names = list(long_names)
         inputs = (list(names), frozenset(resolvable), os.uname().nodename)
@@ -98,6 +91,22 @@ class HostsFile:
             why = f"{_REPLACED}, or it is read-only" if error.errno == EROFS else error.strerror or str(error)
             raise _failed(self._path, why, is_full=error.errno == ENOSPC) from error
         return True
+
+
+class _HostsFileInHelper(HostsFile):
+    def write(
+        self, names: Iterable[HostEntry], meshes: MeshZones, resolvable: Iterable[str] = (), now: float = 0.0,
+        last: bool = False, long_names: Iterable[LongEntry] = (),
+    ) -> bool:  # fmt: skip
+        packed = [(label, mesh, [each.packed for each in addresses]) for label, mesh, addresses in names]
+        zones = {str(network): zones for network, zones in meshes.items()}
+        long = tuple((name, [each.packed for each in addresses]) for name, addresses in long_names)
+        request = WriteHosts((self._path, self._zone), packed, zones, list(resolvable), last, long)
+        is_written, self.short_names = root_helper.ask(request, tuple[bool, frozenset[str]])
+        return is_written
+
+
+hosts_file_at = root_helper.here_or_in_helper(HostsFile, _HostsFileInHelper)
 
 
 def _fingerprint(found: os.stat_result) -> tuple[int, ...]:

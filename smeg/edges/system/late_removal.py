@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 
-from smeg.edges.system import root_helper
+from smeg.edges.system.root_helper import ask, here_or_in_helper
 from smeg.edges.system.root_requests import RemoveLater
 
 REMOVE_AFTER = 10
@@ -15,11 +15,7 @@ _DELAY_SCRIPT = """trap 'kill $!' TERM; sleep "$0" & wait $!; exec "$@\""""
 has them removed at once."""
 
 
-def remove_later() -> None:
-    if root_helper.is_connected():
-        # The process that cleans up needs a root helper of its own.
-        root_helper.ask(RemoveLater(), object)
-        return
+def _remove_later_here() -> None:
     clean_up = [sys.executable, *sys.orig_argv[1:], "--clean-up"]
     subprocess.Popen(
         ["sh", "-c", _DELAY_SCRIPT, str(REMOVE_AFTER), *clean_up],
@@ -28,3 +24,7 @@ def remove_later() -> None:
         stderr=subprocess.DEVNULL,
         start_new_session=True,
     )
+
+
+remove_later = here_or_in_helper(_remove_later_here, lambda: ask(RemoveLater(), type(None)))
+"""The process that cleans up needs a root helper of its own, so only root can start it for a daemon with a helper."""

@@ -170,16 +170,15 @@ class ResolvedLinks:
                 return
 
 
-def _start_registration(
-    interface: str, server: str, domains: tuple[str, ...], now: float
-) -> CommandSequence | root_helper.CommandsInHelper:
-    if root_helper.is_connected():
-        return root_helper.CommandsInHelper(RegisterAtResolved(interface, server, domains), TIMEOUT)
-    return run_registration(interface, server, domains, now)
+def _run_in_helper(interface: str, server: str, domains: tuple[str, ...], now: float) -> root_helper.CommandsInHelper:
+    return root_helper.CommandsInHelper(RegisterAtResolved(interface, server, domains), TIMEOUT)
 
 
 def run_registration(interface: str, server: str, domains: tuple[str, ...], now: float) -> CommandSequence:
     return CommandSequence(_commands(_Link(interface, domains), server), TIMEOUT, now)
+
+
+_start_registration = root_helper.here_or_in_helper(run_registration, _run_in_helper)
 
 
 def _commands(link: _Link, server: str) -> list[list[str]]:

@@ -10,10 +10,10 @@ import os
 import socket
 import time
 from array import array
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, suppress
 from math import inf
-from typing import TypeVar
+from typing import ParamSpec, TypeVar
 
 from msgspec import Struct, convert, json
 
@@ -28,7 +28,9 @@ ANSWER_SECONDS = 30.0
 _POLL_SECONDS = 1.0
 _VARIABLE = "SMEGMESH_HELPER_SOCKET"
 _CLOSE_SECONDS = 3.0
+P = ParamSpec("P")
 T = TypeVar("T")
+U = TypeVar("U")
 
 _connection: socket.socket | None = None
 """Like the user id, this belongs to the whole process."""
@@ -46,9 +48,10 @@ def connect(connection: socket.socket) -> None:
     _connection = connection
 
 
-def is_connected() -> bool:
-    """Whether this process is a daemon that has given up root."""
-    return _connection is not None
+def here_or_in_helper(here: Callable[P, T], in_helper: Callable[P, U]) -> Callable[P, T | U]:
+    """Join the two ways to do work that needs root. `connect` chooses the second way for all such work, once at the
+    start. Every other process, including the helper, does the work itself."""
+    return lambda *arguments, **named: (here if _connection is None else in_helper)(*arguments, **named)
 
 
 def variables_for_exec() -> dict[str, str]:
@@ -59,10 +62,12 @@ def variables_for_exec() -> dict[str, str]:
     return {_VARIABLE: str(_connection.fileno())}
 
 
-def connect_after_exec() -> None:
+def connect_after_exec() -> bool:
+    """Returns whether this process has inherited a helper."""
     if descriptor := os.environ.pop(_VARIABLE, ""):
         os.set_inheritable(int(descriptor), False)
         connect(socket.socket(fileno=int(descriptor)))
+    return bool(descriptor)
 
 
 def wait_for_end() -> None:

@@ -14,7 +14,7 @@ import struct
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.programs import FAST
 from smeg.edges.wireguard.speed import running_version
-from smeg.edges.wireguard.uapi import UapiSocket
+from smeg.edges.wireguard.uapi import uapi_socket
 
 # From linux/sockios.h and linux/ethtool.h.
 _SIOCETHTOOL = 0x8946
@@ -33,7 +33,7 @@ def wireguard_wants_joined() -> bool:
     """Whether an interface of a mesh is run by a `wireguard-go` that asks for joined packets. That is assumed of a
     process of root, whose version a daemon with its own user cannot read."""
     return any(
-        UapiSocket(name).needs_helper() or (running_version(name) or (0, 0, 0)) >= FAST for name in mesh_interfaces()
+        uapi_socket(name).needs_helper() or (running_version(name) or (0, 0, 0)) >= FAST for name in mesh_interfaces()
     )
 
 

@@ -30,14 +30,11 @@ def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subproc
     """Run `program -f name`. Raises `LocalError`."""
     # WG_SUDO keeps boringtun from dropping the privileges that it needs.
     environment = {"PATH": os.environ.get("PATH", os.defpath), "LOG_LEVEL": "error", "WG_SUDO": "1"}
-    descriptors: dict[str, int] = {}
-    listen = None
     try:
         with ExitStack() as opened:
-            if root_helper.is_connected():
-                if os.path.exists(TUN) and not os.access(TUN, os.R_OK | os.W_OK):
-                    descriptors["WG_TUN_FD"] = _create_tun(program, name, opened)
-                (descriptors["WG_UAPI_FD"],) = root_helper.ask_for_descriptors(BindWireGuardSocket(name))
+            descriptors = _descriptors(program, name, opened)
+            listen = None
+            if "WG_UAPI_FD" in descriptors:
                 # A later daemon finds the process that has called listen(2), so the child has to make that call.
                 listen = opened.enter_context(socket.socket(fileno=descriptors["WG_UAPI_FD"])).listen
             # In its own session, the process does not get an interrupt that is typed at the daemon's terminal.
@@ -55,6 +52,17 @@ def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subproc
     except OSError as error:
         message = f"cannot start {program}: {os.strerror(error.errno or errno.ENOENT)}"
         raise NO_BACKEND.error(message, "program") from error
+
+
+def _descriptors_from_helper(program: str, name: str, opened: ExitStack) -> dict[str, int]:
+    is_tun_closed = os.path.exists(TUN) and not os.access(TUN, os.R_OK | os.W_OK)
+    tun = {"WG_TUN_FD": _create_tun(program, name, opened)} if is_tun_closed else {}
+    return {**tun, "WG_UAPI_FD": root_helper.ask_for_descriptors(BindWireGuardSocket(name))[0]}
+
+
+_descriptors = root_helper.here_or_in_helper(
+    lambda program, name, opened: dict[str, int](), _descriptors_from_helper
+)
 
 
 def _create_tun(program: str, name: str, opened: ExitStack) -> int:

@@ -12,7 +12,7 @@ import errno
 import os
 import socket
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from ipaddress import IPv6Network, ip_address
 from time import monotonic
 
@@ -176,24 +176,14 @@ class UapiSocket:
 
     def needs_helper(self) -> bool:
         """Whether a process of root listens on the socket, and this daemon is not root."""
-        return root_helper.is_connected() and not os.access(self.path, os.W_OK) and self.answers()
+        return False
 
     def remove(self) -> None:
         """Remove the socket file. A process that listens there ends."""
-        if root_helper.is_connected():
-            root_helper.ask(RemoveWireGuardSocket(self._name), object, 2 * STOP_SECONDS)
-        else:
-            self.path.unlink(missing_ok=True)
+        self.path.unlink(missing_ok=True)
 
     def _connect(self) -> socket.socket:
-        try:
-            return connect_to(self.path, self._timeout)
-        except PermissionError:
-            if not root_helper.is_connected():
-                raise
-        connection = socket.socket(fileno=root_helper.ask_for_descriptors(ConnectToWireGuard(self._name))[0])
-        connection.settimeout(self._timeout)
-        return connection
+        return connect_to(self.path, self._timeout)
 
     def _ask(self, request: bytes) -> tuple[bytes, int]:
         deadline = monotonic() + self._timeout
@@ -217,6 +207,24 @@ class UapiSocket:
         except OSError as error:
             raise failure(error.errno or 0, "use the control socket", self._name) from error
         return bytes(answer), listener.pid
+
+
+class _UapiSocketWithHelper(UapiSocket):
+    def needs_helper(self) -> bool:
+        return not os.access(self.path, os.W_OK) and self.answers()
+
+    def remove(self) -> None:
+        root_helper.ask(RemoveWireGuardSocket(self._name), object, 2 * STOP_SECONDS)
+
+    def _connect(self) -> socket.socket:
+        with suppress(PermissionError):
+            return super()._connect()
+        connection = socket.socket(fileno=root_helper.ask_for_descriptors(ConnectToWireGuard(self._name))[0])
+        connection.settimeout(self._timeout)
+        return connection
+
+
+uapi_socket = root_helper.here_or_in_helper(UapiSocket, _UapiSocketWithHelper)
 
 
 @contextmanager

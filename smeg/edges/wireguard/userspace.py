@@ -32,6 +32,7 @@ from smeg.edges.wireguard.uapi import (
     render_mark,
     render_peers,
     render_port,
+    uapi_socket,
 )
 from smeg.errors import LocalError
 from smeg.model.interface import (
@@ -78,7 +79,7 @@ class UserspaceBackend(HostBackend):
         return version_text(running_version(self._opened().spec.name))
 
     def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link:
-        socket = UapiSocket(spec.name)
+        socket = uapi_socket(spec.name)
         if socket.answers():
             raise interface_taken(spec.name, f"{socket.path} belongs to a device in another namespace")
         socket.remove()
@@ -89,7 +90,7 @@ class UserspaceBackend(HostBackend):
         return ip.link(spec.name)
 
     def _adopt(self, spec: InterfaceSpec) -> None:
-        socket = UapiSocket(spec.name)
+        socket = uapi_socket(spec.name)
         try:
             answer, pid = socket.identify()
             public_key = parse_get(answer, time.time()).public_key
@@ -133,7 +134,7 @@ class UserspaceBackend(HostBackend):
             self._timeouts = 0
 
     def _uapi(self) -> UapiSocket:
-        return UapiSocket(self._opened().spec.name)
+        return uapi_socket(self._opened().spec.name)
 
     def _device(self) -> UapiDevice:
         """A process that hangs counts as gone, so the owner closes this backend and opens another."""
