@@ -10,7 +10,7 @@ membership that ends in any other way is replaced by a new one.
 from __future__ import annotations
 
 from actors.factory import ActorFactory
-from actors.mesh_entry import MeshEntry
+from actors.mesh_entry import MeshEntry, MeshProgress
 from actors.meshes import Meshes
 from actors.runtime import Runtime
 from smeg.backoff import Backoff
@@ -111,7 +111,7 @@ class ConfiguredJoin:
         attempt = self._attempt
         if attempt is None:
             return
-        if attempt.has_worked:
+        if attempt.progress is MeshProgress.HAS_WORKED:
             self._runtime.log("info", "joined", mesh=attempt.stored.name, by=self._source)
             self._attempt = self._failure = self._backoff = None
         elif self._meshes.get(attempt.stored.id) is not attempt:

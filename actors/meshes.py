@@ -3,7 +3,7 @@
 A mesh is created, joined or read from disk, and its five actors are started together. If one of them fails, all five
 are stopped and started again from what is on disk. The interface stays meanwhile, and no other mesh notices. When a
 mesh ends, its interface is removed and its actors stop, and then the Store deletes it. A paused mesh has
-neither actors nor an interface, but stays on disk. `MeshPhase` lists these steps.
+neither actors nor an interface, but stays on disk. `mesh_entry.py` has these states as a table.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from math import inf
 
 from actors.address import ActorKind
 from actors.factory import ActorFactory
-from actors.mesh_entry import MeshEntry, MeshPhase
+from actors.mesh_entry import MeshEntry, MeshEvent, MeshPhase, MeshProgress
 from actors.runtime import Runtime
 from actors.supervision import DAY, STOP_TIMEOUT, NodeProblems, Supervisor
 from actors.wiring import Directory, Slot
@@ -62,7 +62,7 @@ class Meshes(dict[str, MeshEntry]):
         """The mesh with this name or id. Raises `LocalError`, also while the mesh starts, restarts or stops."""
         entry = find_mesh(self.names(), text, self)
         self._check_not_paused()
-        if not entry.has_worked or entry.is_ending:
+        if entry.progress is not MeshProgress.HAS_WORKED or entry.is_ending:
             raise LocalError("mesh-not-ready", f"{entry.stored.name} is starting or stopping", "try again soon")
         if entry.is_restarting:
             raise LocalError("mesh-not-ready", f"{entry.stored.name} is being restarted", "try again soon")
@@ -80,7 +80,7 @@ class Meshes(dict[str, MeshEntry]):
         wireguard, wall = new_secret(entropy), self._runtime.wall()
         taken = [*self._factory.environment.routed(), *(network_of(mesh).network for mesh in self)]
         stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
-        self._add(MeshEntry(stored, Origin.FOUNDED, None, [ticket]))
+        self._add(MeshEntry(stored, MeshProgress.FOUNDING, None, [ticket]))
 
     def join(self, token: Token, *tickets: int) -> MeshEntry:
         """Start the mesh of a token. Raises `LocalError`."""
@@ -90,7 +90,7 @@ class Meshes(dict[str, MeshEntry]):
             raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli list-meshes`")
         wireguard = new_secret(self._runtime.entropy)
         stored = StoredMesh(token.mesh, token.name, token.admin.root, "", 0, wireguard, ())
-        self._add(entry := MeshEntry(stored, Origin.JOINED, token, [*tickets]))
+        self._add(entry := MeshEntry(stored, MeshProgress.JOINING, token, [*tickets]))
         return entry
 
     def _check_not_paused(self) -> None:
@@ -110,6 +110,7 @@ class Meshes(dict[str, MeshEntry]):
         self.start(entry)
 
     def start(self, entry: MeshEntry) -> None:
+        entry.had_extra_device = False
         self._start_device(entry)
         for actor in self._factory.make_cores(entry.stored, entry.origin, entry.token):
             self._supervisor.start(actor)
@@ -140,14 +141,11 @@ class Meshes(dict[str, MeshEntry]):
     def started(self, started: m.MeshStarted) -> list[Message]:
         """The mesh works. Answer the request that has created or joined it."""
         entry = self.get(started.mesh)
-        if entry is None or entry.is_ending or entry.has_worked:
+        if entry is None or entry.is_ending or entry.progress is MeshProgress.HAS_WORKED:
             return []
         if entry.origin is not Origin.RESUMED:
             self._problems.clear_ended_meshes()
-        entry.has_worked = True
-        entry.is_ephemeral = started.ephemeral
-        entry.origin = Origin.RESUMED
-        entry.token = None
+        entry.progress, entry.token, entry.is_ephemeral = MeshProgress.HAS_WORKED, None, started.ephemeral
         mesh = MeshName(name=started.name, id=started.mesh)
         return entry.answer_tickets(
             MadeMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
@@ -175,31 +173,26 @@ class Meshes(dict[str, MeshEntry]):
         return self._restart(entry, now, now)
 
     def _restart(self, entry: MeshEntry, not_before: float, now: float) -> list[Message]:
-        entry.phase = MeshPhase.RESTARTING
+        entry.advance(MeshEvent.RESTART)
         entry.deadline = not_before
         self._supervisor.stop(entry.slots, now + STOP_TIMEOUT)
         return [entry.announcement(), *entry.answer_tickets(None, entry.interrupted)]
 
     def load_failed(self, mesh: str, now: float) -> None:
         entry = self.get(mesh)
-        if entry is not None and entry.phase is MeshPhase.LOADING:
-            entry.phase = MeshPhase.RESTARTING
+        if entry is not None and entry.advance(MeshEvent.LOAD_FAILED):
             entry.deadline = now + LOAD_RETRY
 
     def loaded(self, stored: StoredMesh) -> None:
         entry = self.get(stored.id)
-        # The phase may be RESTARTING, too: `load_failed` cannot tell a failed write from a failed read.
-        if entry is not None and entry.is_restarting and self._supervisor.have_ended(entry.slots):
-            entry.stored = stored
-            entry.origin = Origin.RESUMED
-            self._start_unless_paused(entry)
-
-    def _start_unless_paused(self, entry: MeshEntry) -> None:
+        if entry is None or not self._supervisor.have_ended(entry.slots) or not entry.advance(MeshEvent.LOADED):
+            return
+        entry.stored = stored
+        if entry.progress is not MeshProgress.HAS_WORKED:
+            entry.progress = MeshProgress.SAVED
         if self.pause_reason is None:
-            entry.phase, entry.is_paused, entry.had_extra_device = MeshPhase.RUNNING, False, False
+            entry.advance(MeshEvent.RESUME)
             self.start(entry)
-        else:
-            entry.phase = MeshPhase.PAUSED
 
     # Pausing.
 
@@ -208,8 +201,8 @@ class Meshes(dict[str, MeshEntry]):
         self.pause_reason = reason
         out: list[Message] = []
         for mesh, entry in self.items():
-            if entry.is_member:
-                entry.phase, entry.is_paused, entry.deadline = MeshPhase.PAUSING, True, now + STOP_TIMEOUT
+            if entry.is_member and entry.advance(MeshEvent.PAUSE):
+                entry.deadline = now + STOP_TIMEOUT
                 self._remove_interface(entry, entry.deadline)
                 self._supervisor.stop(entry.slots, entry.deadline)
                 out += [entry.announcement(), *entry.answer_tickets(None, reason)]
@@ -220,8 +213,8 @@ class Meshes(dict[str, MeshEntry]):
     def resume(self) -> None:
         self.pause_reason = None
         for entry in self.values():
-            if entry.phase is MeshPhase.PAUSED:
-                self._start_unless_paused(entry)
+            if entry.advance(MeshEvent.RESUME):
+                self.start(entry)
 
     # Ending.
 
@@ -229,9 +222,8 @@ class Meshes(dict[str, MeshEntry]):
         """End the mesh on this node. `problem` is None if the node has left it."""
         entry = self.get(mesh)
         # The `MeshStopped` that a pause causes comes back to Node, too.
-        if entry is None or entry.is_ending or (problem is None and entry.is_paused):
+        if entry is None or (problem is None and entry.is_paused) or not entry.advance(MeshEvent.END):
             return
-        entry.phase = MeshPhase.STOPPING
         entry.deadline = now + STOP_TIMEOUT
         entry.problem = problem
         if problem is not None and entry.origin is Origin.RESUMED:
@@ -300,18 +292,14 @@ class Meshes(dict[str, MeshEntry]):
                 self._remove_interface(entry, entry.deadline)
             if not self._supervisor.have_ended(entry.slots):
                 continue
-            if entry.phase is MeshPhase.RESTARTING and schedule.is_due(entry.deadline):
-                entry.phase = MeshPhase.LOADING
-                out += entry.store_requests()
-            elif entry.phase is MeshPhase.PAUSING:
-                entry.phase = MeshPhase.LOADING
-                self._supervisor.forget(entry.slots)
-                out += [m.MeshStopped(mesh), entry.announcement(), *entry.store_requests()]
-            elif entry.phase is MeshPhase.STOPPING:
-                entry.phase = MeshPhase.DELETING
+            before = entry.phase
+            if (entry.is_waiting and not schedule.is_due(entry.deadline)) or not entry.advance(MeshEvent.ACTORS_ENDED):
+                continue
+            if before in (MeshPhase.STOPPING, MeshPhase.PAUSING):
                 self._supervisor.forget(entry.slots)
                 # The actors may have sent other messages after their own `MeshStopped`, or failed before they sent it.
-                out += [m.MeshStopped(mesh, entry.problem), *entry.store_requests()]
+                out += [m.MeshStopped(mesh, entry.problem), *([entry.announcement()] if entry.is_paused else [])]
+            out += entry.store_requests()
         return out
 
 

@@ -27,7 +27,7 @@ from actors.device_support import DeviceSupport
 from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory
 from actors.giving_way import GivingWay
-from actors.mesh_entry import MeshEntry, MeshPhase
+from actors.mesh_entry import MeshEntry, MeshPhase, MeshProgress
 from actors.meshes import Meshes
 from actors.node_commands import Task, carry_out
 from actors.reloading import ReloadHandler
@@ -39,7 +39,7 @@ from actors.wiring import Directory
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.local.settings import Keys, Origin
+from smeg.local.settings import Keys
 from smeg.model.stored import StoredMesh
 from smeg.problems.members import REPLACED, SECOND_DAEMON
 from smeg.replacing import replace
@@ -219,7 +219,7 @@ class Node(Actor):
             return [*requests, *(m.DocumentsLost(mesh) for mesh in self._meshes)]
         keys = self._factory.keys = Keys(loaded.identity, loaded.curve)
         self._giving_way = GivingWay(self.runtime, keys, self._supervisor, self._meshes, self._configured_join)
-        self._meshes.update({stored.id: MeshEntry(stored, Origin.RESUMED) for stored in loaded.meshes})
+        self._meshes.update({stored.id: MeshEntry(stored, MeshProgress.SAVED) for stored in loaded.meshes})
         for problem in loaded.problems:
             # The documents of a damaged database come back by themselves, so this problem is shown only for a day.
             self._problems.add(problem, now + DAY if problem.code == "database-damaged" else inf)

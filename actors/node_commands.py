@@ -11,6 +11,7 @@ from actors.address import ActorKind
 from actors.configured_join import ConfiguredJoin
 from actors.device_support import DeviceSupport
 from actors.factory import ActorFactory
+from actors.mesh_entry import MeshProgress
 from actors.meshes import Meshes
 from actors.reloading import ReloadHandler
 from actors.supervision import Supervisor
@@ -104,7 +105,7 @@ def _join_mesh(task: Task, arguments: JoiningMesh) -> list[Message]:
     entry = task.meshes.get(token.mesh)
     if entry is not None and (entry.is_ending or entry.is_joining_unasked):
         task.defer(task.request)
-    elif entry is not None and entry.has_worked:
+    elif entry is not None and entry.progress is MeshProgress.HAS_WORKED:
         return task.to_mesh(mesh=token.mesh)
     else:
         task.meshes.join(token, task.request.ticket)

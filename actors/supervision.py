@@ -75,9 +75,6 @@ class Supervisor:
         """Whether no actor runs or is still stopping in any of these slots."""
         return all(child.address is None for child in self._children_in(slots))
 
-    def is_stopping(self, slot: Slot) -> bool:
-        return slot in self._children and self._children[slot].stop_deadline is not None
-
     def was_released(self, slot: Slot) -> bool:
         return slot in self._children and self._children[slot].was_released
 

@@ -60,9 +60,7 @@ def _descriptors_from_helper(program: str, name: str, opened: ExitStack) -> dict
     return {**tun, "WG_UAPI_FD": root_helper.ask_for_descriptors(BindWireGuardSocket(name))[0]}
 
 
-_descriptors = root_helper.here_or_in_helper(
-    lambda program, name, opened: dict[str, int](), _descriptors_from_helper
-)
+_descriptors = root_helper.here_or_in_helper(lambda program, name, opened: dict[str, int](), _descriptors_from_helper)
 
 
 def _create_tun(program: str, name: str, opened: ExitStack) -> int:
