@@ -211,6 +211,9 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.AddressesFound: (ActorKind.NODE, ActorKind.PORT_MAPPING),
     m.SleptOrMoved: (
         ActorKind.CONTROL,
+        ActorKind.MEMBERSHIP,
+        ActorKind.DNS,
+        ActorKind.EXIT_DNS,
         ActorKind.HEARTBEAT,
         ActorKind.WIREGUARD_DEVICE,
         ActorKind.PATHS,

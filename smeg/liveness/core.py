@@ -116,9 +116,10 @@ class Heartbeat(Scheduled):
             case m.DigestChanged():
                 self._anti_entropy.set_root(message.root, now)
             case m.HostProbeAnswered():
-                self._probes.host_answered(message.member, now)
+                self._detector.host_answered(message.member, now)
             case m.SleptOrMoved():
                 self._reports.excuse(SILENCE_SECONDS, now)
+                self._dissemination.alarm.excuse(now)
             case m.LinkRefused() if self._fast:
                 return self._detector.connection_refused(message.member, now)
             case m.LinkSilent() if self._fast:
@@ -225,6 +226,8 @@ class Heartbeat(Scheduled):
         if old is not None and new is not None and old.record.gossip != new.record.gossip:
             self._probes.grant_grace_to_clients(before, now)
         self._reports.own_endpoints = new.record.gossip if new is not None else ()
+        if members.rings is not before.rings:
+            self._probes.grant_grace_to_new_clients(before, members, now)
         self._recipients.set_members(members)
         # Answers to epochs refer to a list on which all members agree, and older releases keep the forgotten.
         forgotten = () if members.all_support_forgetting else message.forgotten
@@ -360,6 +363,8 @@ class Heartbeat(Scheduled):
             beat = self._beat(self._epochs.sent_to_crowd, self._beats.stall_for_crowd(stall))
             out += self._recipients.send_all(clients, beat)
         self._isolation.update(self._probes.silent_share(self._lateness.read_until(now), SILENT_AFTER), now)
+        if self._isolation.is_active:
+            self._dissemination.alarm.excuse(now)
         if stall or self._recipients.crowd:
             # This measures the delay even while nobody is silent.
             out += self._lateness.catch_up(now)

@@ -8,7 +8,8 @@
 4. `dissemination` floods the death to all members, which prune the member.
 
 If the member's host refuses connections (`watched_links`) or answers a ping through the tunnel, two observers are
-enough to declare that only its daemon is down. Times are monotonic seconds.
+enough to declare that only its daemon is down. `host_probes` notices when such a host stops answering. Times are
+monotonic seconds.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from smeg.core import Message
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.dissemination import Dissemination
+from smeg.liveness.host_probes import HostProbes
 from smeg.liveness.lateness import LATE, Lateness
 from smeg.liveness.member_states import MemberState, MemberStates
 from smeg.liveness.probes import Probes
@@ -109,6 +111,7 @@ class FailureDetector:
         self._suspicions = Suspicions()
         self._watched_hosts: set[NodeKey] = set()
         """Members whose daemons went down while this node watched them. It goes on watching their hosts."""
+        self._host_probes = HostProbes()
         self._paused_until = -inf
 
     def update(self, now: float) -> None:
@@ -117,6 +120,7 @@ class FailureDetector:
         self._probes.update(self._recipients.members, now)
         still_watched = before & self._probes.watched.keys()
         self._watched_hosts = set(filter(self._states.is_down, self._watched_hosts | (before - still_watched)))
+        self._host_probes.keep_only(still_watched | self._watched_hosts)
         self._suspicions.keep_only(
             lambda each: (
                 each.member in still_watched or (each.member in self._watched_hosts and each.state is MemberState.DEAD)
@@ -145,6 +149,12 @@ class FailureDetector:
     def _drop_suspicions(self, key: NodeKey) -> None:
         if self._probes.watched[key].timed_out:
             self._suspicions.drop(key)
+            self._host_probes.forget(key)
+
+    def host_answered(self, key: NodeKey, now: float) -> None:
+        self._probes.host_answered(key, now)
+        if key in self._watched_hosts:
+            self._host_probes.answered(key)
 
     # This node's own evidence.
 
@@ -154,7 +164,8 @@ class FailureDetector:
             schedule.wake_at(self._paused_until)
             return False
         self._paused_until = now + self._probes.pause(CHECK_PAUSE_PER_MEMBER)
-        return schedule.is_due(min([self._probes.next_check_at(is_cut_off), *self._suspicions.own.values()]))
+        times = self._probes.next_check_at(is_cut_off), *self._suspicions.own.values(), *self._host_probes.due_times
+        return schedule.is_due(min(times))
 
     def check(self, read_until: float, is_cut_off: bool, now: float) -> list[Message]:
         """Ping, suspect and decide. This node has sent and read everything up to the time `read_until`."""
@@ -162,7 +173,10 @@ class FailureDetector:
         out = self._ping(read_until, now)
         for key in timed_out:
             is_host_up = self._probes.watched[key].host_last_seen > read_until - HOST_UP_FOR
+            if is_host_up and not self._probes.is_metered(key):
+                self._host_probes.follow(key, now)
             out += self._suspect(Suspicion(key, MemberState.DAEMON_DOWN if is_host_up else MemberState.DEAD), now)
+        out += self._probe_hosts(now)
         for suspicion in self._suspicions.to_resend(now):
             if self._budget.allows(Cost.PING, now, is_needed=True):
                 out += self._suspect(suspicion, now)
@@ -190,9 +204,20 @@ class FailureDetector:
                 out += self._send_to_observers(key, pack(PayloadKind.MISSED, [key, milliseconds]))
         return out
 
+    def _probe_hosts(self, now: float) -> list[Message]:
+        due, outdated = self._host_probes.take_due(now)
+        out: list[Message] = [
+            m.HostProbeNeeded(self._recipients.mesh, key) for key in due if key in self._watched_hosts
+        ]
+        for key in outdated:
+            self._suspicions.own.pop(Suspicion(key, MemberState.DAEMON_DOWN), None)
+            out += self._suspect_once(Suspicion(key, MemberState.DEAD), now)
+        return out
+
     def connection_refused(self, key: NodeKey, now: float) -> list[Message]:
         """The member's host refuses connections. So the host is up and the daemon is down."""
         self._suspicions.own.pop(Suspicion(key, MemberState.DEAD), None)
+        self._host_probes.forget(key)
         if key not in self._probes.watched:
             return []
         self._probes.watched[key].timed_out = True

@@ -7,6 +7,7 @@ member's state.
 from __future__ import annotations
 
 from collections import Counter, deque
+from math import inf
 
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
@@ -18,19 +19,26 @@ FALSE_REPORTS = 20
 REPORT_WINDOW = 600.0
 """The alarm is raised for `FALSE_REPORTS` reports from one member within `REPORT_WINDOW` seconds."""
 MAX_REPORTS = 256
+EXCUSED_FOR = 30.0
+"""Seconds after this node was away, in which the reports about that absence reach it."""
 
 
 class FalseDeathAlarm:
-    __slots__ = ("_reports", "culprit", "problem")
+    __slots__ = ("_excused_until", "_reports", "culprit", "problem")
 
     def __init__(self) -> None:
         self._reports: deque[tuple[float, bytes, NodeKey]] = deque(maxlen=MAX_REPORTS)
+        self._excused_until = -inf
         self.culprit: NodeKey | None = None
         """The member that the alarm names. None while there is no alarm."""
         self.problem: Problem | None = None
 
+    def excuse(self, now: float) -> None:
+        """This node has slept, moved or lost its own link, so a report of its death is not false."""
+        self._excused_until = now + EXCUSED_FOR
+
     def count(self, sender: NodeKey, report: bytes, now: float) -> None:
-        if all(report != known for _, known, _ in self._reports):
+        if now >= self._excused_until and all(report != known for _, known, _ in self._reports):
             self._reports.append((now, report, sender))
 
     def update(self, members: Members, now: float) -> None:

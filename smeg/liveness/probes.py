@@ -79,6 +79,12 @@ class Probes:
             if not members.rings.is_peer(key) and not member.timed_out:
                 member.reset(now + NEWCOMER_GRACE)
 
+    def grant_grace_to_new_clients(self, before: Members, members: Members, now: float) -> None:
+        """A peer that has become a client connects anew, and to other observers."""
+        for key, member in self.watched.items():
+            if before.rings.is_peer(key) and not members.rings.is_peer(key) and not member.timed_out:
+                member.reset(now + NEWCOMER_GRACE)
+
     def update(self, members: Members, now: float) -> None:
         """Watch the members that the rings assign to this node. Those that were watched before keep their timers."""
         self._metered = members.metered

@@ -6,6 +6,7 @@ settings are corrected (`settings_watch.py`).
 
 from __future__ import annotations
 
+from math import inf
 from statistics import median_high, median_low
 
 from msgspec import Struct
@@ -22,6 +23,8 @@ MAX_SAMPLES = 16
 SAMPLE_LIFETIME_SECONDS = 3600.0
 IGNORED_ERROR = 3
 """Seconds of a difference that rounding and a slow link can explain."""
+WAITING_MESSAGES_SECONDS = 10.0
+"""After a sleep, the messages that have waited in the sockets are read within this time."""
 _BYTES = 8
 
 
@@ -59,6 +62,13 @@ class Clocks:
         self.problem: Problem | None = None
         """Set while this host's clock is wrong."""
         self._has_several_samples = False
+        self._woke_at = -inf
+
+    def host_woke(self, now: float) -> None:
+        """A time that was sent before a sleep and is read afterwards would make this clock seem ahead."""
+        self._woke_at = now
+        self._samples.clear()
+        self.problem = None
 
     def compare(self, sender: NodeKey, items: list[bytes], wall: int, now: float) -> None:
         """Compare this clock with the time that another member has sent. Raises `RemoteError`."""
@@ -66,6 +76,8 @@ class Clocks:
         theirs = int.from_bytes(encoded, "big")
         if theirs > MAX_TIME:
             raise RemoteError("malformed", "the time is out of range")
+        if now < self._woke_at + WAITING_MESSAGES_SECONDS:
+            return
         if abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW:
             # This host's clock was set, so earlier comparisons with it are void.
             self._wall_at_zero = wall - now

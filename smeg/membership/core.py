@@ -140,6 +140,8 @@ class Membership(Scheduled):
                 self._rounds.changed_at = now
             case m.OverloadChanged():
                 self._is_overloaded = message.is_overloaded
+            case m.SleptOrMoved(has_slept=True):
+                self._clocks.host_woke(now)
             case m.DocumentsLost():
                 return [m.Learned(self._mesh, tuple(self.ledger.documents()))]
             case m.HistoryAsked():

@@ -98,6 +98,33 @@ def test_a_client_whose_daemon_is_killed_is_down_as_long_as_its_host_answers_by_
     assert bench.run(3.0, bench.agree)
 
 
+@pytest.mark.parametrize("peers", [1, 2])
+def test_a_laptop_whose_network_goes_to_sleep_after_its_daemon_is_soon_pruned(peers: int) -> None:
+    bench = Bench(members(peers, 2))
+    bench.run(12.0)
+    laptop = bench.known.rings.clients[0]
+    bench.hosts = {laptop}
+    bench.kill(laptop)
+    bench.run(6.0)
+    assert all(bench.views[key].down == {laptop} for key in bench.living)
+    bench.hosts = set()
+    assert bench.run(7.0, lambda: all(bench.views[key].pruned == {laptop} for key in bench.living))
+
+
+def test_an_observer_that_never_hears_a_laptop_does_not_say_that_only_its_daemon_is_down_when_it_sleeps() -> None:
+    """A machine at home that shares its network is a peer, but a laptop elsewhere reaches it only through a relay."""
+    bench = Bench(members(2, 1))
+    (laptop,), (server, at_home) = bench.known.rings.clients, bench.known.rings.peers
+    bench.hosts = {laptop}
+    bench.sever(laptop, at_home)
+    bench.run(30.0)
+    assert not bench.views[server].offline
+    bench.hosts = set()
+    bench.kill(laptop)
+    assert bench.run(5.0, lambda: bool(bench.views[server].offline))
+    assert bench.views[server].pruned == {laptop}
+
+
 # How long the tunnels stay.
 
 

@@ -7,6 +7,7 @@ from collections import Counter
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.false_death_alarm import FALSE_REPORTS, REPORT_WINDOW, FalseDeathAlarm
 from smeg.liveness.member_states import MemberState, StateUpdate
@@ -47,3 +48,14 @@ def test_the_alarm_names_the_liar_and_ends_when_the_reports_expire() -> None:
     assert reports.startswith(f"{known[liar].record.name} ")
     node.pass_time(REPORT_WINDOW + 10.0)
     assert alarms() == []
+
+
+def test_a_laptop_that_keeps_losing_its_network_accuses_nobody() -> None:
+    known = members(12)
+    server = next(key for key in known if key != SECOND)
+    node = OneCore(SECOND, known)
+    for incarnation in range(2 * FALSE_REPORTS):
+        node.deliver(m.SleptOrMoved(has_slept=False, has_moved=True))
+        report = StateUpdate(SECOND, incarnation, 0, MemberState.DEAD)
+        node.receive(pack(PayloadKind.STATE_UPDATES, [report.raw]), server)
+    assert not list(node.core.problems())
