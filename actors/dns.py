@@ -101,6 +101,8 @@ class DnsActor(Actor):
                 for error in self._resolved.withdraw_outside(next(iter(self._servers.values())).endpoint):
                     self.runtime.log("warning", "systemd-resolved may still have the accepted domains", problem=error)
                 self._resolved = None
+            case m.SleptOrMoved():
+                self._outside.forget_failure()
             case m.Resolved():
                 # The host's resolver has answered for a short name.
                 self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)

@@ -38,7 +38,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key
 from smeg.edges.serving.exit_dns import ExitDnsListener, RedirectedQuery
 from smeg.edges.serving.tcp_server import Address
-from smeg.edges.system.dns_forwarder import DnsForwarder, OnAnswer, is_resolved
+from smeg.edges.system.dns_forwarder import DnsForwarder, OnAnswer, is_refused, is_resolved
 from smeg.edges.system.nameservers import PORT, Server, program_resolvers
 from smeg.edges.system.route_lookup import look_up
 from smeg.errors import LocalError, Problem
@@ -136,6 +136,9 @@ class ExitDnsActor(Actor):
                 self._clients[mesh] = {overlay_address(mesh, each.wireguard): each.exit for each in details}
             case m.MembersChanged():
                 self._zone.outside.update(message)
+            case m.SleptOrMoved():
+                self._silence.forget()
+                self._device_server_silence.forget()
             case m.ClosedToUsers(networks):
                 self._closed = networks
             case m.HostForDevices(mesh):
@@ -272,7 +275,7 @@ class ExitDnsActor(Actor):
 
     def _ask_device_server(self, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
         def record(answer: bytes | None) -> None:
-            self._device_server_silence.record(query, is_resolved(answer), now, self.runtime.now())
+            self._device_server_silence.record(query, is_resolved(answer), now, self.runtime.now(), is_refused(answer))
             done(answer)
 
         assert self._device_server is not None
@@ -313,7 +316,7 @@ class ExitDnsActor(Actor):
         received.reply(final_answer(query, answer, hidden))
 
     def _record(self, query: dns.message.Message, asked_at: float, answer: bytes | None) -> None:
-        self._silence.record(query, is_resolved(answer), asked_at, self.runtime.now())
+        self._silence.record(query, is_resolved(answer), asked_at, self.runtime.now(), is_refused(answer))
 
     def _public_server(self, received: RedirectedQuery) -> Server | None:
         """The server that a query names, if the users of this exit may reach that server and it is not this host."""

@@ -69,6 +69,8 @@ class HostActor(Actor):
         self._inherited = mesh_interfaces()
         """The interfaces that an earlier daemon has left, until the first check."""
         self._startup_ends = runtime.now() + STARTUP
+        self._exit_due_at = self._startup_ends
+        """Until then, traffic that has to take an exit may wait for its first exit without a problem."""
         self._inputs: object = None
         """The inputs of the last check."""
         self._times = CheckTimes()
@@ -97,7 +99,12 @@ class HostActor(Actor):
                 self._new_filters.add(mesh)
             case m.MeshStopped(mesh):
                 self._filters.pop(mesh, None)
+            case m.SleptOrMoved():
+                self._counters.forget()
+        kept_in = self._meshes.keeps_in
         self._meshes.handle(message)
+        if self._meshes.keeps_in and not kept_in:
+            self._exit_due_at = max(self._exit_due_at, now + ROUTE_TIMEOUT)
         if isinstance(message, m.MembersChanged) and self._meshes.tunnel_packets() != self._tunnels:
             self._times.check_by(now + RETRY_AFTER)
         return []
@@ -233,8 +240,8 @@ class HostActor(Actor):
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
         yield m.ExitImpaired(self.kind.value, _NO_INTERNET if self._counters.internet.is_lasting else "")
         for blocked in filter(None, blocks):
-            if self._meshes.last_exit or not self._meshes.keeps_in or schedule.now >= self._startup_ends:
+            if self._meshes.last_exit or not self._meshes.keeps_in or schedule.now >= self._exit_due_at:
                 problems[blocked.code] = blocked
             else:
-                schedule.wake_at(self._startup_ends)
+                schedule.wake_at(self._exit_due_at)
         self._problems = problems

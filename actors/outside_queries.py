@@ -66,6 +66,9 @@ class OutsideQueries:
         if schedule.is_due(self._noted_until):
             self._noted_until = None
 
+    def forget_failure(self) -> None:
+        self._noted_until = None
+
     def problems(self) -> Iterator[Problem]:
         if self._noted_until is not None:
             message = f"a query in an accepted domain has failed, because the mesh lacks the name, and {self._failure}"

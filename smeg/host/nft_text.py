@@ -20,6 +20,9 @@ MIDSTREAM = "tcp flags & (syn | rst) == 0"
 FAMILIES = {4: "ip", 6: "ip6"}
 _SET = re.compile(r"\b(saddr|daddr|iifname) (!= )?@(\w+)")
 _COUNTER = re.compile(r"counter name (\w+)")
+_UPDATED_SET = re.compile(r"update @(\w+([46])) ")
+RECENT_SECONDS, MAX_RECENT = 3600, 2048
+"""The lifetime of an address in a set that packets update, and the size of such a set."""
 Chains = Iterator[tuple[str, str, list[str]]]
 """The name, the hook and the rules of each chain."""
 
@@ -86,7 +89,8 @@ class TableForBothFamilies:
 
     A rule names a set of `networks` as in `daddr @near`, and one of `interfaces` as in `iifname @inside`. It becomes
     one rule for each family. A rule that can match nothing is left out, and so is a chain without rules.
-    The counters that the rules name are declared.
+    The counters that the rules name are declared, and so are the sets of addresses that they update, as in
+    `update @answered4`.
     """
 
     def __init__(
@@ -105,7 +109,10 @@ class TableForBothFamilies:
     def text(self) -> str:
         chains = "".join(self._chains)
         counters = (f"  counter {name} {{ }}\n" for name in dict.fromkeys(_COUNTER.findall(chains)))
-        return "".join([*self._sets.values(), *counters, chains])
+        limits = f"size {MAX_RECENT}; flags dynamic, timeout; timeout {RECENT_SECONDS}s;"
+        updated = dict(_UPDATED_SET.findall(chains))
+        recent = (f"  set {name} {{ type ipv{family}_addr; {limits} }}\n" for name, family in updated.items())
+        return "".join([*self._sets.values(), *recent, *counters, chains])
 
     def _for_each_family(self, rule: str) -> Iterator[str]:
         named = _SET.findall(rule)

@@ -20,8 +20,8 @@ EXIT_NO_RESOLVER = ProblemKind(
 EXIT_NO_INTERNET = ProblemKind(
     "exit-no-internet",
     Gravity.PROBLEM,
-    "The node is an exit. For 10 s, members have tried three or more destinations through it, and no destination has "
-    "answered.",
+    "The node is an exit. For 10 s, members have tried three or more destinations that used to answer, and no "
+    "destination has answered.",
     "check the internet connection of this host",
 )
 EXIT_AVOIDED = ProblemKind(

@@ -1,4 +1,4 @@
-"""A laptop may use two exits, and the exit that it uses breaks."""
+"""The exit that a laptop uses breaks, or only seems to. Mostly the laptop has a second exit."""
 
 import pytest
 
@@ -91,3 +91,16 @@ def test_while_the_daemon_of_an_exit_is_down_only_the_queries_take_another_exit(
     office.laptop.cli("exit", "use", other.name)
     other.kill9()
     wait_for_value("the problems", lambda: codes(office.laptop), ["exit-daemon-down"], 10)
+
+
+def test_dead_servers_are_no_fault_of_the_exit_but_silent_servers_that_have_answered_are(world):
+    office = Office(world)
+    office.use_exit()
+    dead = [f"203.0.113.{number}" for number in range(16, 24)]
+    cut_off(office, office.far, ",".join(dead))
+    # The exit reads its counters at least every 10 s, and then needs 10 s of silence.
+    shell(office.laptop.host, *(f"ping -w25 {each} >/dev/null &" for each in dead), "wait")
+    assert "exit-no-internet" not in office.far.log()
+    shell(office.far.host, "nft add table inet other")
+    cut_off(office, office.far, ",".join(SITES))
+    wait_for_value("the problems", lambda: office.failures() and codes(office.far), ["exit-no-internet"], 30)

@@ -7,9 +7,16 @@ import pytest
 
 from smeg.host.internet_silence import InternetSilence
 
+ANSWER = Counter(internet_answers=1)
+
+
+def unknown(destinations):
+    return Counter(f"internet_requests{number}" for number in range(destinations))
+
 
 def requests(destinations):
-    return Counter(f"internet_requests{number}" for number in range(destinations))
+    """Requests to destinations that have answered lately."""
+    return unknown(destinations) + Counter(f"known_{name}" for name in unknown(destinations))
 
 
 @pytest.mark.parametrize(
@@ -18,7 +25,10 @@ def requests(destinations):
         ([requests(3)] * 11, True),
         ([requests(3)] * 9 + [Counter()] * 20, False),
         ([requests(2)] * 99, False),
-        ([requests(8)] * 20 + [requests(8) + Counter(internet_answers=1)], False),
+        ([requests(8)] * 20 + [requests(8) + ANSWER], False),
+        ([ANSWER] + [unknown(8) + requests(2)] * 99, False),
+        ([unknown(7)] * 99, False),
+        ([unknown(8)] * 11, True),
     ],
 )
 def test_several_destinations_have_to_be_silent_for_a_while(seconds, is_lasting):

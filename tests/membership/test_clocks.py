@@ -39,6 +39,18 @@ def test_an_overloaded_node_does_not_take_its_delay_for_a_wrong_clock() -> None:
         assert [problem.code for problem in membership.core.problems()] == problems
 
 
+def test_a_time_that_has_waited_during_a_sleep_is_no_wrong_clock() -> None:
+    world = UntracedWorld(19, 2, repair_interval=2.0)
+    world.start()
+    world.form()
+    host = world.hosts[0]
+    (membership,) = (actor for actor in host.runtime.actors if actor.kind is ActorKind.MEMBERSHIP)
+    old = m.Received(membership.mesh, m.Channel.MEMBERSHIP, world.hosts[1].key, b"", time_payload(WALL_START - 100))
+    for message in (old, m.SleptOrMoved(has_slept=True, has_moved=False), old):
+        membership.core.handle(message, host.runtime.now())
+    assert membership.core.problems() == []
+
+
 def test_a_clock_that_is_a_day_off_raises_an_alarm_there_and_changes_nothing_else() -> None:
     world = UntracedWorld(19, 4, heartbeat_interval=1.0, repair_interval=2.0)
     world.start()

@@ -8,19 +8,25 @@ from smeg.schedule import Schedule
 GOOD, BAD = "www.example.org.", "broken.example.org."
 
 
-def lasting_seconds(asked, is_resolved):
+def lasting_seconds(asked, is_resolved, is_refused=False):
     """`asked` has the name that a user asks for in each second. Returns the seconds with a lasting silence."""
     silence, found = ResolverSilence(), []
     for now in range(120):
         of_user = [dns.message.make_query(asked[now], "A")] if now in asked else []
         for query in (*of_user, *silence.due_tests(Schedule(now))):
-            silence.record(query, is_resolved(str(query.question[0].name), now), now, now)
+            silence.record(query, is_resolved(str(query.question[0].name), now), now, now, is_refused)
         found += [now] if silence.is_lasting else []
     return found
 
 
 def test_a_broken_domain_is_not_the_fault_of_the_servers():
     assert lasting_seconds({0: GOOD} | dict.fromkeys(range(1, 100), BAD), lambda name, _: name == GOOD) == []
+
+
+def test_servers_that_refuse_the_root_zone_are_blamed_only_if_many_names_fail():
+    assert lasting_seconds(dict.fromkeys(range(100), BAD), lambda name, _: name == GOOD, is_refused=True) == []
+    assert lasting_seconds({now: f"{now}.example.org." for now in range(100)}, lambda *_: False, is_refused=True)
+    assert lasting_seconds(dict.fromkeys(range(100), BAD), lambda *_: False), "silent servers are blamed at once"
 
 
 def test_a_short_failure_does_not_count():

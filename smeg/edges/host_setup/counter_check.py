@@ -55,6 +55,11 @@ class CounterCheck:
             self.problems, self._drops, self.internet = [], DropWatch(), InternetSilence()
             self._listed, self._read_at = None, 0.0
 
+    def forget(self) -> None:
+        """The packets that were counted so far no longer count."""
+        self.internet.forget()
+        self.problems, self._drops, self._listed = [], DropWatch(), None
+
     def act(self, schedule: Schedule) -> None:
         if not self._is_watching or not schedule.is_due(self._read_at):
             return

@@ -254,6 +254,10 @@ def is_resolved(answer: bytes | None) -> bool:
     return answer is not None and dns.rcode.from_flags(int.from_bytes(answer[2:4]), 0) not in _FAILURES
 
 
+def is_refused(answer: bytes | None) -> bool:
+    return answer is not None and dns.rcode.from_flags(int.from_bytes(answer[2:4]), 0) is dns.rcode.REFUSED
+
+
 def _rcode(query: dns.message.Message, answer: bytes) -> dns.rcode.Rcode | None:
     """None if these bytes do not answer the question. Their id is not checked."""
     try:

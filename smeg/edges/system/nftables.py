@@ -6,10 +6,14 @@ the host. The name of every table begins with `smeg-`. `smeg/host/nft_text.py` w
 
 from __future__ import annotations
 
+import re
+
 from smeg.edges.system.commands import run
 from smeg.edges.system.host_watch import filter_generation
 
 _LOAD = ("nft", "-f", "-")
+_COUNT_OF_ELEMENTS = re.compile(r"[ \t]*# count \d+")
+_LEARNED_ELEMENTS = re.compile(r"(flags dynamic[^}]*?)\s*elements = \{[^}]*\}")
 TIMEOUT_SECONDS = 45.0
 """On a slow machine, the first table has to wait until the kernel has loaded its modules. This limit has to stay
 below the time after which a waiting actor counts as stuck."""
@@ -73,7 +77,6 @@ class NftablesTable:
         return True
 
     def _list(self) -> str:
-        """Empty if there is no such table."""
-        return run(
-            ["nft", *self._list_options, "list", "table", self._family, self._name], timeout=TIMEOUT_SECONDS
-        ).output
+        """Empty if there is no such table. The elements that packets have added to sets are left out."""
+        listed = run(["nft", *self._list_options, "list", "table", self._family, self._name], timeout=TIMEOUT_SECONDS)
+        return _LEARNED_ELEMENTS.sub(r"\1", _COUNT_OF_ELEMENTS.sub("", listed.output))

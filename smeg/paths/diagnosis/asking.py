@@ -106,6 +106,11 @@ class Asking:
         self._tests.pop(member, None)
         self.diagnoses = {key: each for key, each in self.diagnoses.items() if key != member}
 
+    def forget(self, members: Container[NodeKey]) -> None:
+        """The diagnoses of these tunnels are outdated, and so are their running tests."""
+        for member in [key for key in self._troubles if key in members]:
+            self.begin_again(member)
+
     def is_stuck(self, member: NodeKey) -> bool:
         return self._troubles[member].is_stuck
 
