@@ -38,7 +38,7 @@ from smeg.host.meshes import HostMeshes
 from smeg.host.misrouting import TunnelPackets
 from smeg.host.outcome import Outcome
 from smeg.host.plan import plan_host
-from smeg.host.replies import Replies
+from smeg.host.replies import ROUTE_TIMEOUT, Replies
 from smeg.model.enforced_rules import Instead
 from smeg.model.host_plan import HostFacts, HostSettings
 from smeg.replacing import replace

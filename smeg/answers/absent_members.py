@@ -28,11 +28,11 @@ def absent_members(view: MeshView, own: NodeKey, is_own_fault: bool) -> list[Pro
     others = [member for key, member in view.table.items() if key != own]
     if own not in view.table or not others:
         return []
-    if all(member.key in view.pruned for member in others):
+    # A node that hears nobody cannot know which members are absent.
+    if view.hears_nobody or all(member.key in view.pruned for member in others):
         is_missed = is_own_fault or any(_is_expected(view, view.table[own], member) for member in others)
         return [ALONE.problem(f"no other member of {view.name} answers")] if is_missed else []
-    # A node that hears nobody cannot know which members are absent.
-    notes = [] if view.hears_nobody else list(_needed_members(view, others))
+    notes = list(_needed_members(view, others))
     if quarantined := first_few(member.record.name for member in view.quarantined):
         message = f"no traffic for {quarantined} in {view.name}: their invitation was used too often"
         notes.append(NOT_ALIVE.problem(message, "quarantine"))

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from smeg import __version__
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
-from smeg.answers.silences import best_diagnosed, is_confirmed, with_finding
+from smeg.answers.silences import best_diagnosed, is_confirmed, is_silent_by_gossip, with_finding
 from smeg.answers.wording import first_few, with_and
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
@@ -58,6 +58,7 @@ def unreached_members(view: MeshView, node: NodeKey, now: float) -> list[Problem
         for key, path in paths.all().items()
         if key in behind_relays or (path.next_hop in silent and not is_peer(key))
         if paths.condition(key) == "unreachable" and is_confirmed(view, key, now, paths.silent_member(key))
+        if not is_silent_by_gossip(view, key)
     ]
     if not unreached:
         return []

@@ -80,7 +80,7 @@ def path_problems(view: MeshView, own: NodeKey, now: float, policy: RoutePolicy 
 def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
     """One problem for all living peers that packets do not reach."""
     silent = [key for key in view.silent_tunnels if key in view.table and view.table.rings.is_peer(key)]
-    if not silent:
+    if not silent or view.hears_nobody:
         return []
     paths = PathReport(view, own, now)
     # The silence of a peer's own tunnel does not count while a relay is used.

@@ -53,6 +53,12 @@ def is_confirmed(view: MeshView, member: NodeKey, now: float, tested: NodeKey) -
     return seconds >= (DIAGNOSED_SECONDS if has_cause else UNDIAGNOSED_SECONDS)
 
 
+def is_silent_by_gossip(view: MeshView, member: NodeKey) -> bool:
+    """Whether a member has not taken part in the test of its tunnel. A metered client can be asleep for minutes before
+    it is pruned."""
+    return _diagnosis(view, member) == Diagnosis(Cause.NO_REPORT)
+
+
 def finding(view: MeshView, member: NodeKey) -> str:
     """What is known about the cause, as a clause to append. Empty until the tunnel has been tested."""
     name, diagnosis = view.display_name(member), _diagnosis(view, member)

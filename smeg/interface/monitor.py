@@ -123,6 +123,7 @@ class TunnelMonitor:
             self._udp.forget_failures(outdated, now)
             self._searches.forget_failures(self._planner.wireguard_keys(outdated).values(), now)
             self._meter.restart(outdated)
+            self._diagnoser.asking.forget(outdated)
         match message:
             case m.PathsChanged():
                 self._paths_changed(now)

@@ -10,11 +10,12 @@ from collections.abc import Collection
 from math import inf
 
 from smeg import messages as m
-from smeg.liveness.lateness import MAX_STALL
 from smeg.local.discovery import MAX_REPORTS, Address, seen_address
 
 SHORTEST_SUSPENSION = 1.0
 """Seconds. The two clocks whose difference shows a suspension are not read at the same instant."""
+LONGEST_DELAY = 8.0
+"""Seconds. A daemon that runs even later has not only been slow, and other members have given up waiting for it."""
 REPORTED_MOVE_INTERVAL = 60.0
 """The shortest time in seconds between two moves that only members have reported. Some NATs give each connection
 another address, and a member may lie."""
@@ -35,9 +36,9 @@ class Interruptions:
         """`deadline` is the time at which the caller had asked to run again.
 
         The monotonic clock stands still while the host is suspended. It goes on while a virtual machine is paused or
-        the daemon is stopped, and then the caller runs later than any member would wait for it."""
+        the daemon is stopped, and then the caller runs much too late."""
         was_suspended = suspended_seconds - self._suspended_seconds >= SHORTEST_SUSPENSION
-        was_stopped = deadline is not None and now - max(deadline, self._ran_at) > MAX_STALL
+        was_stopped = deadline is not None and now - max(deadline, self._ran_at) > LONGEST_DELAY
         self._ran_at = now
         if not was_suspended and not was_stopped:
             return None

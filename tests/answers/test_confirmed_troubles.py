@@ -36,11 +36,20 @@ def codes(fed, seconds):
 
 
 @each_trouble
-@pytest.mark.parametrize("cause", [None, Cause.NO_REPORT])
-def test_without_a_cause_the_member_may_have_gone_to_sleep(code, cause) -> None:
-    fed = troubled(code, cause)
+def test_without_a_cause_the_member_may_have_gone_to_sleep(code) -> None:
+    fed = troubled(code)
     assert codes(fed, UNDIAGNOSED_SECONDS - 1) == set()
     assert code in codes(fed, UNDIAGNOSED_SECONDS)
+
+
+def test_a_client_that_answers_neither_by_its_tunnel_nor_by_gossip_is_not_called_alive() -> None:
+    assert codes(troubled("not-reached", Cause.NO_REPORT), 200) == set()
+
+
+def test_a_peer_that_hears_nobody_calls_no_member_alive() -> None:
+    fed = troubled("unreachable")
+    fed.feed(m.HearingChanged(HOME.id, True))
+    assert codes(fed, 200) == {"alone"}
 
 
 @each_trouble
