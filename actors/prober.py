@@ -47,6 +47,8 @@ class ProberActor(Actor):
         self._networks = frozenset(networks)
         self._offered = OfferedNetworks(self._networks)
         self._check_at = 0.0 if self._networks else None
+        self._last_cost = 0.0
+        """The seconds that the last reading of the routes took."""
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         return []
@@ -78,7 +80,9 @@ class ProberActor(Actor):
         """Check whether the host has routes to the networks."""
         before = self._offered.lost
         changed = self._offered.record(reaches(self._networks), now)
-        self._check_at = now + max(EVERY, PAUSE_FACTOR * (self.runtime.now() - now))
+        # A single slow reading says nothing about the next reading, because the host may have stood still during it.
+        cost = self.runtime.now() - now
+        self._check_at, self._last_cost = now + max(EVERY, PAUSE_FACTOR * min(cost, self._last_cost)), cost
         if not changed:
             return []
         lost = self._offered.lost

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from math import inf
+
 from smeg.host.ipv6_rules import OWN_RULE
 from smeg.host.outcome import Outcome
 
@@ -14,7 +16,7 @@ PAUSE_FACTOR = 20.0
 """The pause after a check for the changes of other programs, as a multiple of the time that it took. They may change
 the host all the time."""
 LONGEST_PAUSE = 1.0
-"""In seconds. The pause is longer only if a check takes more than a quarter of this."""
+"""In seconds. The pause is longer only if two checks in a row take more than a quarter of this."""
 
 
 class CheckTimes:
@@ -22,6 +24,8 @@ class CheckTimes:
         self.next: float | None = None
         """None while no check is planned."""
         self._paused_until = 0.0
+        self._last_cost = inf
+        """The seconds that the last check took."""
 
     def check_by(self, time: float) -> None:
         self.next = time if self.next is None else min(self.next, time)
@@ -32,7 +36,8 @@ class CheckTimes:
 
     def checked(self, began: float, ended: float, interval: float) -> None:
         """A check that came before its planned time does not replace the planned check."""
-        cost = ended - began
+        # A single slow check says nothing about the next check, because the host may have stood still during it.
+        cost, self._last_cost = min(self._last_cost, ended - began), ended - began
         self._paused_until = ended + min(PAUSE_FACTOR * cost, max(LONGEST_PAUSE, 4 * cost))
         if self.next is not None and self.next <= began:
             self.next = None

@@ -21,3 +21,11 @@ def test_changes_by_other_programs_wait_for_the_pause_and_commands_do_not() -> N
     assert times.next == 0.125 + LONGEST_PAUSE
     times.check_by(0.5)
     assert times.next == 0.5
+
+
+def test_a_check_during_which_the_host_stood_still_causes_no_long_pause() -> None:
+    times = CheckTimes()
+    times.checked(0.0, 0.125, CHECK_EVERY)
+    times.checked(CHECK_EVERY + 1, 100.0, CHECK_EVERY)
+    times.check_after_pause(105.0)
+    assert times.next == 105.0
