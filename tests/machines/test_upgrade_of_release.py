@@ -9,7 +9,7 @@ import pytest
 from smeg import __version__
 from tests.machines import packages
 from tests.machines.bed import Bed
-from tests.machines.logins import answer_to, boot_laptop
+from tests.machines.logins import answer_to, boot_laptop, members
 from tests.machines.machine import Machine
 from tests.machines.user import wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost
@@ -43,3 +43,23 @@ def test_an_upgrade_keeps_the_layout_the_user_and_the_accepted_domains(bed: Bed,
     with no_ping_lost(laptop, web):
         web.run(f"{installation.PREFIX}/install go-back")
     assert version_and_user(web) == before
+
+
+def test_a_fault_that_release_5_has_overlooked_undoes_no_upgrade_whichever_release_runs_it(bed: Bed) -> None:
+    laptop = boot_laptop(bed, packages.tar(commit=commit_of(5)))
+    web = installation.add_server(bed, laptop)
+    wait_until_all_reach_each_other(laptop, web)
+    web.run(f"ip rule add priority 1000 from {members(web)['web']['ipv4']} prohibit")
+    web.run("smeg-cli status")
+
+    laptop.put(packages.tar(), "/home/alice/newer.tar.gz")
+    (by_release_5,) = answer_to(laptop, "sudo smeg-cli upgrade web --package newer.tar.gz")["members"]
+    assert by_release_5["state"] == "upgraded"
+    problems = json.loads(web.attempt("smeg-cli --json status").stdout)["problems"]
+    assert [each["code"] for each in problems] == ["misrouted-by-source"]
+
+    web.run(f"{installation.PREFIX}/install go-back")
+    packages.install_tar(laptop, packages.tar())
+    laptop.eventually("smeg-cli members --state alive | grep web")
+    (by_this_version,) = answer_to(laptop, "sudo smeg-cli upgrade web")["members"]
+    assert (by_this_version["state"], "routing rule 1000" in by_this_version["detail"]) == ("upgraded", True)
