@@ -12,8 +12,9 @@ from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
+from smeg.config.declaration import Key
 from smeg.config.former_orders import with_former_orders
-from smeg.config.keys import KEYS, FileConfig, Key
+from smeg.config.keys import KEYS, FileConfig
 from smeg.config.offers import ANY_EXIT, NO_EXIT
 from smeg.config.reading import read
 from smeg.config.values import PublicEndpoint

@@ -10,22 +10,19 @@ To add a key:
 3. Add the row that `smeg.config.configuration.table` returns for it to `docs/reference/configuration.md`. With
    `restart=True`, add the key to that page's list of keys that need a restart, too.
 4. Add a wrong value to `WRONG` in `tests/config/test_config.py`.
-
-The keys of the predecessor and of other programs are at the end.
 """
 
-from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from pathlib import Path
-from typing import Annotated, Any, Literal, get_args
+from typing import Annotated, Literal, get_args
 
 from smeg import notation
 from smeg.config import offers
+from smeg.config.declaration import BOOLEAN, COMMANDS, ROUTE_FILTER, Key, ValueType, choice, duration_in, number_in
 from smeg.config.former_orders import with_former_orders
 from smeg.config.values import (
     MAX_SOCKET_PATH,
-    Check,
     PublicEndpoint,
     accepted_domain,
     bind_address,
@@ -33,21 +30,16 @@ from smeg.config.values import (
     endpoint,
     folder,
     group,
-    hook,
     label,
     listening_endpoint,
-    one_of,
     optional_file,
     power_of_two,
     prefix_to_advertise,
     private_address,
     probe_target,
     program,
-    read_prefix_rule,
     runtime_folder,
-    seconds,
     token_path,
-    truth,
     whole,
     zone,
 )
@@ -58,7 +50,7 @@ from smeg.model.hooks import MAX_COMMANDS, Command
 from smeg.model.load_sharing import MAX_WEIGHT
 from smeg.model.route_policy import PrefixRule
 from smeg.model.shares import MAX_SHARES
-from smeg.notation import duration_text, size
+from smeg.notation import size
 from smeg.replacing import replace
 
 MAX_TEXT = 64 * 1024
@@ -73,67 +65,6 @@ MAX_RULES = 256
 MAX_TARGETS = 4
 MAX_SHARDS = 256
 MAX_MESHES = 256
-
-
-@dataclass(frozen=True, slots=True)
-class ValueType:
-    expected: str
-    """The type and range, in words."""
-    check: Check
-    unit: str = ""
-    check_mapping: Callable[[offers.Options], object] | None = None
-    """The check for a value that is written as a mapping. None if it cannot be."""
-    check_together: Callable[[list[Any]], None] = lambda values: None
-    """The check for the values of a list as a whole."""
-
-
-@dataclass(frozen=True, slots=True)
-class Key:
-    type: ValueType
-    meaning: str
-    default: str = ""
-    """The default in words, if the default of the field does not show it."""
-    max_values: int = 0
-    """The longest list that is accepted. A single value is accepted, too. 0 means that lists are not accepted."""
-    each_mesh: bool = False
-    """Whether `meshes` may set it for one mesh."""
-    restart: bool = False
-    """Whether a new value takes effect only after a restart. Otherwise a reload applies it."""
-    field: str = ""
-    """The field of `FileConfig`. `KEYS` fills it in."""
-
-    @property
-    def name(self) -> str:
-        """The name in the file: `gossipPort` for the field `gossip_port`."""
-        first, *others = self.field.split("_")
-        return first + "".join(map(str.capitalize, others))
-
-    @property
-    def variable(self) -> str:
-        """The name in the environment: `SMEG_GOSSIP_PORT`."""
-        return f"SMEG_{self.field.upper()}"
-
-    @property
-    def may_be_none(self) -> bool:
-        """Whether `none` stands for an empty list. For a filter of routes, it could mean all routes or no routes."""
-        return self.max_values > 0 and self.type is not _ROUTE_FILTER
-
-
-def _number(low: int, high: int, parse: Callable[[str], float] = notation.whole_number, unit: str = "") -> ValueType:
-    return ValueType(f"a whole number from {low} to {high}", whole(low, high, parse), unit)
-
-
-def _duration(low: float, high: float) -> ValueType:
-    return ValueType(f"a duration from {duration_text(low)} to {duration_text(high)}", seconds(low, high), "seconds")
-
-
-def _choice(*words: str) -> ValueType:
-    return ValueType(f"{', '.join(words[:-1])} or {words[-1]}", one_of(*words))
-
-
-_BOOLEAN = ValueType("true or false", truth)
-_COMMANDS = ValueType("a command line that begins with a program's absolute path, or a list of them", hook)
-_ROUTE_FILTER = ValueType("an IPv6 or IPv4 prefix, with ! before it to exclude it, or a list of them", read_prefix_rule)
 
 
 # fmt: off
@@ -158,11 +89,11 @@ class FileConfig:
         "The Linux group whose users may use the control socket, and so control the node's meshes.",
         default="`smeg-api` for root, if it exists", restart=True)] = ""
     role: Annotated[Literal["auto", "peer", "client"], Key(
-        _choice("auto", "peer", "client"),
+        choice("auto", "peer", "client"),
         "A peer accepts connections and relays for clients; a client only makes connections. With auto the other "
         "members find out whether they can reach this node.")] = "auto"
     metered: Annotated[bool, Key(
-        _BOOLEAN,
+        BOOLEAN,
         "Whether this node's internet connection is paid for by the byte. A metered node is a client, sends only a "
         "few bytes a second while it is idle, and notices failures later.",
     )] = False
@@ -181,17 +112,17 @@ class FileConfig:
         "port is gossipPort.",
         max_values=MAX_PUBLIC_ENDPOINTS)] = ()
     ip_discovery: Annotated[Literal["outgoing", "peers"], Key(
-        _choice("outgoing", "peers"),
+        choice("outgoing", "peers"),
         "How this node finds its address if publicEndpoint is not set. With outgoing, it publishes the source address "
         "of its outgoing connections. With peers, it prefers the address that at least two peers see.",
     )] = "outgoing"
     port_mapping: Annotated[bool, Key(
-        _BOOLEAN,
+        BOOLEAN,
         "Whether to ask the router to forward ports (by PCP, NAT-PMP or UPnP), so that other nodes can reach this "
         "node.",
         restart=True)] = False
     gossip_port: Annotated[int, Key(
-        _number(0, 65535),
+        number_in(0, 65535),
         "The TCP port on which nodes talk to each other, and the UDP port for their heartbeats. 0 means any free "
         "port.")] = DEFAULT_GOSSIP_PORT
     gossip_address: Annotated[str, Key(
@@ -201,7 +132,7 @@ class FileConfig:
     # WireGuard.
 
     backend: Annotated[Literal["auto", "kernel", "userspace", "dry-run"], Key(
-        _choice("auto", "kernel", "userspace", "dry-run"),
+        choice("auto", "kernel", "userspace", "dry-run"),
         "Which WireGuard runs the interfaces. With auto, the daemon tries the kernel first, and then a userspace "
         "program. With dry-run, it creates no interfaces.",
         restart=True)] = "auto"
@@ -210,26 +141,26 @@ class FileConfig:
         "The program that the userspace backend starts. The default is the newest wireguard-go on this host.",
         restart=True)] = "wireguard-go"
     wireguard_port: Annotated[int, Key(
-        _number(1, 65535),
+        number_in(1, 65535),
         "The first UDP port for WireGuard. Each mesh takes the next free port, and keeps it. While another program "
         "has that port, the mesh uses a different port, which `status` shows.",
         restart=True)] = DEFAULT_WIREGUARD_PORT
     mtu: Annotated[int, Key(
-        _number(MIN_MTU, MAX_MTU, size, "bytes"),
+        number_in(MIN_MTU, MAX_MTU, size, "bytes"),
         "The size of the largest packet on the WireGuard interfaces.",
     )] = 1420
     forwarding: Annotated[Literal["mesh", "host", "none"], Key(
-        _choice("mesh", "host", "none"),
+        choice("mesh", "host", "none"),
         "Where a peer may turn on IPv6 forwarding: only on the interfaces of its meshes (needs Linux 6.17), on the "
         "whole host, or nowhere.",
     )] = "mesh"
     packet_filter: Annotated[Literal["manage", "leave"], Key(
-        _choice("manage", "leave"),
+        choice("manage", "leave"),
         "With manage, a peer opens this host's firewall for the packets that it forwards. With leave, you have to "
         "open the firewall yourself.",
     )] = "manage"
     preshared_keys: Annotated[bool, Key(
-        _BOOLEAN,
+        BOOLEAN,
         "Whether each tunnel in use gets a preshared key, which protects recorded traffic against future quantum "
         "computers.",
         restart=True)] = True
@@ -241,24 +172,24 @@ class FileConfig:
     # Liveness and repair.
 
     heart_beat_interval: Annotated[float, Key(
-        _duration(0.2, 3600),
+        duration_in(0.2, 3600),
         "How often the leader of a mesh asks who is alive. A member that fails to answer three times is pruned: it "
         "gets no traffic until it answers again.",
         restart=True)] = 5.0
     suspect_after: Annotated[float, Key(
-        _duration(1, 12),
+        duration_in(1, 12),
         "How long a member that this node watches may be silent before this node suspects a failure. Use 5 for hosts "
         "that often freeze for a moment.",
         restart=True)] = 3.0
     restart_grace: Annotated[float, Key(
-        _duration(0, 3600), "How long a member keeps its tunnels while its host is up but its daemon is not.",
+        duration_in(0, 3600), "How long a member keeps its tunnels while its host is up but its daemon is not.",
         restart=True)] = 30.0
     hide_after: Annotated[float, Key(
-        _duration(1, 86400),
+        duration_in(1, 86400),
         "How long an ephemeral member has to be dead before this node stops listing it.",
         restart=True)] = field(default=600.0, kw_only=True)
     repair_interval: Annotated[float, Key(
-        _duration(0.1, 3600),
+        duration_in(0.1, 3600),
         "How often this node compares its copy of a mesh with another member's copy, to find changes that it has "
         "missed.",
         restart=True)] = 10.0
@@ -266,7 +197,7 @@ class FileConfig:
     # Routes.
 
     advertise_routes: Annotated[bool, Key(
-        _BOOLEAN, "Whether this node is a bridge, which advertises the routes of each mesh to its other meshes.",
+        BOOLEAN, "Whether this node is a bridge, which advertises the routes of each mesh to its other meshes.",
         each_mesh=True)] = False
     advertise: Annotated[tuple[IPv6Network, ...], Key(
         ValueType("an IPv6 prefix, or a list of them", prefix_to_advertise),
@@ -274,26 +205,26 @@ class FileConfig:
         "token, or `smeg-cli grant`, must allow them.",
         max_values=MAX_ADVERTISED)] = ()
     advertise_defaults: Annotated[bool, Key(
-        _BOOLEAN,
+        BOOLEAN,
         "Whether this node is an exit for IPv6 only, which advertises the route ::/0. The node needs the right to be "
         "an exit. For IPv4 too, use exitOffer.",
     )] = False
     accept_defaults: Annotated[bool, Key(
-        _BOOLEAN,
+        BOOLEAN,
         "Whether IPv6 traffic to the internet has to go through an exit of the mesh. IPv4 still leaves directly. For "
         "both, use exitUse.",
         each_mesh=True)] = False
     import_routes: Annotated[tuple[PrefixRule, ...], Key(
-        _ROUTE_FILTER,
+        ROUTE_FILTER,
         "Which routes and shared networks of other members this node uses. The first entry that contains a network "
         f"decides. IPv4 and IPv6 are judged separately. At most {MAX_RULES} entries.",
         max_values=MAX_RULES, each_mesh=True)] = ()
     export_routes: Annotated[tuple[PrefixRule, ...], Key(
-        _ROUTE_FILTER,
+        ROUTE_FILTER,
         "Which routes and shared networks this node advertises. The entries work as in importRoutes.",
         max_values=MAX_RULES, each_mesh=True)] = ()
     weight: Annotated[int, Key(
-        _number(1, MAX_WEIGHT),
+        number_in(1, MAX_WEIGHT),
         "This node's share of the traffic, relative to other bridges or exits for the same destination.")] = 1
     shards: Annotated[int, Key(
         ValueType(f"a power of two from 1 to {MAX_SHARDS}", power_of_two(MAX_SHARDS)),
@@ -324,11 +255,11 @@ class FileConfig:
         "the traffic is blocked.",
         default="none")] = field(default="", kw_only=True)
     exit_or_direct: Annotated[bool, Key(
-        _BOOLEAN,
+        BOOLEAN,
         "Whether internet traffic leaves directly while the exit of exitUse is not reachable.",
     )] = field(default=False, kw_only=True)
     exit_local_names: Annotated[bool, Key(
-        _BOOLEAN,
+        BOOLEAN,
         "Whether queries to the local network's DNS server bypass the exit of exitUse.",
     )] = field(default=False, kw_only=True)
 
@@ -349,11 +280,11 @@ class FileConfig:
         "this host.",
         max_values=MAX_TARGETS)] = ()
     dns_port: Annotated[int, Key(
-        _number(0, 65535),
+        number_in(0, 65535),
         "The UDP and TCP port for DNS. 0 means any free port. Port 53 needs root or the capability NET_BIND_SERVICE.",
     )] = 51753
     dns_resolved: Annotated[bool, Key(
-        _BOOLEAN, "Whether to make systemd-resolved ask this node for names in its meshes.")] = True
+        BOOLEAN, "Whether to make systemd-resolved ask this node for names in its meshes.")] = True
     dns_zone: Annotated[str, Key(
         ValueType("a DNS name, such as internal", zone),
         "The ending of the members' names on this host. With internal, a name looks like NODE.MESH.internal.",
@@ -375,19 +306,19 @@ class FileConfig:
     # Hooks.
 
     pre_up: Annotated[tuple[Command, ...], Key(
-        _COMMANDS, f"Commands to run before an interface is created; at most {MAX_COMMANDS}.",
+        COMMANDS, f"Commands to run before an interface is created; at most {MAX_COMMANDS}.",
         max_values=MAX_COMMANDS, each_mesh=True)] = ()
     post_up: Annotated[tuple[Command, ...], Key(
-        _COMMANDS, "Commands to run when the interface is up.", max_values=MAX_COMMANDS, each_mesh=True)] = ()
+        COMMANDS, "Commands to run when the interface is up.", max_values=MAX_COMMANDS, each_mesh=True)] = ()
     pre_down: Annotated[tuple[Command, ...], Key(
-        _COMMANDS, "Commands to run before the interface is removed, for at most 3 seconds.",
+        COMMANDS, "Commands to run before the interface is removed, for at most 3 seconds.",
         max_values=MAX_COMMANDS, each_mesh=True)] = ()
     post_down: Annotated[tuple[Command, ...], Key(
-        _COMMANDS,
+        COMMANDS,
         "Commands to run after the interface was removed, for at most 3 seconds.",
         max_values=MAX_COMMANDS, each_mesh=True)] = ()
     hook_timeout: Annotated[float, Key(
-        _duration(0.1, 300), "How long the commands of one hook may take in all.")] = 10.0
+        duration_in(0.1, 300), "How long the commands of one hook may take in all.")] = 10.0
 
     # Metrics and the log.
 
@@ -398,8 +329,8 @@ class FileConfig:
         "means any free port.",
         max_values=1)] = ()
     log_level: Annotated[Literal["debug", "info", "warning", "error"], Key(
-        _choice("debug", "info", "warning", "error"), "The lowest level to log.")] = "info"
-    log_format: Annotated[Literal["text", "json"], Key(_choice("text", "json"), "The format of the log.")] = "text"
+        choice("debug", "info", "warning", "error"), "The lowest level to log.")] = "info"
+    log_format: Annotated[Literal["text", "json"], Key(choice("text", "json"), "The format of the log.")] = "text"
 # fmt: on
 
 
@@ -409,48 +340,3 @@ KEYS: tuple[Key, ...] = tuple(replace(get_args(each.type)[1], field=each.name) f
 MESHES = "meshes"
 """The key that contains settings for single meshes. Only the keys in `FOR_ONE_MESH` are allowed there."""
 FOR_ONE_MESH: tuple[Key, ...] = tuple(key for key in KEYS if key.each_mesh)
-
-_OWN_KEYS = "nodes create their own keys, and members join with `smeg-cli invite` and `join-mesh`"
-_SELF_PACED = "gossip paces itself; repairInterval sets how often nodes compare their state"
-_LIVENESS = "use heartBeatInterval: a member that misses three is pruned, but stays a member"
-
-NO_LONGER_USED: Mapping[str, str] = {
-    "certificatePath": _OWN_KEYS,
-    "privateKeyPath": _OWN_KEYS,
-    "caCertificatePath": _OWN_KEYS,
-    "skipCertVerification": f"{_OWN_KEYS}; checks cannot be skipped",
-    "gRPCPort": "use gossipPort",
-    "clusterSize": _SELF_PACED,
-    "syncRate": "use repairInterval",
-    "interClusterChance": _SELF_PACED,
-    "branchRate": _SELF_PACED,
-    "infectionCount": _SELF_PACED,
-    "keepAliveTime": "use heartBeatInterval",
-    "timeout": "use the --timeout of smeg-cli",
-    "pruneTime": _LIVENESS,
-    "deadTime": _LIVENESS,
-    "profile": "it has no replacement; remove the line",
-    "stubWg": "use `backend: dry-run`",
-    "baseConfiguration": "move the keys inside it to the top level",
-    "branch": _SELF_PACED,
-    "heartBeatTime": "use heartBeatInterval",
-    "pullInterval": "use repairInterval",
-    "syncInterval": _SELF_PACED,
-}
-"""Keys of the predecessor, and the replacement of each."""
-
-OF_OTHER_PROGRAMS: Mapping[str, str] = {
-    "acceptroutes": "importRoutes",
-    "advertiseexitnode": "exitOffer",
-    "advertiseroutes": "advertise",
-    "allowedips": "advertise",
-    "authkey": "tokenFile",
-    "dns": "dnsAddress",
-    "endpoint": "publicEndpoint",
-    "exitnode": "exitUse to use an exit, or exitOffer to be one",
-    "hostname": "name",
-    "listenport": "wireguardPort",
-    "persistentkeepalive": "keepAliveWg",
-    "port": "wireguardPort, or gossipPort",
-}
-"""Keys and options of wg-quick and Tailscale, in lower case without - and _, and the keys that do the same here."""

@@ -14,7 +14,8 @@ from operator import ne
 import orjson
 
 from smeg.config.configuration import Config
-from smeg.config.keys import KEYS, MESHES, Key
+from smeg.config.declaration import Key
+from smeg.config.keys import KEYS, MESHES
 from smeg.config.reading import read
 from smeg.config.values import hook
 from smeg.decoding import one_line_problem

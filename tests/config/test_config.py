@@ -11,7 +11,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from smeg.config.configuration import KEYS, Config, PublicEndpoint, defaults, parse, table
-from smeg.config.keys import NO_LONGER_USED
+from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.values import public_endpoint, zone
 from smeg.errors import LocalError
 from smeg.model.hooks import Command

@@ -17,7 +17,8 @@ from hypothesis import strategies as st
 
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
-from smeg.config.keys import KEYS, NO_LONGER_USED
+from smeg.config.foreign_keys import NO_LONGER_USED
+from smeg.config.keys import KEYS
 from smeg.config.predecessor import RENAMED, is_predecessor_file, translate
 from smeg.config.values import endpoint, listening_endpoint, prefix_to_advertise, read_prefix_rule
 from smeg.config.writing import commented, value_text

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from smeg.cli.old_names import ARGUMENTS, COMMANDS, GONE
-from smeg.config.keys import NO_LONGER_USED
+from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.predecessor import RENAMED
 from smeg.steps.queries import OLD_FIELDS
 

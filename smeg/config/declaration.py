@@ -1,0 +1,71 @@
+"""How a key of the configuration and the type of its value are declared. `keys.py` has the declarations."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from smeg import notation
+from smeg.config import offers
+from smeg.config.values import Check, hook, one_of, read_prefix_rule, seconds, truth, whole
+from smeg.notation import duration_text
+
+
+@dataclass(frozen=True, slots=True)
+class ValueType:
+    expected: str
+    """The type and range, in words."""
+    check: Check
+    unit: str = ""
+    check_mapping: Callable[[offers.Options], object] | None = None
+    """The check for a value that is written as a mapping. None if it cannot be."""
+    check_together: Callable[[list[Any]], None] = lambda values: None
+    """The check for the values of a list as a whole."""
+
+
+@dataclass(frozen=True, slots=True)
+class Key:
+    type: ValueType
+    meaning: str
+    default: str = ""
+    """The default in words, if the default of the field does not show it."""
+    max_values: int = 0
+    """The longest list that is accepted. A single value is accepted, too. 0 means that lists are not accepted."""
+    each_mesh: bool = False
+    """Whether `meshes` may set it for one mesh."""
+    restart: bool = False
+    """Whether a new value takes effect only after a restart. Otherwise a reload applies it."""
+    field: str = ""
+    """The field of `FileConfig`. `KEYS` fills it in."""
+
+    @property
+    def name(self) -> str:
+        """The name in the file: `gossipPort` for the field `gossip_port`."""
+        first, *others = self.field.split("_")
+        return first + "".join(map(str.capitalize, others))
+
+    @property
+    def variable(self) -> str:
+        """The name in the environment: `SMEG_GOSSIP_PORT`."""
+        return f"SMEG_{self.field.upper()}"
+
+    @property
+    def may_be_none(self) -> bool:
+        """Whether `none` stands for an empty list. For a filter of routes, it could mean all routes or no routes."""
+        return self.max_values > 0 and self.type is not ROUTE_FILTER
+
+
+def number_in(low: int, high: int, parse: Callable[[str], float] = notation.whole_number, unit: str = "") -> ValueType:
+    return ValueType(f"a whole number from {low} to {high}", whole(low, high, parse), unit)
+
+
+def duration_in(low: float, high: float) -> ValueType:
+    return ValueType(f"a duration from {duration_text(low)} to {duration_text(high)}", seconds(low, high), "seconds")
+
+
+def choice(*words: str) -> ValueType:
+    return ValueType(f"{', '.join(words[:-1])} or {words[-1]}", one_of(*words))
+
+
+BOOLEAN = ValueType("true or false", truth)
+COMMANDS = ValueType("a command line that begins with a program's absolute path, or a list of them", hook)
+ROUTE_FILTER = ValueType("an IPv6 or IPv4 prefix, with ! before it to exclude it, or a list of them", read_prefix_rule)
