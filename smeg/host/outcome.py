@@ -55,7 +55,7 @@ class Applied(Struct, frozen=True):
     @property
     def is_worth_retrying(self) -> bool:
         """Whether something has failed that may work at the next attempt."""
-        is_missing = "is not installed" in self.table_error
+        is_missing = nft_remedy(self.table_error) == "nft_missing"
         return bool((self.table_error and not is_missing) or self.boot_problem or self.routing_problems or self.closed)
 
 

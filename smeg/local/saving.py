@@ -197,5 +197,5 @@ class Saving:
         self._replies_after_annexes = []
         pending.replies = []
         pending.failure = problem
-        hint = f"{problem.hint.removesuffix(', then try again')}; smeg-node then completes this by itself"
+        hint = f"{problem.hint}; smeg-node then completes this by itself"
         return [m.Reply(reply.ticket, problem=replace(problem, hint=hint)) for reply in waiting]

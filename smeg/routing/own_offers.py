@@ -76,8 +76,8 @@ class OwnOffers:
         wanted, report = policy.offers, self._report
         failures = {DEFAULT: exit_failure} if exit_failure else {}
         failures |= reached.failures(policy)
-        # The reason is shown on other hosts.
-        failures |= dict.fromkeys(report.failed, report.reason.replace("this host", "its host"))
+        # Other hosts show the reason, and "this host" in the quotation must not seem to mean them.
+        failures |= dict.fromkeys(report.failed, f'it reports "{report.reason}"')
         self.failures = {prefix: reason for prefix, reason in failures.items() if prefix in wanted}
         impairment = max(reached.impairments.values(), default="")
         self.impaired = {DEFAULT: impairment} if impairment and DEFAULT in wanted else {}

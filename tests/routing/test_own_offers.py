@@ -32,11 +32,12 @@ OFFICE, LAB = IPv4Network("192.168.1.0/24"), IPv6Network("2001:db8:1::/48")
 MAY = grant(prefixes=("::ffff:192.168.0.0/112", "2001:db8::/32"), exit_allowed=True)
 GATE = RoutePolicy(frozenset({DEFAULT, LAB}), ipv4=True, shares=(Share(OFFICE, "office"),), awaits_host=True)
 USER = RoutePolicy(general=MeshPolicy(accept_defaults=True))
-REASON = "nftables is not installed"
+FAULT = "this host does not forward IPv4 packets"
+REASON = f'it reports "{FAULT}"'
 
 
 def check(world: Meshes, gate: Daemon, *failed: IPv6Network, mesh: str = "a", policy: RoutePolicy = GATE) -> None:
-    gate.table.handle(m.OffersChecked(world[mesh].id, policy.offers, frozenset(failed), REASON), world.now)
+    gate.table.handle(m.OffersChecked(world[mesh].id, policy.offers, frozenset(failed), FAULT), world.now)
     world.settle()
 
 
