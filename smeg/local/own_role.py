@@ -118,7 +118,8 @@ class OwnRole(Behaviour):
         if endpoints_are_a_guess and contents.gossip and before.gossip:
             wireguard = tuple(Endpoint(endpoint.host, self._interface.listen_port) for endpoint in before.wireguard)
             contents = replace(contents, gossip=before.gossip, wireguard=wireguard)
-        writer.set_name_and_role(contents)
+        writer.set_name(contents.name)
+        writer.set_reachability(contents)
 
     def _forwarded_endpoints(self) -> tuple[Endpoint, Endpoint] | None:
         """The endpoints for gossip and for WireGuard at which a router or a NAT forwards packets to this host."""

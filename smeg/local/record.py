@@ -178,11 +178,13 @@ class OwnRecordWriter:
             return replicated.hash != self.record.hash
         return replicated.counter > self.record.counter
 
-    def set_name_and_role(self, contents: OwnRecord) -> None:
-        """Copy the fields that `own_role` decides."""
+    def set_name(self, name: str) -> None:
+        self._wanted = replace(self._wanted, name=name)
+
+    def set_reachability(self, contents: OwnRecord) -> None:
+        """Copy the fields that say how other members reach this node, and whether it relays for them."""
         self._wanted = replace(
             self._wanted,
-            name=contents.name,
             client=contents.client,
             gossip=contents.gossip,
             wireguard=contents.wireguard,

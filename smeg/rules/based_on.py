@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from smeg.errors import LocalError
 from smeg.model.rules_value import summary
-from smeg.model.standing import Standing
+from smeg.model.standing import Rival, Standing
 
 HINT = "see the present rules with `smeg-cli rules show`, or replace them with `smeg-cli rules apply --replace`"
 
@@ -35,16 +35,19 @@ def check_base(standing: Standing, version: int | None, own: Collection[bytes]) 
     if version is None:
         is_outdated = winner.change.by not in own
     else:
-        of_others = [each for each in standing.changes.values() if each.change.by not in own]
-        # A trial that has lapsed counts as never signed: it has changed nothing, and nothing is based on it.
-        is_outdated = any(
-            each.change.number == version if summary(each.setting).until else each.change.number > version
-            for each in of_others
-            if each.change.number >= winner.change.number or not summary(each.setting).until
-        )
+        of_others = (each for each in standing.changes.values() if each.change.by not in own)
+        is_outdated = any(_outdates(each, version, winner) for each in of_others)
     if is_outdated:
         message = f"another admin has changed the rules since: the mesh has version {winner.setting.version}"
         raise LocalError("rules-changed", message, HINT)
+
+
+def _outdates(other: Rival, version: int, winner: Rival) -> bool:
+    """Whether another admin's change makes a text outdated that is based on this version."""
+    if not summary(other.setting).until:
+        return other.change.number > version
+    # A trial that has lapsed counts as never signed: it has changed nothing, and nothing is based on it.
+    return other.change.number == version and version >= winner.change.number
 
 
 def later_version(standing: Standing, version: int | None) -> int | None:

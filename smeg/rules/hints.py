@@ -10,23 +10,29 @@ from smeg.config.yaml_causes import BREAK
 from smeg.decoding import character_name
 
 NO_EXCEPTIONS = "rules have no exceptions: list only what is allowed"
-NEGATION = re.compile(
-    r"^[!^~-]|[\s,;][!^~]|(?<![\w-])(not|no|except|but|without)[\s:]|^(all|any|\*)\s*[!^~-]\W", re.IGNORECASE
-)
+_SIGN_OF_NEGATION = r"^[!^~-]|[\s,;][!^~]"
+_WORD_OF_NEGATION = r"(?<![\w-])(not|no|except|but|without)[\s:]"
+_ALL_MINUS = r"^(all|any|\*)\s*[!^~-]\W"
+NEGATION = re.compile(f"{_SIGN_OF_NEGATION}|{_WORD_OF_NEGATION}|{_ALL_MINUS}", re.IGNORECASE)
 """The ways in which people leave something out."""
-_NETWORK_OR_LIST = "write a network such as 192.168.1.8/29, or a list of addresses"
+_MAX_NAME_CHARACTERS = 200
+"""A longer text gets no advice, because some of the patterns would take long."""
+_IPV4_RANGE = r"[0-9]+\.[0-9]+\.[0-9.]*[^a-z0-9./:].*"
+_LIKE_IPV4 = r"[0-9]+(\.[0-9x]+){2,}\.?"
+_IPV6_RANGE = r"[0-9a-f]*:[0-9a-f]*:[0-9a-f:]* ?-.*"
+_WITH_WILDCARD = r".*[*?].*"
+_WITH_PORT = r"((?:tag:|site:)?[^:]+):([0-9]+)"
+_DNS_NAME = r"([^\W\d][\w-]*|[\w-]*[^\W\d][\w-]*)(\.|\.[\w-]+\.[\w.-]*)"
+_SEVERAL_WORDS = r".*\S[\s;]+\S.*"
 _FOREIGN_NAMES = (
     (r"\*", "did you mean all?"),
     (r"\*:([0-9]+)", r"did you mean all, with `ports: \1`?"),
-    (
-        r"[0-9]+\.[0-9]+\.[0-9.]*[^a-z0-9./:].*|[0-9]+(\.[0-9x]+){2,}\.?|[0-9a-f]*:[0-9a-f]*:[0-9a-f:]* ?-.*",
-        _NETWORK_OR_LIST,
-    ),
-    (r".*[*?].*", "names have no wildcards: write a list, a group or a tag"),
+    (f"{_IPV4_RANGE}|{_LIKE_IPV4}|{_IPV6_RANGE}", "write a network such as 192.168.1.8/29, or a list of addresses"),
+    (_WITH_WILDCARD, "names have no wildcards: write a list, a group or a tag"),
     (r"group:([\w-]+)", r"did you mean \1?"),
-    (r"((?:tag:|site:)?[^:]+):([0-9]+)", r"did you mean \1, with `ports: \2`?"),
-    (r"([^\W\d][\w-]*|[\w-]*[^\W\d][\w-]*)(\.|\.[\w-]+\.[\w.-]*)", r"did you mean \1?"),
-    (r".*\S[\s;]+\S.*", "a list is written [one, other]"),
+    (_WITH_PORT, r"did you mean \1, with `ports: \2`?"),
+    (_DNS_NAME, r"did you mean \1?"),
+    (_SEVERAL_WORDS, "a list is written [one, other]"),
 )
 """Names as other programs write them, and the advice for each."""
 _FOREIGN_FILES = (
@@ -34,6 +40,7 @@ _FOREIGN_FILES = (
     (r"inbound|outbound", "a firewall of Nebula"),
 )
 """Keys that only the files of other programs have."""
+_KEY_ALLOW = re.compile(r"""(^|[{,])[ "']*allow["' ]*:""", re.MULTILINE)
 _MISLEADING = re.compile("[\u202a-\u202e\u2066-\u2069\x85\u2028\u2029]")
 """Characters that reorder the text around them, and line breaks that YAML sees and editors do not."""
 
@@ -42,15 +49,15 @@ def advice_for_name(name: str) -> str:
     """The advice for a text that is no valid name. Empty if there is none."""
     if NEGATION.search(name):
         return NO_EXCEPTIONS
-    for pattern, advice in _FOREIGN_NAMES if len(name) <= 200 else ():
-        if found := re.fullmatch(pattern, name, re.IGNORECASE):
+    for pattern, advice in _FOREIGN_NAMES:
+        if len(name) <= _MAX_NAME_CHARACTERS and (found := re.fullmatch(pattern, name, re.IGNORECASE)):
             return found.expand(advice)
     return ""
 
 
 def foreign_format(text: str) -> tuple[int, str] | None:
     """The line and the message for a file of another program."""
-    if re.search(r"""(^|[{,])[ "']*allow["' ]*:""", text, re.MULTILINE):
+    if _KEY_ALLOW.search(text):
         return None
     for keys, what in _FOREIGN_FILES:
         if found := re.search(rf"""(?<![\w-])({keys})["']? ?:""", text):

@@ -6,58 +6,68 @@ from collections.abc import Callable, Collection
 from functools import cached_property
 from ipaddress import ip_network
 
+from msgspec import Struct
+
 from smeg.commands.devices import MIN_DEVICE_MTU, DeviceWishes, FileTemplate, PeerHost, PreparedDevice
 from smeg.config.values import public_endpoint
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.errors import LocalError
 from smeg.interface.wg_quick import ALL_MESHES, EVERYTHING
-from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS, NO_DNS, RANGES, best_endpoint
+from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS, NO_DNS, RANGES, FileOptions, best_endpoint
 from smeg.model.devices.networks import Network, apart_from, is_within, merged, parse_networks
 from smeg.steps.device_options import read_options
 
 MAX_SEARCH_DOMAINS = 3
 """Search domains that are copied from the peer. Each makes the QR code larger."""
+Resolve = Callable[[str], Collection[str]]
+"""Returns the addresses of a host name."""
 
 
-class FilePlan:
-    """`resolve` returns the addresses of a host name. Raises `LocalError` if the wishes cannot be met."""
+def plan_files(
+    wishes: DeviceWishes, device: PreparedDevice, peer: FileTemplate, host: PeerHost, resolve: Resolve
+) -> FilePlan:
+    """Raises `LocalError` if the wishes cannot be met."""
+    options = read_options(wishes, device["options"])
+    endpoints = [parse_endpoint(device["endpoint"])]
+    if options.endpoint:
+        chosen = public_endpoint(options.endpoint)
+        endpoints = [Endpoint(chosen.host, chosen.port or endpoints[0].port)]
+    if "spare" in device:
+        endpoints.append(parse_endpoint(best_endpoint(map(parse_endpoint, device["spare"]["endpoints"]))))
+    addresses = {each: parse_networks([each.host]) or parse_networks(resolve(each.host)) for each in endpoints}
+    plan = FilePlan(device, peer, host, options, wishes.get("exit", device["exit"]), endpoints, addresses)
+    if not plan.uses_exit:
+        for network in parse_networks(options.networks):
+            plan.check_is_delivered(network)
+    elif wishes.get("networks") and options.networks:
+        message = "with --exit the file routes all networks, so --networks would have no effect"
+        raise LocalError("bad-argument", message, "leave out --networks, or give --no-exit")
+    return plan
 
-    def __init__(
-        self,
-        wishes: DeviceWishes,
-        device: PreparedDevice,
-        peer: FileTemplate,
-        host: PeerHost,
-        resolve: Callable[[str], Collection[str]],
-    ) -> None:
-        self.device, self.peer, self.host = device, peer, host
-        self.options = read_options(wishes, device["options"])
-        self.uses_exit = wishes.get("exit", device["exit"])
-        self.mtu = self.options.mtu or MIN_DEVICE_MTU
-        self.endpoint = self._first_endpoint()
-        self.endpoints = [self.endpoint]
-        """The endpoint of each file."""
-        if "spare" in device:
-            self.endpoints.append(parse_endpoint(best_endpoint(map(parse_endpoint, device["spare"]["endpoints"]))))
-        self.addresses = {
-            each: parse_networks([each.host]) or parse_networks(resolve(each.host)) for each in self.endpoints
-        }
-        """The addresses of each endpoint, as networks with one address."""
-        self.avoided = [address for addresses in self.addresses.values() for address in addresses]
+
+class FilePlan(Struct, frozen=True, dict=True):
+    device: PreparedDevice
+    peer: FileTemplate
+    host: PeerHost
+    options: FileOptions
+    uses_exit: bool
+    endpoints: list[Endpoint]
+    """The endpoint of each file."""
+    addresses: dict[Endpoint, list[Network]]
+    """The addresses of each endpoint, as networks with one address."""
+
+    @property
+    def mtu(self) -> int:
+        return self.options.mtu or MIN_DEVICE_MTU
+
+    @property
+    def endpoint(self) -> Endpoint:
+        return self.endpoints[0]
+
+    @property
+    def avoided(self) -> list[Network]:
         """A file must not route these addresses, because its tunnel would lead through itself."""
-        if not self.uses_exit:
-            for network in parse_networks(self.options.networks):
-                self._check_is_delivered(network)
-        elif wishes.get("networks") and self.options.networks:
-            message = "with --exit the file routes all networks, so --networks would have no effect"
-            raise LocalError("bad-argument", message, "leave out --networks, or give --no-exit")
-
-    def _first_endpoint(self) -> Endpoint:
-        known = parse_endpoint(self.device["endpoint"])
-        if not self.options.endpoint:
-            return known
-        chosen = public_endpoint(self.options.endpoint)
-        return Endpoint(chosen.host, chosen.port or known.port)
+        return [address for addresses in self.addresses.values() for address in addresses]
 
     @property
     def has_host_name(self) -> bool:
@@ -71,7 +81,7 @@ class FilePlan:
 
     # Networks.
 
-    def _check_is_delivered(self, network: Network) -> None:
+    def check_is_delivered(self, network: Network) -> None:
         peer = self.peer
         here = parse_networks((peer["ipv4_network"], *peer["private_ipv6"], *peer["shared_here"]))
         elsewhere = parse_networks((*peer["networks"], *peer["shared_elsewhere"]))

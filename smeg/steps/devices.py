@@ -41,7 +41,7 @@ from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import device_key, proof
 from smeg.model.load_sharing import part_of
 from smeg.steps.configuring import configured
-from smeg.steps.device_plan import FilePlan
+from smeg.steps.device_plan import FilePlan, plan_files
 from smeg.steps.device_remarks import endpoint_warnings, notes, other_warnings
 
 
@@ -127,7 +127,7 @@ def new_device(
     mesh = wishes["mesh"]
     template = ask(DEVICE_TEMPLATE({"mesh": mesh}))
     device = ask(PREPARE_DEVICE({"mesh": mesh, "name": wishes["name"], "renew": renew, "spare": wishes.get("spare")}))
-    plan = FilePlan(wishes, device, template, ask(DEVICE_HOST({"mesh": mesh})), _addresses_of)
+    plan = plan_files(wishes, device, template, ask(DEVICE_HOST({"mesh": mesh})), _addresses_of)
     seed = _seed_beside_peer(template)
     key = device_key(seed)
     wireguard = wireguard_text(x25519_public(key)) if public_key is None else _checked_key(public_key)

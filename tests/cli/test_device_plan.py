@@ -7,7 +7,7 @@ from smeg.edges.system.device_host import search_domains
 from smeg.errors import LocalError
 from smeg.model.devices.file_names import SPARE_SUFFIX, file_name, is_accepted
 from smeg.model.devices.files import MAX_NETWORKS, FileOptions
-from smeg.steps.device_plan import FilePlan
+from smeg.steps.device_plan import plan_files
 from smeg.steps.device_remarks import endpoint_warnings, notes, other_warnings
 
 HOME, OFFICE, GARAGE, LARGE = "192.168.1.0/24", "192.168.2.0/24", "192.168.4.0/24", "172.16.0.0/16"
@@ -31,7 +31,7 @@ USUAL = ["fd00::/8", MESH, RANGE, LARGE]
 
 
 def plan(device=(), peer=(), host=(), **wishes):
-    return FilePlan(
+    return plan_files(
         wishes, DEVICE | dict(device), PEER | dict(peer), HOST | dict(host), lambda name: NAMES.get(name, ())
     )
 
