@@ -301,12 +301,13 @@ class GossipActor(Actor):
         return bool(self._queue) or self._catch_ups.are_waiting or self.transport.pending()
 
     def _send_slice(self, now: float) -> None:
-        for message in self._queue.take(self._limits.batch) if self._queue else ():
-            if isinstance(message, m.Spread):
-                self._only_datagrams &= self.outbox.spread(message, now)
-            else:
-                self._only_datagrams = False
-                self.outbox.send(message, now)
+        if self._queue:
+            for message in self._queue.take(self._limits.batch):
+                if isinstance(message, m.Spread):
+                    self._only_datagrams &= self.outbox.spread(message, now)
+                else:
+                    self._only_datagrams = False
+                    self.outbox.send(message, now)
 
     def _send_all(self, now: float) -> None:
         """The last messages of a mesh or of the daemon say that this node leaves or restarts."""

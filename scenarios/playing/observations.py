@@ -41,9 +41,10 @@ class Observations:
             return
         # Only pruning counts as a false death, because a client may think a silent peer down. A host that is no longer
         # a member receives nothing, so it may prune anybody.
-        for subject in pruned if host in self._truth.members[mesh] else ():
-            if not self._truth.may_seem_dead(subject, host, now):
-                self.false_deaths.append((mesh, f"{host} thought {subject} dead at {now:.2f} s in {mesh}"))
+        if host in self._truth.members[mesh]:
+            for subject in pruned:
+                if not self._truth.may_seem_dead(subject, host, now):
+                    self.false_deaths.append((mesh, f"{host} thought {subject} dead at {now:.2f} s in {mesh}"))
         self._names += len(gone) + len(back)
         if not gone and not back:
             return

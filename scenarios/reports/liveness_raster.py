@@ -71,8 +71,8 @@ class _Beliefs:
             if self._up(host):
                 self._running.update(self._meshes[host])
         off = [host for host, state in self._state.items() if state == HostState.OFF.value]
-        for host in self._state if off else ():
-            if self._up(host):
+        for host in self._state:
+            if off and self._up(host):
                 self._believe(host, {(one, mesh) for one in off for mesh in self._shared(host, one)}, set())
 
     def rows(self) -> dict[str, bytes]:

@@ -240,14 +240,16 @@ class SimulatedHost(Host):
         actor."""
         assert self.internet is not None
         recent = self.internet.sites[self.name].recent_addresses
-        for actor in () if recent else self.actors(ActorKind.WIREGUARD_DEVICE):
-            actor.address.tell(m.Readable())
+        if not recent:
+            for actor in self.actors(ActorKind.WIREGUARD_DEVICE):
+                actor.address.tell(m.Readable())
         recent.update(addresses)
 
     def _check_connection(self, other: SimulatedHost) -> None:
         self._dialled.discard(other)
-        for actor in self.actors(ActorKind.WIREGUARD_DEVICE) if self.station.is_connected(other.station) else ():
-            actor.address.tell(m.LinkRestored(actor.mesh, other.key))
+        if self.station.is_connected(other.station):
+            for actor in self.actors(ActorKind.WIREGUARD_DEVICE):
+                actor.address.tell(m.LinkRestored(actor.mesh, other.key))
 
     def actors(self, kind: ActorKind) -> list[Addressable]:
         return [actor for actor in self.runtime.actors if actor.kind is kind]

@@ -134,8 +134,9 @@ class SimulatedStage:
                 raise LocalError("never-at-rest", what, "see whether its meshes and settings can work")
             self.run(1.0)
         self._idle_at = self.world.runtime.time
-        for host in self.hosts.values() if self._script.has_processors else ():
-            host.throttle(None)
+        if self._script.has_processors:
+            for host in self.hosts.values():
+                host.throttle(None)
 
     def _make_mesh(self, mesh: str) -> None:
         groups: dict[Host, Group] = {
@@ -150,7 +151,9 @@ class SimulatedStage:
     def _is_idle(self) -> bool:
         off = {self.hosts[name].key for name, group in self._groups.items() if group.begins is Begins.OFF}
         for name, host in self.hosts.items():
-            for mesh in self._script.meshes_of(self._groups[name]) if host.key not in off else ():
+            if host.key in off:
+                continue
+            for mesh in self._script.meshes_of(self._groups[name]):
                 view = self._reports(name, mesh)
                 if view.leader is None or view.silent - self._without_common_family(host) != off & view.members.keys():
                     return False
@@ -174,8 +177,9 @@ class SimulatedStage:
 
     def do(self, act: PlannedAct) -> None:
         self._add_to_trace(type(act.action).__name__, str(act.undo), *act.hosts)
-        for name in act.hosts if isinstance(act.action, a.Leave | a.Evict) else ():
-            self.hosts[name].has_documents = False
+        if isinstance(act.action, a.Leave | a.Evict):
+            for name in act.hosts:
+                self.hosts[name].has_documents = False
         if isinstance(act.action, Command):
             self._commands.do(act.action, act.hosts)
         else:

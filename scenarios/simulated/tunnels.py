@@ -81,8 +81,9 @@ class KeepaliveInterface(SimulatedInterface):
                     self._keep_alive((key, self._keepalives[key]))
 
     def close(self) -> None:
-        for key in self.read().peers if self.up else ():
-            self._tunnels.senders.pop((self.host, key), None)
+        if self.up:
+            for key in self.read().peers:
+                self._tunnels.senders.pop((self.host, key), None)
         super().close()
 
     def _keep_alive(self, keepalive: tuple[bytes, int]) -> None:

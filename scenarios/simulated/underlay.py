@@ -62,8 +62,9 @@ class InternetUnderlay(LiteralUnderlay):
 
     def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
         """Only the pings that test a tunnel are sent. Paths are not measured, and no reply is reported."""
-        for device in self._wireguard.devices[self._site.name].values() if number == HOST_PING else ():
-            device.ping(to)
+        if number == HOST_PING:
+            for device in self._wireguard.devices[self._site.name].values():
+                device.ping(to)
 
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         for endpoint in endpoints:

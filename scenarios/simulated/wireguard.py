@@ -174,8 +174,9 @@ class HandshakingInterface(SimulatedInterface):
         """Send an echo request to the address of a peer, which answers it."""
         key = next((key for key, peer in self.read().peers.items() if host_prefix(to) in peer.allowed_ips), None)
         host = self.send(key, FULL) if key is not None else None
-        for other in self._wireguard.devices[host].values() if host is not None else ():
-            other.send(self.key, FULL)
+        if host is not None:
+            for other in self._wireguard.devices[host].values():
+                other.send(self.key, FULL)
 
     def is_test_answered(self, port: int, initiation: bytes, to: Endpoint) -> bool:
         """Send an initiation that WireGuard has not made. The receiver treats it like any other."""

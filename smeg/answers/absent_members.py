@@ -51,8 +51,9 @@ def _needed_members(view: MeshView, others: list[Member]) -> Iterator[Problem]:
         return
     has_public_peer = any(_is_public_peer(each) for each in view.table.values() if view.state_of(each.key) == "alive")
     missing = {member.key: list(_offers(view, member)) for member in absent}
-    for member in absent if not has_public_peer else ():
-        missing[member.key] += ["connections between networks"] if _is_public_peer(member) else []
+    for member in absent:
+        if not has_public_peer and _is_public_peer(member):
+            missing[member.key].append("connections between networks")
     for keys, fact, remedy in (
         (view.pruned, "no answer from", USUAL),
         (view.down, "smeg-node does not answer on", "daemon"),

@@ -94,8 +94,8 @@ class Question:
         entity = end.entity
         if entity.kind is Kind.NETWORK and end.address is not None:
             return str(end.address)
-        for mesh, name in self._other_meshes.items() if entity.kind is Kind.OUTSIDE else ():
-            if entity.networks == (overlay_prefix(mesh),):
+        for mesh, name in self._other_meshes.items():
+            if entity.kind is Kind.OUTSIDE and entity.networks == (overlay_prefix(mesh),):
                 return f"mesh:{name}"
         return entity.name
 

@@ -49,10 +49,10 @@ def _daemon(facts: Facts, config: Config) -> Iterable[Finding]:
         )
     else:
         yield Finding("version", State.GOOD, f"smeg-node and smeg-cli are version {facts.version}")
-    for message, hint in facts.daemon.problems if facts.daemon is not None else ():
-        yield Finding("daemon", State.WRONG, message, hint or "see `smeg-cli status` and the log of smeg-node")
-    for message, hint in facts.daemon.notes if facts.daemon is not None else ():
-        yield Finding("daemon", State.WARNING, message, hint)
+    if facts.daemon is not None:
+        for message, hint in facts.daemon.problems:
+            yield Finding("daemon", State.WRONG, message, hint or "see `smeg-cli status` and the log of smeg-node")
+        yield from (Finding("daemon", State.WARNING, message, hint) for message, hint in facts.daemon.notes)
 
 
 def _rights(facts: Facts, config: Config) -> Iterable[Finding]:

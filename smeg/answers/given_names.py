@@ -60,10 +60,11 @@ class NamesReport:
         if missed := [full_name(name.key, self._zone) for name, state in states.items() if state == "needs-dns"]:
             reason = "its hosts file gets only exact names with private addresses"
             yield NAMES_NEED_DNS.problem(f"this host does not find the names of {first_few(missed)}, because {reason}")
-        for label in names_of(view.table[view.own]) if view.own is not None and view.is_member else ():
-            if label in self._given.labels and self._given.labels[label].target != view.own:
-                message = f"{label}.{self._zone} does not lead to this node, because an admin has given that name"
-                yield NAME_GIVEN.problem(message)
+        if view.own is not None and view.is_member:
+            for label in names_of(view.table[view.own]):
+                if label in self._given.labels and self._given.labels[label].target != view.own:
+                    message = f"{label}.{self._zone} does not lead to this node, because an admin has given that name"
+                    yield NAME_GIVEN.problem(message)
 
     def _row(self, name: GivenName) -> NameRow:
         target = name.target

@@ -127,10 +127,11 @@ def _member(graph: Graph, row: MemberRow, mesh: str) -> str:
     else:
         graph.join(mesh, key, Link.MEMBER)
     services = row.get("services")
-    for service in services if isinstance(services, list) else ():
-        if isinstance(service, dict):
-            title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
-            graph.join(key, graph.add(Node(f"service {title} {key}", Kind.SERVICE, title)), Link.ADVERTISEMENTS)
+    if isinstance(services, list):
+        for service in services:
+            if isinstance(service, dict):
+                title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
+                graph.join(key, graph.add(Node(f"service {title} {key}", Kind.SERVICE, title)), Link.ADVERTISEMENTS)
     return key
 
 

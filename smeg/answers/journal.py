@@ -98,10 +98,11 @@ class Journal:
         events = []
         if not view.hears_nobody and (solved := self._cut_off.pop(view.id, None)):
             events.append(Event("solved", view.name, text=solved.message, code=solved.code))
-        for problem in cut_off(view, own) if view.hears_nobody and view.dialled else ():
-            if problem != self._cut_off.get(view.id):
-                self._cut_off[view.id] = problem
-                events.append(Event("problem", view.name, text=problem.message, code=problem.code))
+        if view.hears_nobody and view.dialled:
+            for problem in cut_off(view, own):
+                if problem != self._cut_off.get(view.id):
+                    self._cut_off[view.id] = problem
+                    events.append(Event("problem", view.name, text=problem.message, code=problem.code))
         self._add(events, wall)
         return events
 

@@ -157,7 +157,9 @@ def _root(text: str) -> MappingNode | None:
 
 def _entries(mapping: MappingNode | None, nested: bool = False) -> Iterator[tuple[int, str, Node]]:
     """The line, name and value of every key, including those within `baseConfiguration`."""
-    for name_node, node in mapping.value if mapping is not None else ():
+    if mapping is None:
+        return
+    for name_node, node in mapping.value:
         name = shown_key(name_node.value) if isinstance(name_node, ScalarNode) else "?"
         if name == BASE and isinstance(node, MappingNode) and not nested:
             yield line_of(name_node), BASE, ScalarNode("tag:yaml.org,2002:str", "")

@@ -28,9 +28,10 @@ def remarks(text: str, source: str, meshes: Mapping[str, str] | None) -> list[st
     for field, name in (("exit_or_direct", "exitOrDirect"), ("exit_local_names", "exitLocalNames")):
         if parsed.values.get(field) and not parsed.values.get("exit_use"):
             found.append((parsed.lines[name], f"{name}: has no effect without exitUse"))
-    for name in without_mesh(parsed.meshes, meshes) if meshes is not None else ():
-        remark = f"{MESHES}.{name}: this node is in no mesh with this name or id{_did_you_mean(name, meshes or {})}"
-        found.append((parsed.mesh_lines[name], f"{remark}; the settings will apply if it joins one"))
+    if meshes is not None:
+        for name in without_mesh(parsed.meshes, meshes):
+            remark = f"{MESHES}.{name}: this node is in no mesh with this name or id{_did_you_mean(name, meshes)}"
+            found.append((parsed.mesh_lines[name], f"{remark}; the settings will apply if it joins one"))
     return [f"{source}:{line}: {remark}" for line, remark in sorted(found)]
 
 

@@ -87,7 +87,9 @@ class DropWatch:
                 self._drops.pop((flow, family), None)
 
     def problems(self, suspects: Suspects, now: float) -> Iterator[Problem]:
-        for flow in _FLOWS if self._drops else ():
+        if not self._drops:
+            return
+        for flow in _FLOWS:
             if families := [family for family in (4, 6) if self._is_lasting(flow, family, now)]:
                 named = " and ".join(f"IPv{family}" for family in families)
                 message = f"another firewall drops the {named} {flow.description}"

@@ -80,10 +80,11 @@ def expected_routes(layout: Layout) -> Iterator[Expected]:
     for address in _INTERNET:
         if address.version in layout.kept_in and not any(address in each for each in layout.near):
             yield Expected(f"the internet by IPv{address.version}", Packet(address, USUAL_PORT), Goal.EXIT)
-    for server in facts.resolvers if layout.keeps_dns_in and not layout.settings.exit.or_direct else ():
-        is_on_link_only = server.version == 6 and server.is_link_local
-        if not (is_on_link_only or server.is_loopback or any(server in each for each in layout.direct_dns)):
-            yield Expected(f"the DNS server {server}", Packet(server, _DNS_PORT), Goal.EXIT)
+    if layout.keeps_dns_in and not layout.settings.exit.or_direct:
+        for server in facts.resolvers:
+            is_on_link_only = server.version == 6 and server.is_link_local
+            if not (is_on_link_only or server.is_loopback or any(server in each for each in layout.direct_dns)):
+                yield Expected(f"the DNS server {server}", Packet(server, _DNS_PORT), Goal.EXIT)
 
 
 def _samples(network: Network, facts: HostFacts) -> Iterator[Address]:

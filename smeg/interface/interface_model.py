@@ -88,15 +88,15 @@ class InterfaceModel:
                     self._set_peer(peer)
 
     def _remove_peer(self, key: bytes) -> None:
-        gone = self._peers.pop(key, None)
-        for prefix in gone.allowed_ips if gone else ():
-            del self._owners[prefix]
+        if gone := self._peers.pop(key, None):
+            for prefix in gone.allowed_ips:
+                del self._owners[prefix]
 
     def _set_peer(self, peer: WgPeer) -> None:
         peers, owners = self._peers, self._owners
-        before = peers.get(peer.public_key)
-        for prefix in before.allowed_ips if before else ():
-            del owners[prefix]
+        if before := peers.get(peer.public_key):
+            for prefix in before.allowed_ips:
+                del owners[prefix]
         for prefix in peer.allowed_ips:
             holder = owners.get(prefix)
             if holder is not None:

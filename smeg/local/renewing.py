@@ -92,10 +92,11 @@ class Renewing(Behaviour):
         newest = max(
             (annex for annex in annexes if annex.label == LABEL), key=lambda annex: annex.counter, default=None
         )
-        for raw in offered_certificates(newest.body) if newest is not None else ():
-            certificate = self._context.verifier.read(raw)
-            if isinstance(certificate, NodeCertificate):
-                self._pending[certificate.key] = certificate
+        if newest is not None:
+            for raw in offered_certificates(newest.body):
+                certificate = self._context.verifier.read(raw)
+                if isinstance(certificate, NodeCertificate):
+                    self._pending[certificate.key] = certificate
 
     def update(self, message: Message, now: float) -> None:
         match message:

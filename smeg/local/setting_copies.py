@@ -54,8 +54,9 @@ class SettingCopies(Behaviour):
         is_ready = self._due_at is not None and not (saving.has_unpublished_documents or self._directory.is_catching_up)
         if is_ready and schedule.is_due(self._due_at):
             self._due_at, self._paused_until = None, schedule.now + PAUSE
-            for sign in self._wanted if self._context.authority.is_admin() else ():
-                saving.commit(Change(documents=sign().documents, retry=True))
+            if self._context.authority.is_admin():
+                for sign in self._wanted:
+                    saving.commit(Change(documents=sign().documents, retry=True))
         return []
 
     def problems(self) -> Iterable[Problem]:

@@ -51,9 +51,10 @@ class DerivedPaths:
         self._detours: dict[NodeKey, NodeKey] = {}
         """On a peer: member → the peer that passes on its packets by agreement, and cannot read them."""
         self._decrypting_detours: dict[NodeKey, NodeKey] = {}
-        for key, hop in agreed.items() if own.role is not Role.CLIENT else ():
-            if key != hop and self._gets_packets(key) and self._gets_packets(hop):
-                (self._decrypting_detours if hop in members.decrypting_relays else self._detours)[key] = hop
+        if own.role is not Role.CLIENT:
+            for key, hop in agreed.items():
+                if key != hop and self._gets_packets(key) and self._gets_packets(hop):
+                    (self._decrypting_detours if hop in members.decrypting_relays else self._detours)[key] = hop
 
     @property
     def is_exceptional(self) -> bool:
@@ -88,7 +89,8 @@ class DerivedPaths:
     def _paths_to_clients(self, keys: Iterable[NodeKey]) -> tuple[set[NodeKey], dict[NodeKey, NodeKey]]:
         """On a peer: the clients among these nodes that it reaches directly, and the relay to each other client."""
         own, served, relayed = self._own.key, set(), {}
-        for client in map(self._members.table.get, keys) if self._own.role is not Role.CLIENT else ():
+        possible_clients = keys if self._own.role is not Role.CLIENT else ()
+        for client in map(self._members.table.get, possible_clients):
             if client is None or client.role is not Role.CLIENT or (relays := self.relays.of(client)) is None:
                 continue
             # A standby relay that reaches the client's relay only through others has lost UDP. So its tunnel with the

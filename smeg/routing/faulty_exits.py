@@ -52,10 +52,11 @@ class FaultyExits:
         for node in sorted(self.impaired.keys() & used):
             name = self._names[node]
             yield EXIT_IMPAIRED.problem(f"the exit {name} reports that {self.impaired[node]}", name=name)
-        for node in self._without_daemon(used) if self.dns_stand_in(used) is None else ():
-            name = self._names[node]
-            message = f"smeg-node is down on the exit {name}, so DNS queries through that exit get no answer"
-            yield EXIT_DAEMON_DOWN.problem(message, name=name)
+        if self.dns_stand_in(used) is None:
+            for node in self._without_daemon(used):
+                name = self._names[node]
+                message = f"smeg-node is down on the exit {name}, so DNS queries through that exit get no answer"
+                yield EXIT_DAEMON_DOWN.problem(message, name=name)
 
     def _without_daemon(self, used: Collection[NodeKey]) -> list[NodeKey]:
         return sorted(node for node in used if node in self.down and node in self._answering_dns)

@@ -204,7 +204,9 @@ class BeatDatagrams:
             return False
         name = name_of(mesh)
         if outbound.way is None:
-            for way in list(ways())[:MAX_ENDPOINTS] if outbound.counter < MAX_ATTEMPTS else ():
+            if outbound.counter >= MAX_ATTEMPTS:
+                return False
+            for way in list(ways())[:MAX_ENDPOINTS]:
                 self._send(outbound, way, [(name, beat)])
                 outbound.tried[outbound.counter] = way
             return False

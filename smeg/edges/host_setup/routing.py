@@ -80,13 +80,14 @@ class HostRouting:
         return any(route.kind == "unreachable" for route in self._ip.routes(6))
 
     def _open_dead_end(self) -> None:
-        for kind in _DEAD_END_KINDS if self._ip.find_link(DEAD_END) is None else ():
-            try:
-                self._ip.create_link(DEAD_END, kind)
-                break
-            except LocalError as error:
-                if error.problem.code != "no-backend" or kind == _DEAD_END_KINDS[-1]:
-                    raise
+        if self._ip.find_link(DEAD_END) is None:
+            for kind in _DEAD_END_KINDS:
+                try:
+                    self._ip.create_link(DEAD_END, kind)
+                    break
+                except LocalError as error:
+                    if error.problem.code != "no-backend" or kind == _DEAD_END_KINDS[-1]:
+                        raise
         self._ip.bring_up(DEAD_END, _DEAD_END_MTU)
 
     def _set_addresses(self, wanted: Mapping[str, IPv4Address], indexes: Mapping[str, int]) -> None:

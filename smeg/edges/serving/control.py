@@ -80,8 +80,9 @@ class ControlServer:
         try:
             # Each call adds one user to the filter. A filter for a group would only know the members that /etc/group
             # names.
-            for user in (os.geteuid(), 0) if self._is_private else ():
-                self.socket.setsockopt(zmq.IPC_FILTER_UID, user)
+            if self._is_private:
+                for user in (os.geteuid(), 0):
+                    self.socket.setsockopt(zmq.IPC_FILTER_UID, user)
         except zmq.ZMQError as error:
             message = "this libzmq cannot identify who connects to a local socket"
             raise LocalError("socket-unguarded", message, "install pyzmq from its official wheels") from error

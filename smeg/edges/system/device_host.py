@@ -46,10 +46,11 @@ def search_domains(file: Path = Path("/etc/resolv.conf")) -> list[str]:
     """The domains in the last `search` or `domain` line. A DHCP server may have chosen them, so anything but a plain
     host name is left out."""
     words: list[str] = []
-    for line in file.read_text(errors="replace").lower().splitlines() if file.exists() else ():
-        match re.split("[#;]", line)[0].split():
-            case ["search" | "domain", *listed]:
-                words = [word.removesuffix(".") for word in listed]
+    if file.exists():
+        for line in file.read_text(errors="replace").lower().splitlines():
+            match re.split("[#;]", line)[0].split():
+                case ["search" | "domain", *listed]:
+                    words = [word.removesuffix(".") for word in listed]
     return [word for word in dict.fromkeys(words) if _DOMAIN.fullmatch(word)]
 
 

@@ -105,9 +105,10 @@ class KeyNegotiator:
         """The state of all tunnels was read from WireGuard."""
         self._polled_at = now
         in_use = self._in_use.update(self._context.stats, now)
-        for pair in self._pairs_of(in_use) if self._is_ready(now) else ():
-            pair.first_used_at = min(pair.first_used_at, now)
-            pair.last_used_at = now
+        if self._is_ready(now):
+            for pair in self._pairs_of(in_use):
+                pair.first_used_at = min(pair.first_used_at, now)
+                pair.last_used_at = now
 
     def _pairs_of(self, wireguard: Collection[bytes]) -> list[Pair]:
         """The pairs with these WireGuard keys, if the keys belong to members."""
@@ -138,12 +139,13 @@ class KeyNegotiator:
             return True
         # With another WireGuard key all tunnels are new.
         self._pairs.clear()
-        for key, member in self._context.members.table.items() if self._inherited else ():
-            inherited = self._inherited.get(member.certified.wireguard)
-            if inherited is not None and (pair := self._pair(key)) is not None:
-                pair.use_key(inherited, now)
-                # The age of this key is unknown.
-                pair.since = None
+        if self._inherited:
+            for key, member in self._context.members.table.items():
+                inherited = self._inherited.get(member.certified.wireguard)
+                if inherited is not None and (pair := self._pair(key)) is not None:
+                    pair.use_key(inherited, now)
+                    # The age of this key is unknown.
+                    pair.since = None
         self._inherited = {}
         self._wanted = replace(self._wanted, own=own.certified.wireguard)
         return True
