@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Container
 from dataclasses import dataclass
-from math import inf
 
 from actors.send_queue import SendQueue
 from smeg import messages as m
@@ -20,8 +19,8 @@ class _Question:
     asked_at: float
     last_number: int
     """The number of the last message that was put into the send queue before the question."""
-    unread: float = inf
-    """The messages that have yet to be read. Infinite until the messages before the question were sent."""
+    unread: int | None = None
+    """The messages that have yet to be read. None until the messages before the question were sent."""
 
 
 class CatchUps:
@@ -47,15 +46,17 @@ class CatchUps:
     def have_sent(self, connections: int) -> None:
         """`connections`: after so many messages, each connection has had its turn."""
         for question in self._questions.values():
-            if question.unread == inf and self._queue.has_sent(question.last_number):
+            if question.unread is None and self._queue.has_sent(question.last_number):
                 question.unread = connections
 
     def have_read(self, messages: int, is_more_waiting: bool) -> list[m.CaughtUp]:
         """Returns the answers that are due. The actor passes on the waiting datagrams before it sends them."""
         answers = []
         for mesh, question in list(self._questions.items()):
+            if question.unread is None:
+                continue
             question.unread -= messages
-            if question.unread <= 0 or (question.unread < inf and not is_more_waiting):
+            if question.unread <= 0 or not is_more_waiting:
                 del self._questions[mesh]
                 answers.append(m.CaughtUp(mesh, question.asked_at, self._heard.pop(mesh, {})))
         return answers

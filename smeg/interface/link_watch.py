@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from math import inf
-
 from smeg.interface.descriptors import Watch
 from smeg.interface.interface import Interface
 from smeg.schedule import Schedule
@@ -16,7 +14,7 @@ class LinkWatch:
     def __init__(self, interface: Interface, watch: Watch) -> None:
         self._interface = interface
         self._watch = watch
-        self._check_at = inf
+        self._check_at: float | None = None
 
     def listen(self) -> None:
         """Listen for changes while there is an interface. Call this whenever the interface was created or removed."""
@@ -25,12 +23,12 @@ class LinkWatch:
     def notice_changes(self, now: float) -> bool:
         """Whether another program has changed something. If so, a check is due soon."""
         changed = self._interface.has_host_changed()
-        if changed and self._check_at == inf:
+        if changed and self._check_at is None:
             self._check_at = now + CHECK_DELAY
         return changed
 
     def is_check_due(self, schedule: Schedule) -> bool:
         if not schedule.is_due(self._check_at):
             return False
-        self._check_at = inf
+        self._check_at = None
         return True

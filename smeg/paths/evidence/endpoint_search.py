@@ -82,7 +82,7 @@ class Search(Struct):
     """Whether this node has the higher key, so that the other end tries first."""
     unconfirmed: bool = False
     """Whether the suspicion may be wrong. The next attempt will show it."""
-    tested_at: float = inf
+    tested_at: float | None = None
     """When the last handshake was started that can refute an unconfirmed suspicion."""
     extra_handshakes: int = 0
     """How many handshakes may fail before that last handshake."""
@@ -115,7 +115,7 @@ class Search(Struct):
         return untried
 
     def _count_attempt(self, now: float) -> None:
-        if self.unconfirmed and self.tested_at == inf:
+        if self.unconfirmed and self.tested_at is None:
             self.tested_at = now
         else:
             self.is_silent = True
@@ -308,4 +308,6 @@ class EndpointSearches:
 
     def _silent_at(self, key: bytes, search: Search) -> float:
         """When a suspected tunnel counts as silent, because its new handshakes were not answered."""
-        return search.tested_at + CONFIRM_TIMEOUT + self._slack_of(key) if not search.is_silent else inf
+        if search.tested_at is None or search.is_silent:
+            return inf
+        return search.tested_at + CONFIRM_TIMEOUT + self._slack_of(key)

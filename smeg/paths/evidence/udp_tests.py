@@ -72,9 +72,9 @@ class UdpTests:
         """Whether no member answers by UDP."""
         self.last_answer_at = -inf
         """When a member has last answered a handshake or a test packet by UDP."""
-        self._new_until = -inf
-        """`-inf` once any member has answered."""
-        self._awaited_since = inf
+        self._new_until: float | None = None
+        """None once any member has answered."""
+        self._awaited_since: float | None = None
         """Since when any answer has been awaited."""
         self._test_all_endpoints_at = inf
         self._silent: AbstractSet[bytes] = frozenset()
@@ -94,30 +94,30 @@ class UdpTests:
 
     def is_new(self, now: float) -> bool:
         """Whether the interface was just made, and no member has answered yet."""
-        return now < self._new_until
+        return self._new_until is not None and now < self._new_until
 
     def handshake_started(self, now: float) -> None:
-        if self.is_new(now) and self._awaited_since == inf:
+        if self.is_new(now) and self._awaited_since is None:
             self._awaited_since = now
             self._test_all_endpoints_at = now + TEST_ALL_ENDPOINTS_AFTER
 
     def handshake_completed(self, at: float) -> None:
         """The latest handshake by UDP was at this time."""
         self.last_answer_at = max(self.last_answer_at, at)
-        if self._new_until > -inf or at > self._awaited_since:
+        if self._new_until is not None or (self._awaited_since is not None and at > self._awaited_since):
             self._udp_works()
 
     def _udp_works(self) -> None:
         self.udp_blocked = False
-        self._new_until = -inf
-        self._awaited_since = self._test_all_endpoints_at = inf
+        self._new_until = self._awaited_since = None
+        self._test_all_endpoints_at = inf
 
     def update(self, now: float) -> None:
         """Update `udp_blocked`."""
         self.udp_blocked = now >= self._blocked_at()
 
     def _blocked_at(self) -> float:
-        return self._awaited_since + ANSWER_TIMEOUT + self._slack.least
+        return inf if self._awaited_since is None else self._awaited_since + ANSWER_TIMEOUT + self._slack.least
 
     # Test packets and their answers.
 
@@ -191,7 +191,7 @@ class UdpTests:
         if not silent and not self._by_tcp and (self.udp_blocked or self._silent):
             self._udp_works()
         self._silent &= silent
-        if silent <= self._silent or self._awaited_since < inf:
+        if silent <= self._silent or self._awaited_since is not None:
             return False
         self._silent = silent
         return True
