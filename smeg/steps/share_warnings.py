@@ -11,7 +11,7 @@ from smeg.errors import Problem
 from smeg.model.kernel_routing import DEAD_END, ListedRoute, Network
 
 SITE_COMES_LATER = "site-comes-later"
-"""The code of the only warning that is about no harm to others."""
+"""The code of the only warning after which the other members lose nothing."""
 
 
 def share_warnings(
@@ -60,7 +60,9 @@ def _same_network(network: Network, site: str, rows: Collection[ShareRow], is_el
         message = f"this takes {network} from {names}: the members of {mesh} then send these packets here"
         yield Problem("displaces-share", message, hint)
     else:
-        message = f"in {mesh}, the addresses of {network} keep leading to {names}, and not to this machine"
+        message = f"for the other members of {mesh}, {network} keeps leading to {names}"
+        if is_elsewhere:
+            message += ", but this machine then loses its way there"
         yield Problem(SITE_COMES_LATER, message, hint)
 
 

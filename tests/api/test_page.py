@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 from smeg.dns_labels import label, readable
 from smeg.errors import LocalError, Problem
 from tests.api.api_service import Service, api_service
-from tests.api.canned_meshes import alone, many, twenty
+from tests.api.canned_meshes import alone, many, node_id, twenty
 from tests.api.pages import open_menu, open_rules, opened, press, row, rules_text, until, wait_for_message
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.loopback import Daemon, daemon_factory, form_mesh
@@ -185,6 +185,26 @@ def test_an_error_after_an_eviction_is_shown(browser: Browser, bare: Page) -> No
         }"""
     )
     assert shown == ["lyon was evicted", "no daemon"]
+
+
+@pytest.mark.long
+def test_a_share_that_displaces_another_can_be_undone(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
+    alone().serve(daemon)
+    office = "192.168.1.0/24"
+    shares = [
+        {"network": office, "node": node_id(name), "name": name, "mesh": "paris", "site": name, "range": ""}
+        for name in ("rome", "paris-1")
+    ]
+    meshes = [{"name": "paris", "id": node_id("paris"), "may_share": True}]
+    daemon.answers |= {"shares": {"shares": shares, "meshes": meshes}, "share": {}, "unshare": {}}
+    with opened(browser, api) as page:
+        page.get_by_role("button", name="More…").click()
+        page.get_by_role("button", name="Shared networks").click()
+        page.get_by_label("Share a network of this host").fill(office)
+        page.get_by_role("button", name="Share", exact=True).click()
+        page.locator("dialog").get_by_text(f"This takes {office} from rome").wait_for()
+        press(page, "Stop sharing")
+        page.get_by_text(f"{office} is not shared").wait_for()
 
 
 @pytest.mark.long
