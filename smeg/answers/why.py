@@ -115,11 +115,12 @@ class Tracer:
             return found
         if found["reached"]:
             found["steps"].append(_step("", view.display_name(via), str(to), f"{view.display_name(via)} {offer}"))
-        return {**found, "name": ""}
+        return found
 
     def _with_ranges(self, answer: Trace, to: IPv4Address) -> Trace:
         others = (each for each in sharers_of(self._views.values(), to) if each.node != self._own)
-        notes = [] if answer["name"] else range_notes(others, to)[:MAX_NOTES]
+        is_in_mesh = any(to in view.ipv4.network for view in self._views.values())
+        notes = [] if is_in_mesh else range_notes(others, to)[:MAX_NOTES]
         return {**answer, "destination": str(to), "addresses": [str(to)], "notes": notes}
 
     def _steps_to_own_share(self, to: Address, routed: Iterable[Network]) -> list[Step]:

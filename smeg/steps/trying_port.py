@@ -63,7 +63,7 @@ def try_port(ask: Ask, connection: Connection, verdict: Allowed) -> TriedPort:
         return {**answer, "notes": notes + trace["notes"], "problem": trace["problem"], "hint": trace.get("hint", "")}
     if all(each["result"] == "answers" for each in answer["tried"]):
         return {**answer, "notes": notes}
-    is_member = bool(trace["name"])
+    is_member = all(step["mesh"] for step in trace["steps"])
     # A note about a member says that the kernel sends the packets for one of its addresses elsewhere.
     hint = "" if is_member and trace["notes"] else _hint(verdict, answer["tried"], is_member)
     return {**answer, "notes": notes + trace["notes"], "hint": hint}

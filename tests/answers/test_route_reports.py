@@ -150,7 +150,7 @@ def offices(*sites: str) -> tuple[Meshes, dict[str, RoutePolicy]]:
 def test_each_site_with_an_address_is_named_with_the_address_in_its_range() -> None:
     world, _ = offices("oslo", "bern")
     answer = why(world, "one", "192.168.1.20")
-    assert answer["steps"][0]["to"] == "bern"
+    assert (answer["name"], answer["steps"][0]["to"]) == ("bern in a", "bern")
     for site, note in zip(("bern", "oslo"), answer["notes"], strict=True):
         assert note.endswith(f"192.168.1.20 behind {site}")
         last = why(world, "one", note.split()[0])["steps"][-1]

@@ -81,6 +81,12 @@ def test_a_port_is_tried_at_both_addresses(home: Home, port: str, results: list[
     assert hint in answer["hint"] if hint else answer["hint"] == ""
 
 
+def test_a_machine_in_a_shared_network_is_tried_at_the_address_that_was_given(home: Home) -> None:
+    answer = home.laptop.ask("why", "192.168.1.1", "--port", "81")
+    assert [(each["address"], each["result"]) for each in answer["tried"]] == [("192.168.1.1", "refused")]
+    assert "at 192.168.1.1," in answer["hint"]
+
+
 def test_only_this_machines_own_traffic_is_tried(home: Home) -> None:
     assert "port 80 at" in home.laptop.cli("why", "laptop", "server", "--port", "80").stdout
     assert home.laptop.ask("why", "server", "laptop", "--port", "80")["tried"] == []
