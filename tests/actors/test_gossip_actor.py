@@ -75,3 +75,14 @@ def test_the_last_messages_are_sent_before_the_end(last) -> None:
         else:
             own.handle(last)
         assert own.count("messages-out:heartbeat") == 1
+
+
+def test_the_other_actors_learn_once_that_the_daemon_has_stood_still() -> None:
+    with ExitStack() as stack:
+        own = Processes(stack).observer({PEER: ()})
+        woke_at = own.clock() + 60
+        own.clock = lambda: woke_at
+        own.handle(m.Readable())
+        own.handle(m.Tick())
+        interruptions = [each for each in own.sent if isinstance(each, m.SleptOrMoved)]
+        assert interruptions == [m.SleptOrMoved(has_slept=True, has_moved=False)]

@@ -101,6 +101,8 @@ def test_dead_servers_are_no_fault_of_the_exit_but_silent_servers_that_have_answ
     # The exit reads its counters at least every 10 s, and then needs 10 s of silence.
     shell(office.laptop.host, *(f"ping -w25 {each} >/dev/null &" for each in dead), "wait")
     assert "exit-no-internet" not in office.far.log()
+    assert "exit-gone" not in office.laptop.log(), "`exit use` has found the exit at once"
+    # After another program has changed nftables, the exit still knows which destinations have answered.
     shell(office.far.host, "nft add table inet other")
     cut_off(office, office.far, ",".join(SITES))
     wait_for_value("the problems", lambda: office.failures() and codes(office.far), ["exit-no-internet"], 30)

@@ -70,6 +70,9 @@ def test_one_command_makes_a_mesh_the_next_one_joins_it_and_after_an_eviction_no
     joined = cli(two, *arguments)
     assert (joined["mesh"], joined["reached"], joined["silent"]) == (made["mesh"], ["one"], [])
     assert joined["next"] == "", "only an admin invites"
+    log = two.run(["cat", "/var/log/smeg-node.log"]).stdout
+    assert "joined" in log
+    assert not any(word in log for word in ("failed", "leader", "warning")), log
     assert cli(two, *arguments)["already"] is True, "the same command again is no mistake"
     two.run(["ping", "-c1", "one"])
     wait_for("it is known by name", lambda: one.run(["ping", "-c1", "two.home.smeg"], check=False).returncode == 0, 10)

@@ -15,8 +15,9 @@ from smeg.liveness.failure_detector import RESEND_EVERY, SUSPICION_LIFETIME
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import NEWCOMER_GRACE
 from smeg.model.members import Members
+from smeg.replacing import replace
 from smeg.wire import PayloadKind, pack
-from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FAST, HB, MESH, SLOW, Bench, OneCore, members
+from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FAST, HB, MESH, SLOW, Bench, OneCore, changed, members
 from tests.liveness.observing import KNOWN, OTHERS, OWN, STEP, SUBJECT, TIMEOUT, UNWATCHED, Observer
 from tests.variations import long_cases
 
@@ -69,6 +70,20 @@ def test_a_newcomer_has_ten_seconds_until_its_first_heartbeat() -> None:
     bench.start(late)
     bench.run(TIMEOUT + 3.0)
     assert {subject for _, subject in bench.thought_dead} == {never}
+
+
+def test_a_peer_that_becomes_a_client_has_time_to_connect_anew() -> None:
+    known = members(2)
+    server, laptop = known
+    node = OneCore(server, known, Detection(interval=1000.0))
+    beat = Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
+    node.receive(beat, laptop)
+    as_client = replace(known[laptop], record=replace(known[laptop].record, client="tcp+udp"))
+    node.deliver(changed(Members.of({server: known[server], laptop: as_client})))
+    node.pass_time(NEWCOMER_GRACE)
+    assert not node.pruned
+    node.pass_time(TIMEOUT + 1.0)
+    assert node.pruned == {laptop}
 
 
 def test_a_restarted_daemon_has_time_to_find_out_who_watches_it() -> None:
