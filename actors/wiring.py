@@ -217,7 +217,6 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.HEARTBEAT,
         ActorKind.WIREGUARD_DEVICE,
         ActorKind.PATHS,
-        ActorKind.MESH,
         ActorKind.HOST,
     ),
     m.ControlReady: (ActorKind.NODE,),
@@ -340,10 +339,10 @@ class Directory:
     """The results of `addresses`, by everything that they depend on."""
 
     def listeners(self, message: Message) -> list[Slot]:
-        """The slots that listen to `message`, in the order of the table."""
-        mesh = getattr(message, "mesh", "")
+        """The slots that listen to `message`, in the order of the table. A message without a mesh concerns all."""
+        meshes = [message.mesh] if hasattr(message, "mesh") else sorted({mesh for _, mesh in self.slots if mesh})
         kinds = (BY_CHANNEL[message.channel],) if isinstance(message, m.Received) else LISTENERS[type(message)]
-        return [(kind, mesh if kind in MESH_ACTORS else "") for kind in kinds]
+        return [(kind, mesh) for kind in kinds for mesh in (meshes if kind in MESH_ACTORS else [""])]
 
     def addresses(self, message: Message) -> tuple[Address, ...]:
         """The addresses of the running actors that listen to `message`."""

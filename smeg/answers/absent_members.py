@@ -22,11 +22,14 @@ from smeg.problems.kind import USUAL
 from smeg.problems.tunnels import ALONE, NOT_ALIVE
 from smeg.routing.advertisement_labels import advertised
 
+CATCHING_UP_SECONDS = 5.0
+"""After a sleep or a move, this node needs so long to learn which members have returned meanwhile."""
 
-def absent_members(view: MeshView, own: NodeKey, is_own_fault: bool) -> list[Problem]:
+
+def absent_members(view: MeshView, own: NodeKey, is_own_fault: bool, now: float) -> list[Problem]:
     """`is_own_fault`: a fault of this host is known that would keep all other members from answering."""
     others = [member for key, member in view.table.items() if key != own]
-    if own not in view.table or not others:
+    if own not in view.table or not others or view.history.seconds_online(now) < CATCHING_UP_SECONDS:
         return []
     # A node that hears nobody cannot know which members are absent.
     if view.hears_nobody or all(member.key in view.pruned for member in others):

@@ -273,7 +273,7 @@ class Dashboard:
             found += unreached_members(view, self.node, now)
             found += by_tcp(view, self.node, now)
             if not cut_off(view, self.node):
-                found += absent_members(view, self.node, is_explained(ALONE, reported))
+                found += absent_members(view, self.node, is_explained(ALONE, reported), now)
         found += all_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)
         found += short_name_notes(self._short_names_in_force, self._name)

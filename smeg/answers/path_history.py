@@ -86,6 +86,10 @@ class PathHistory:
             case m.LinkFailed():
                 _record(self.gossip, message.curve, message.endpoint, Attempt(wall, message.reason))
 
+    def seconds_online(self, now: float) -> float:
+        """The time since this host has last slept, moved, or begun to hear other members again."""
+        return now - self._interrupted_at
+
     def seconds_unchanged(self, member: NodeKey, now: float) -> float:
         """For how long the path to a member has been of its present kind, while both ends were awake and online."""
         return now - max(self._interrupted_at, self._unchanged_since.get(member, -inf))

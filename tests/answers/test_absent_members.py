@@ -7,6 +7,7 @@ from ipaddress import IPv4Network
 import pytest
 
 from smeg import messages as m
+from smeg.answers.absent_members import CATCHING_UP_SECONDS
 from smeg.answers.dashboard import Dashboard
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.profile import NodeProfile, Service
@@ -82,6 +83,13 @@ def test_a_member_with_services_is_missed() -> None:
     board = household("server", services=(Service("http", 80),))
     assert [note["code"] for note in said(board, pruned=["nas"])] == ["not-alive"]
     assert [note["code"] for note in said(board, pruned=["nas", *LAPTOPS])] == ["alone"]
+
+
+def test_a_laptop_that_has_just_woken_does_not_know_yet_who_is_absent() -> None:
+    board = household("alice")
+    board.update(m.SleptOrMoved(has_slept=True, has_moved=False))
+    assert said(board, pruned=["server"]) == []
+    assert [note["code"] for note in board.status(None, CATCHING_UP_SECONDS)["notes"]] == ["not-alive"]
 
 
 def test_the_last_public_peer_is_missed_although_the_machines_at_home_reach_each_other() -> None:
