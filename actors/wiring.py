@@ -76,7 +76,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.DeathsDated: (ActorKind.CONTROL,),
     m.HearingChanged: (ActorKind.CONTROL, ActorKind.GOSSIP),
     m.PeersDialled: (ActorKind.CONTROL,),
-    m.FirstContact: (ActorKind.CONTROL,),
+    m.FirstContact: (ActorKind.CONTROL, ActorKind.MESH),
     m.EpochSeen: (ActorKind.CONTROL,),
     m.ReplicasCompared: (ActorKind.CONTROL,),
     m.DetectionTimes: (ActorKind.CONTROL,),

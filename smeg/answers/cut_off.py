@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from smeg.answers.exits import names_of_used_exits
 from smeg.answers.mesh_view import SHORT_ID_LENGTH, MeshView
 from smeg.answers.wording import MAX_NAMED, first_few
-from smeg.config.keys import DEFAULT_WIREGUARD_PORT
+from smeg.config.keys import DEFAULT_WIREGUARD_PORT, WEB_PORTS
 from smeg.documents.certificates import Role
-from smeg.documents.endpoints import Endpoint, is_private
+from smeg.documents.endpoints import Endpoint, is_host_name, is_private
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Member
+from smeg.documents.records import Member, Record
 from smeg.errors import Problem
 from smeg.messages import DialledEndpoint, DialResult
 from smeg.model.members import Members
@@ -23,7 +23,6 @@ from smeg.problems.host import NO_DEFAULT_ROUTE
 from smeg.problems.tunnels import NO_PEER, ONLY_CLIENTS
 from smeg.replacing import replace
 
-WEB_PORTS = (80, 443)
 _REMEDIES = {
     DialResult.SILENT: "silent",
     DialResult.REFUSED: "refused",
@@ -34,6 +33,8 @@ _REMEDIES = {
     DialResult.OTHER_NETWORK: "private",
     DialResult.NO_ROUTE: "no_route",
 }
+_FROM_A_WRONG_ADDRESS = (DialResult.REFUSED, DialResult.OTHER_NODE, DialResult.NO_ANSWER)
+"""These results also come if a host name still leads to a former address of the peer."""
 _NOT_FROM_A_PORTAL = (DialResult.SILENT, DialResult.OTHER_NETWORK, DialResult.NO_ROUTE)
 """Logging in to a captive portal does not change these results."""
 
@@ -66,7 +67,7 @@ def cut_off(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> 
         return [NO_PEER.problem(message)]
     hint = _remedy(view, table, dialled)
     if dialled[0].result not in _NOT_FROM_A_PORTAL and (exits := _blocking_exits(view, own, policy)):
-        hint = NO_PEER.hint("portal", exit=first_few(exits), otherwise=hint)
+        hint = NO_PEER.hint("portal", exit=first_few(exits), then=hint)
     return [replace(NO_PEER.problem(message), hint=hint)]
 
 
@@ -84,7 +85,7 @@ def _lost_endpoints(view: MeshView, own: Member) -> tuple[Endpoint, ...]:
     if view.last_contact is not None:
         known = view.last_contact.endpoints
     else:
-        known = view.started.earlier_endpoints if view.started is not None else ()
+        known = view.started.known_at if view.started is not None else ()
     relied_on = [each for each in known if ":" not in each.host] or known
     return tuple(each for each in relied_on if each not in own.record.gossip)
 
@@ -94,13 +95,15 @@ def _most_telling(dialled: DialledEndpoint) -> int:
 
 
 def _what_was_tried(view: MeshView, dialled: Sequence[DialledEndpoint]) -> str:
-    """For example `server at 203.0.113.7:51800 (refused) and at [2001:db8::7]:51800 (no route)`."""
     peers = list(dict.fromkeys(each.peer for each in dialled))
-    texts = []
-    for peer in peers[:MAX_NAMED]:
-        places = (_place_and_result(each) for each in dialled if each.peer == peer)
-        texts.append(f"{view.display_name(peer)} {' and '.join(places)}")
+    texts = [f"{view.display_name(peer)} {places_and_results(dialled, peer)}" for peer in peers[:MAX_NAMED]]
     return ", ".join(texts) + (", and others" if len(peers) > MAX_NAMED else "")
+
+
+def places_and_results(dialled: Sequence[DialledEndpoint], peer: NodeKey) -> str:
+    """For example `at 203.0.113.7:51800 (refused) and at [2001:db8::7]:51800 (no route)`. Empty if the peer was not
+    dialled."""
+    return " and ".join(_place_and_result(each) for each in dialled if each.peer == peer)
 
 
 def _place_and_result(dialled: DialledEndpoint) -> str:
@@ -109,22 +112,33 @@ def _place_and_result(dialled: DialledEndpoint) -> str:
 
 
 def _remedy(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) -> str:
-    """The remedy for the result that says most. A private address counts as the cause only if the peer has no other
-    address to which this host has a route."""
+    """The remedy for the result that says most."""
     first = dialled[0]
-    remedy, record = _REMEDIES[first.result], table[first.peer].record
-    if remedy in ("no_answer", "private"):
-        without_route = {each.endpoint for each in dialled if each.result is DialResult.NO_ROUTE}
-        public = [each for each in (first.endpoint, *record.gossip) if not is_private(each.host)]
-        if not (public := [each for each in public if each not in without_route or each == first.endpoint]):
-            remedy = "private"
-        else:
-            first = replace(first, endpoint=public[0])
-            remedy = "no_answer_at_web_port" if first.endpoint.port in WEB_PORTS else "no_answer"
-    host = first.address or first.endpoint.host
-    tunnel_port = record.wireguard[0].port if record.wireguard else DEFAULT_WIREGUARD_PORT
-    ports = {"port": first.endpoint.port, "tunnel_port": tunnel_port}
-    return NO_PEER.hint(remedy, name=record.name, mesh=view.id[:SHORT_ID_LENGTH], host=host, **ports)
+    remedy, endpoint, record = _REMEDIES[first.result], first.endpoint, table[first.peer].record
+    if first.result in (DialResult.NO_ANSWER, DialResult.OTHER_NETWORK):
+        remedy, endpoint = _remedy_for_silence(record, dialled)
+    hint = NO_PEER.hint(
+        remedy,
+        name=record.name,
+        mesh=view.id[:SHORT_ID_LENGTH],
+        host=first.address or first.endpoint.host,
+        port=endpoint.port,
+        tunnel_port=record.wireguard[0].port if record.wireguard else DEFAULT_WIREGUARD_PORT,
+    )
+    if first.address and is_host_name(first.endpoint.host) and first.result in _FROM_A_WRONG_ADDRESS:
+        return NO_PEER.hint("old_address", name=record.name, address=first.address, host=first.endpoint.host, then=hint)
+    return hint
+
+
+def _remedy_for_silence(peer: Record, dialled: Sequence[DialledEndpoint]) -> tuple[str, Endpoint]:
+    """The remedy, and the endpoint that it is about. A private address counts as the cause only if the peer has no
+    public address to which this host has a route."""
+    first = dialled[0].endpoint
+    without_route = {each.endpoint for each in dialled if each.result is DialResult.NO_ROUTE} - {first}
+    for endpoint in (first, *peer.gossip):
+        if not is_private(endpoint.host) and endpoint not in without_route:
+            return "no_answer_at_web_port" if endpoint.port in WEB_PORTS else "no_answer", endpoint
+    return "private", first
 
 
 def _blocking_exits(view: MeshView, own: NodeKey, policy: RoutePolicy | None) -> list[str]:

@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Mapping
 
 from smeg import messages as m
+from smeg.answers.cut_off import places_and_results
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_history import Path
 from smeg.answers.silences import UNDIAGNOSED_SECONDS, finding
@@ -213,6 +214,8 @@ def _reached_endpoints(handshakes: Mapping[bytes, PeerStats]) -> dict[bytes, End
 
 
 def pruned_reason(view: MeshView, key: NodeKey) -> str:
+    if tried := places_and_results(view.dialled, key):
+        return f"{view.display_name(key)} does not answer {tried}"
     return f"{view.display_name(key)} does not answer: is smeg-node running there, and the host connected?"
 
 

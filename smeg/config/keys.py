@@ -56,6 +56,8 @@ from smeg.replacing import replace
 MAX_TEXT = 64 * 1024
 """Characters of a configuration file."""
 DEFAULT_GOSSIP_PORT = 51800
+WEB_PORTS = (80, 443)
+"""A peer takes one of these as its gossip port if members are in networks that allow nothing else."""
 DEFAULT_WIREGUARD_PORT = 51820
 MIN_MTU = 1280
 MAX_MTU = 9000

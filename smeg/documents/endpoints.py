@@ -58,6 +58,10 @@ def is_dialable(host: str) -> bool:
     return address is None or not (address.is_multicast or address.is_unspecified)
 
 
+def is_host_name(host: str) -> bool:
+    return _address(host) is None
+
+
 def is_private(host: str) -> bool:
     """Whether an address is valid only within a network. Always false for host names."""
     address = _address(host)

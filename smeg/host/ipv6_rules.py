@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from ipaddress import IPv6Interface, IPv6Network
 
+from smeg.config.keys import WEB_PORTS
 from smeg.host.layout import Layout
 from smeg.model.exits import GOSSIP_DSCP
 from smeg.model.kernel_routing import (
@@ -73,10 +74,10 @@ def _shared_rules(
         RoutingRule(UNMARKED_RULE, UNMARKED_TABLE, unmarked=True),
     }
     for port in gossip_ports:
-        rules |= {
-            RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, source_port=port),
-            RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, destination_port=port),
-        }
+        rules.add(RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, source_port=port))
+        # Otherwise this host would not reach the web servers in shared networks.
+        if port not in WEB_PORTS:
+            rules.add(RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, destination_port=port))
     prefixes = tuple(behind)
     origins = {_origin(address, prefixes) for address in outside}
     offered = {origin for origin in origins if any(origin.subnet_of(prefix) for prefix in prefixes)}

@@ -13,6 +13,7 @@ from smeg.local.giving_names import NameGiver
 from smeg.local.granting import Granting
 from smeg.local.history_lists import HistoryLists
 from smeg.local.invitations import TokenExpiry
+from smeg.local.known_endpoints import KnownEndpoints
 from smeg.local.leaving import Leaving
 from smeg.local.membership_alarms import MembershipAlarms
 from smeg.local.mesh_rules import MeshRules
@@ -37,6 +38,7 @@ class Behaviours:
         self.context = context
         self.alarms = MembershipAlarms(context)
         self.contacts = StoredContacts(context)
+        self.known = KnownEndpoints(context)
         self.names = NameGiver(context)
         self.presence = PresenceReporter(context)
         self.profile = OwnProfile(context, settings)
@@ -65,6 +67,7 @@ class Behaviours:
             DeadSince(context),
             Returning(context),
             self.contacts,
+            self.known,
             self.presence,
             self.profile,
             self.role,

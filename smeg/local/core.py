@@ -210,6 +210,7 @@ class Mesh(Scheduled):
         on_disk = remember(self._saving.stored, context.directory.own, context.verifier)
         self._behaviours.alarms.has_left = on_disk.left
         self._behaviours.role.resume(on_disk.record)
+        self._behaviours.known.resume(on_disk.record)
         self._behaviours.profile.resume(on_disk.record)
         writer = self._new_writer(on_disk.certified)
         if on_disk.record is not None:
@@ -300,8 +301,8 @@ class Mesh(Scheduled):
         self._behaviours.rekeying.publish_request()
         stored = self._saving.stored
         ephemeral = self._publishing.certified.grant.ephemeral
-        address, earlier = str(self._publishing.address), self._behaviours.role.earlier_endpoints
-        started = m.MeshStarted(stored.id, stored.name, address, stored.interface, ephemeral, earlier)
+        address, known_at = str(self._publishing.address), self._behaviours.known.endpoints
+        started = m.MeshStarted(stored.id, stored.name, address, stored.interface, ephemeral, known_at)
         return [started, m.OwnCertificates(stored.id, stored.admission), *self._behaviours.static_clients.announce()]
 
     def _end(self, problem: Problem | None) -> list[Message]:

@@ -43,8 +43,6 @@ class OwnRole(Behaviour):
         """None until the attempt to open ports on the router is over."""
         self._nat_address: str | None = None
         """The address of a NAT that forwards this host's ports."""
-        self.earlier_endpoints: tuple[Endpoint, ...] = ()
-        """The gossip endpoints in the record from before this start."""
 
     @property
     def _interface(self) -> m.InterfaceReady:
@@ -58,7 +56,6 @@ class OwnRole(Behaviour):
     def resume(self, record: Record | None) -> None:
         """The test results in the record from before this start hold until a new test contradicts them."""
         if record is not None:
-            self.earlier_endpoints = record.gossip
             hosts = (endpoint.host for endpoint in record.gossip)
             self._nat_address = next((host for host in hosts if not is_private(host) and self._is_behind(host)), None)
             self._reachability.resume(Outcome.in_record(record), self._nat_address)

@@ -47,8 +47,8 @@ class MeshStarted(Struct, frozen=True):
     interface: str
     ephemeral: bool = False
     """Whether this node leaves the mesh when its daemon is stopped for good."""
-    earlier_endpoints: tuple[Endpoint, ...] = ()
-    """The gossip endpoints in this node's record from before this start."""
+    known_at: tuple[Endpoint, ...] = ()
+    """The gossip endpoints that this node had when it last heard a member before this start."""
 
 
 class MeshStopped(Struct, frozen=True):

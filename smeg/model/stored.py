@@ -57,6 +57,8 @@ class StoredMesh:
     """The first 8 bytes of the key of each dead member, and since when it is dead in seconds since 1970."""
     expired_devices: tuple[tuple[int, bytes], ...] = ()
     """The expiry and the WireGuard key of each device that this node has seen expire as its spare."""
+    known_at: tuple[Endpoint, ...] = ()
+    """The gossip endpoints that this node had when it last heard a member. Empty if it still has all of them."""
 
 
 class Ended(Struct, frozen=True):

@@ -46,8 +46,10 @@ NO_PEER = ProblemKind(
     "host its old address back",
     not_dialled="start another member in this host's network; for members elsewhere, open the ports that "
     "`smeg-cli doctor` names",
+    old_address="if {address} is not the present address of {name}, correct the name {host} in the DNS. Otherwise "
+    "{then}",
     portal="if this network has a login page, the exit {exit} blocks it: run `smeg-cli exit off --for 5m`, and log in. "
-    "Otherwise {otherwise}",
+    "Otherwise {then}",
 )
 """`smeg/answers/cut_off.py` chooses among these remedies."""
 ONLY_CLIENTS = ProblemKind(

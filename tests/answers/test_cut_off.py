@@ -91,6 +91,17 @@ def test_only_a_node_to_which_the_others_cannot_come_has_a_problem(own, at_last_
     assert [problem["code"] for problem in problems(dashboard)] == ["no-peer"] * has_problem
 
 
+def test_a_name_is_shown_with_its_address_which_may_be_outdated():
+    dashboard = silent_mesh(NAME, client="tcp+udp")
+    dashboard.update(m.PeersDialled(HOME.id, (m.DialledEndpoint(SERVER.key, NAME, DialResult.REFUSED, PUBLIC.host),)))
+    dashboard.update(m.LivenessChanged(HOME.id, None, frozenset({SERVER.key})))
+    (problem,) = problems(dashboard)
+    tried = "at 203.0.113.7, the address of home.example:51800 (refused)"
+    assert problem["message"] == f"no peer of home answers: server {tried}"
+    assert "correct the name home.example" in problem["hint"]
+    assert dashboard.why("server", 0)["problem"] == f"server does not answer {tried}"
+
+
 def test_a_missing_default_route_says_what_was_dialled():
     dashboard = silent_mesh(PUBLIC, client="tcp+udp")
     dashboard.update(dialled({PUBLIC: DialResult.NO_ROUTE}))

@@ -23,6 +23,11 @@ from tests.pasting import blocks
 pytestmark = pytest.mark.slow
 
 SERVER, ROUTER, NEW_ADDRESS = "11.0.0.7", "11.0.0.1", "11.0.0.8"
+PRIVATE = "172.20.0.7"
+FORWARDED = f"""table ip forwarded {{ chain c {{
+  type nat hook prerouting priority -100
+  ip daddr {SERVER} meta l4proto {{ tcp, udp }} th dport {{ 51800, 51820 }} dnat to {PRIVATE}
+}}; }}"""
 ONLY_THE_WEB = 'iifname "eth1" meta l4proto { tcp, udp } th dport != { 53, 80, 443 } drop'
 SAYS_YES = """
 import os, pty, sys
@@ -154,8 +159,8 @@ def test_a_missing_route_and_a_stopped_daemon_are_told_apart(home: Home) -> None
 @pytest.mark.long
 def test_a_name_that_is_not_found_is_named(home: Home) -> None:
     use_resolver(home.laptop, GATEWAY)
-    use_resolver(home.server, ROUTER)
-    serve_names(home.router, GATEWAY, f"--listen-address={ROUTER}", f"--host-record=home.example,{SERVER}")
+    use_resolver(home.server, SERVER)
+    serve_names(home.router, GATEWAY, f"--host-record=home.example,{SERVER}")
     home.join("--public-endpoint home.example")
     with firewall(home.router, "input", "udp dport 53 reject"):
         sh(home.laptop, "smeg-cli service restart")
@@ -184,6 +189,8 @@ def test_a_server_with_a_new_address_is_found_by_a_new_code_once_its_port_is_ope
     home.join()
     sh(home.server, f"ip address flush dev eth0; ip address add {NEW_ADDRESS}/24 dev eth0")
     sh(home.server, f"ip route add default via {ROUTER}")
+    home.hint_for(f"know this node only at {SERVER}:51800", "server")
+    sh(home.server, "smeg-cli service restart")
     assert "`smeg-cli up`" in home.hint_for(f"know this node only at {SERVER}:51800", "server")
     command = home.invitation()
     with firewall(home.server, "input", "tcp dport 51820 drop"):
@@ -199,6 +206,9 @@ def test_a_server_with_a_new_address_is_found_by_a_new_code_once_its_port_is_ope
 
 @pytest.mark.long
 def test_behind_a_captive_portal_the_exit_is_named_and_the_pause_lets_the_user_log_in(home: Home) -> None:
+    use_resolver(home.server, SERVER)
+    use_resolver(home.laptop, SERVER)
+    serve_names(home.server, SERVER)
     home.join()
     sh(home.server, "smeg-cli exit offer")
     wait_for("the exit is known", lambda: home.machines.ask("laptop", "exits")["exits"], 20)
@@ -236,4 +246,30 @@ def test_a_laptop_that_stands_in_as_a_peer_keeps_the_problem_also_after_a_restar
         home.hint_for(f"server at {SERVER}:51800 (no answer)")
         sh(home.laptop, "smeg-cli service restart")
         home.hint_for(f"server at {SERVER}:51800 (no answer)")
+    home.works()
+
+
+@pytest.mark.long
+def test_a_server_that_is_known_only_by_a_private_address_is_given_a_public_one(home: Home) -> None:
+    sh(home.server, f"ip address flush dev eth0; ip address add {PRIVATE}/24 dev eth0")
+    sh(home.server, "ip route add default via 172.20.0.1")
+    sh(home.router, "ip address add 172.20.0.1/24 dev eth0")
+    home.join()
+    with firewall(home.router, "forward", f"ct original ip daddr {PRIVATE} drop"):
+        hint = home.hint_for(f"server at {PRIVATE}:51800 (no answer at this private address of another network)")
+        assert "forward TCP ports 51800 and 51820 and UDP port 51820" in hint
+        home.router.run(["nft", "-f", "-"], input=FORWARDED)
+        sh(home.laptop, home.invitation(f"--public-endpoint {SERVER}"))
+        home.works()
+
+
+@pytest.mark.long
+def test_a_server_that_has_left_the_mesh_unheard_is_told_from_one_that_is_off(home: Home) -> None:
+    home.join()
+    with firewall(home.router, "forward", "drop"):
+        sh(home.server, "smeg-cli leave-mesh home --yes")
+        home.hint_for(f"server at {SERVER}:51800 (no answer)")
+    hint = home.hint_for(f"server at {SERVER}:51800 (connected, but nothing arrives)")
+    sh(home.laptop, command_in(hint, "smeg-cli leave-mesh"))
+    sh(home.laptop, home.invitation())
     home.works()

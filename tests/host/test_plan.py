@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from smeg.host.forwarding import forwarding_of
+from smeg.host.ipv6_rules import ipv6_rules
 from smeg.host.layout import WHOLE_HOST
 from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN
 from smeg.model.exits import ExitSwitch
@@ -165,3 +166,10 @@ def test_a_host_that_uses_no_exit_has_none_of_its_chains(random_plans: list[Host
         names = {line.split()[1] for line in chains.split("\n") if line.startswith("  chain exit_")}
         assert names <= set(EXIT_CHAINS), "`exit off` without a daemon removes these"
         assert (KEEPING_IN in names) is bool(names) is plan.keeps_in
+
+
+def test_a_peer_with_gossip_at_port_443_still_reaches_web_servers_in_shared_networks() -> None:
+    layouts = (random_case(Random(seed)).planned()[0] for seed in range(10))
+    rules = {rule for layout in layouts for rule in ipv6_rules(layout, [443, 51800])}
+    assert {rule.source_port for rule in rules} >= {443, 51800}
+    assert {rule.destination_port for rule in rules if rule.destination_port} == {51800}

@@ -74,6 +74,11 @@ def test_a_server_without_its_laptop_is_healthy_until_it_has_a_new_address(resta
     if restarts:
         server.start()
     assert world.run(12, lambda: codes(server) == {"no-peer"})
+    world.run(5)
+    server.crash()
+    server.start()
+    world.run(12)
+    assert codes(server) == {"no-peer"}, "a restart does not tell the laptop where the server is"
 
 
 def test_a_peer_that_was_heard_at_its_new_address_stays_healthy_when_the_others_are_off():
@@ -83,4 +88,7 @@ def test_a_peer_that_was_heard_at_its_new_address_stays_healthy_when_the_others_
     move(world, moving, "10.200.0.1")
     assert not world.run(15, lambda: bool(codes(moving)))
     other.crash()
-    assert not world.run(60, lambda: "no-peer" in codes(moving))
+    assert not world.run(30, lambda: "no-peer" in codes(moving))
+    moving.crash()
+    moving.start()
+    assert not world.run(30, lambda: "no-peer" in codes(moving))

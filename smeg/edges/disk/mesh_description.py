@@ -73,6 +73,7 @@ class Description(Struct, frozen=True):
     stale: bool
     dead_since: tuple[tuple[bytes, int], ...] = ()
     expired_devices: tuple[tuple[int, bytes], ...] = ()
+    known_at: tuple[Endpoint, ...] = ()
 
 
 def secrets(mesh: StoredMesh) -> dict[str, Secret]:
@@ -116,6 +117,8 @@ def encode(mesh: StoredMesh) -> bytes:
         body["deadSince"] = base64(b"".join(_DEATH.pack(*entry) for entry in mesh.dead_since))
     if mesh.expired_devices:
         body["expiredDevices"] = base64(b"".join(_EXPIRY.pack(*entry) for entry in mesh.expired_devices))
+    if mesh.known_at:
+        body["knownAt"] = [{"host": endpoint.host, "port": endpoint.port} for endpoint in mesh.known_at]
     try:
         encoded = orjson.dumps(body, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
         parse(encoded, mesh.id)
@@ -175,6 +178,7 @@ def parse(data: bytes, mesh: str) -> Description:
         *_restored(rest.get("restored")),
         _packed_list(rest.get("deadSince"), _DEATH, "dead members"),
         _packed_list(rest.get("expiredDevices"), _EXPIRY, "expired devices"),
+        _endpoints(rest.get("knownAt", [])),
     )
 
 
@@ -249,6 +253,12 @@ def _contact(value: object) -> Contact:
             found = _endpoint(rest["found"]) if "found" in rest else None
             return Contact(_decode_bytes(curve, KEY_BYTES), tuple(_endpoint(endpoint) for endpoint in endpoints), found)
     raise ValueError("mesh.json has an invalid contact")
+
+
+def _endpoints(value: object) -> tuple[Endpoint, ...]:
+    if not isinstance(value, list) or len(value) > MAX_ENDPOINTS:
+        raise ValueError("mesh.json has an invalid list of endpoints")
+    return tuple(map(_endpoint, value))
 
 
 def _endpoint(value: object) -> Endpoint:

@@ -88,6 +88,7 @@ class MeshFolder:
             stale=description.stale,
             dead_since=description.dead_since,
             expired_devices=description.expired_devices,
+            known_at=description.known_at,
         )
 
     def _read_temporary_key(self, stem: str, public: Mapping[str, bytes]) -> Secret | None:

@@ -1,0 +1,37 @@
+"""Remembers at which endpoints the other members know this node, also across restarts.
+
+These are its endpoints at the last contact with a member. They are saved only while the record lacks one of them.
+`smeg/answers/cut_off.py` reports a node that is no longer there and hears nobody.
+"""
+
+from __future__ import annotations
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.records import Record
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.saving import Change
+from smeg.replacing import replace
+from smeg.schedule import Schedule
+
+
+class KnownEndpoints(Behaviour):
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self.endpoints = self._saved = context.saving.stored.known_at
+
+    def resume(self, record: Record | None) -> None:
+        if record is not None and not self.endpoints:
+            self.endpoints = record.gossip
+
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.FirstContact):
+            self.endpoints = message.endpoints
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        saving, published = self._context.saving, self._context.publishing.record.gossip
+        known_at = () if all(each in published for each in self.endpoints) else self.endpoints
+        if known_at != self._saved and not saving.is_writing_files:
+            self._saved = known_at
+            saving.commit(Change(files=replace(saving.stored, known_at=known_at), holds_commands=False))
+        return []
