@@ -1,6 +1,6 @@
 """The actor that answers DNS queries for the names of members.
 
-1. Names, aliases and services arrive with the members' records, in `MembersChanged`. The `Zone` indexes them.
+1. Names, aliases and services arrive with the members' records, in `FactsChanged`. The `Zone` indexes them.
 2. A `DnsServer` listens at each configured address, by UDP and TCP. It only moves bytes.
 3. The `Responder` decodes a query, looks the name up with `Zone.find`, and encodes the answer.
 4. If systemd-resolved runs, `ResolvedLinks` makes it send the queries for the meshes' zones here. So `dig` and all
@@ -33,8 +33,6 @@ RETRY_INTERVAL = 5.0
 """Seconds between two attempts to listen at an address. An address of a mesh exists only while its interface does."""
 REPORT_INTERVAL = 10.0
 """Seconds between two reports of how many queries there were."""
-EXPIRY_INTERVAL = 30.0
-"""Seconds between two checks whether a static client has expired."""
 SHORT_NAMES_INTERVAL = 5.0
 """Seconds between two checks of which short names have another meaning on this host."""
 SHORT_NAMES_DELAY = 0.5
@@ -60,7 +58,7 @@ class DnsActor(Actor):
         self._addresses = addresses
         self._port = port
         self._resolved = ResolvedLinks() if resolved else None
-        self._zone = Zone(addresses, runtime.wall, tuple(zone.split(".")))
+        self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
         self._outside = OutsideQueries(self._zone)
         self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=False, is_metered=is_metered)
@@ -74,7 +72,6 @@ class DnsActor(Actor):
         self._servers: dict[IPv4Address | IPv6Address, DnsServer] = {}
         self._unusable: dict[IPv4Address | IPv6Address, Problem] = {}
         self._retry_at: float | None = None
-        self._expiry_at: float | None = None
         self._counts = 0, 0
         """The queries that were asked and dropped, as `status` shows them."""
         self._count_at = 0.0
@@ -119,11 +116,6 @@ class DnsActor(Actor):
             out += self._register(self._resolved, schedule)
         if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
             out.append(m.AcceptanceApplied(self.kind.value, self._zone.outside.accepted))
-        if self._expiry_at is None and self._zone.has_static_clients():
-            self._expiry_at = schedule.now + EXPIRY_INTERVAL
-        if schedule.is_due(self._expiry_at):
-            self._expiry_at = None
-            self._zone.remove_expired()
         return [*out, *self._report(schedule)]
 
     def problems(self) -> Iterable[Problem]:

@@ -45,7 +45,7 @@ class ExitChecker:
             return
         used = [(view, key) for view in self._board.meshes.values() for key in self._exits_in_use(view)]
         forbidden = [self._forbidden(view, wall) for view, _ in used]
-        with_ipv4 = [key for view, key in used if ipv4.LABEL in view.member_annexes.get(key, {})]
+        with_ipv4 = [key for view, key in used if ipv4.LABEL in view.facts.annexes.get(key, {})]
         if not used:
             done(_failure(_NO_EXIT))
         elif all(forbidden) and forbidden[0] is not None:

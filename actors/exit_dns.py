@@ -45,7 +45,9 @@ from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from smeg.model.exits import DNS_PORT
 from smeg.model.kernel_routing import Network, Packet
-from smeg.names.device_names import DeviceNames
+from smeg.model.members import Members
+from smeg.model.mesh_facts import MeshFacts
+from smeg.names.device_names import NamesForDevices
 from smeg.names.dns_messages import empty_response
 from smeg.names.exit_queries import OtherMeshes, final_answer, for_named_server, other_meshes, read_query
 from smeg.names.forwarding import ToOffice, ToUpstream, destination, is_multicast_name
@@ -92,12 +94,12 @@ class ExitDnsActor(Actor):
         super().__init__(runtime)
         self._node = node
         self._port = port
-        self._zone = Zone((), runtime.wall, tuple(zone.split(".")))
+        self._zone = Zone((), tuple(zone.split(".")))
         """It has the meshes, but not their members."""
         self._hidden: dict[tuple[str, ...], OtherMeshes] = {}
         """By the ids of the visible meshes."""
         self._is_exit = is_exit
-        self._names = DeviceNames(runtime.wall, self._zone.apex)
+        self._names = NamesForDevices(self._zone.apex)
         self._clients: dict[str, dict[Address, bool]] = {}
         """The devices of each mesh, and whether each sends all its traffic here."""
         self._hosts: dict[str, m.HostForDevices] = {}
@@ -134,16 +136,17 @@ class ExitDnsActor(Actor):
             case m.StaticClientsServed(mesh, clients):
                 details = (client.details for client in clients if client.details is not None)
                 self._clients[mesh] = {overlay_address(mesh, each.wireguard): each.exit for each in details}
-            case m.MembersChanged():
-                self._zone.outside.update(message)
             case m.SleptOrMoved():
                 self._silence.forget()
                 self._device_server_silence.forget()
+            case m.FactsChanged(_, facts):
+                self._zone.update(replace(message, facts=MeshFacts(facts.settings, Members(), {}, facts.wall)))
+                self._hidden.clear()
             case m.ClosedToUsers(networks):
                 self._closed = networks
             case m.HostForDevices(mesh):
                 self._hosts[mesh] = message
-        if isinstance(message, m.MeshStarted | m.MeshStopped | m.AuthorityChanged | m.NamesAccepted):
+        if isinstance(message, m.MeshStarted | m.MeshStopped | m.NamesAccepted):
             self._zone.update(message)
             self._hidden.clear()
         self._names.update(message)

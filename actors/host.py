@@ -105,7 +105,7 @@ class HostActor(Actor):
         self._meshes.handle(message)
         if self._meshes.keeps_in and not kept_in:
             self._exit_due_at = max(self._exit_due_at, now + ROUTE_TIMEOUT)
-        if isinstance(message, m.MembersChanged) and self._meshes.tunnel_packets() != self._tunnels:
+        if isinstance(message, m.FactsChanged) and self._meshes.tunnel_packets() != self._tunnels:
             self._times.check_by(now + RETRY_AFTER)
         return []
 

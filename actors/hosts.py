@@ -27,8 +27,7 @@ WRITE_DELAY = 0.2
 """Seconds for which changes are collected before the file is written."""
 MIN_WRITE_INTERVAL_SECONDS = 2.0
 CHECK_INTERVAL = 5.0
-"""Seconds between two checks: whether the file still has the names, whether the resolver gives other answers, and
-whether static clients have expired."""
+"""Seconds between two checks: whether the file still has the names, and whether the resolver gives other answers."""
 
 
 def _clashing_networks(meshes: Iterable[Network], routed: list[IPv4Network]) -> list[Network]:
@@ -46,7 +45,7 @@ class HostsActor(Actor):
         """`meanings` is the file that keeps the meanings of short names, and `path` the hosts file."""
         super().__init__(runtime)
         self._file = hosts_file_at(path, zone)
-        self._zone = Zone((), runtime.wall, tuple(zone.split(".")))
+        self._zone = Zone((), tuple(zone.split(".")))
         self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=True, is_metered=is_metered)
         self._routed = RoutedIpv4()
         self._has_waited_for_resolver = False
@@ -82,7 +81,6 @@ class HostsActor(Actor):
         self._routed.close()
 
     def _write(self, now: float) -> Iterable[Message]:
-        self._zone.remove_expired()
         decision = self._short_names.decide(now)
         if self._short_names.awaits_resolver and not self._has_waited_for_resolver:
             # Most resolvers answer at once. Then one write brings both names of a new member.

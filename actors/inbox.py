@@ -14,7 +14,7 @@ from actors.inbox_gossip import GOSSIP_TYPES, WaitingGossip
 from actors.runtime import MAX_INBOX_MESSAGES, NEVER_DROPPED
 from actors.wiring import STATES, StateKey, state_key
 from smeg.core import Message
-from smeg.messages import MembersChanged
+from smeg.messages import FactsChanged, MembersChanged
 from smeg.replacing import replace
 
 
@@ -75,6 +75,6 @@ class WaitingMessages:
 
 def _in_place_of(older: Message, newer: Message) -> Message:
     """The state that replaces `older`. The receiver still has to learn why the members in that one are gone."""
-    if isinstance(newer, MembersChanged) and older.gone:
+    if isinstance(newer, MembersChanged | FactsChanged) and older.gone:
         return replace(newer, gone=tuple(dict((*older.gone, *newer.gone)).items()))
     return newer

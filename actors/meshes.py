@@ -28,7 +28,7 @@ from smeg.errors import LocalError, Problem
 from smeg.interface.interface_names import interface_name
 from smeg.local import authority
 from smeg.local.settings import Keys, Origin
-from smeg.model.ipv4 import network_of
+from smeg.model.ipv4 import derived_network
 from smeg.model.stored import Ended, StoredMesh
 from smeg.problems.members import AUTHORITY_KEPT
 from smeg.replacing import replace
@@ -78,7 +78,7 @@ class Meshes(dict[str, MeshEntry]):
             raise LocalError("name-taken", f"this node is already in a mesh called {name}", "choose another name")
         entropy = self._runtime.entropy
         wireguard, wall = new_secret(entropy), self._runtime.wall()
-        taken = [*self._factory.environment.routed(), *(network_of(mesh).network for mesh in self)]
+        taken = [*self._factory.environment.routed(), *(derived_network(mesh) for mesh in self)]
         stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
         self._add(MeshEntry(stored, MeshProgress.FOUNDING, None, [ticket]))
 

@@ -28,7 +28,6 @@ from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.disk.shares_file import read_shared, write_shared
 from smeg.errors import LocalError, Problem, set_by_key
 from smeg.model.exits import ExitSwitch
-from smeg.model.name_merging import given_names
 from smeg.model.route_policy import names_exit
 from smeg.model.shared_here import read_network
 from smeg.problems.exits import EXIT_TURNED_OFF
@@ -150,8 +149,8 @@ def _refuse_taken_name(query: Query, arguments: Renaming) -> None:
     for view in query.board.meshes.values():
         if own in view.table and view.table[own].record.name == name:
             continue
-        given_names(view.admin_documents).check_is_free(name, view.name)
-        if any(client.name == name for _, client in view.static_clients(query.wall).values()):
+        view.facts.settings.given_names.check_is_free(name, view.name)
+        if any(client.name == name for _, client in view.facts.at(query.wall).devices.values()):
             raise LocalError("name-taken", f"in {view.name}, a device is called {name}", "choose another name")
         for key, member in view.table.items():
             if key != own and name in (member.record.name, member.record.profile.alias):

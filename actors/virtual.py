@@ -23,7 +23,7 @@ from msgspec.structs import astuple
 from actors.address import Address, Addressable
 from actors.inbox import WaitingMessages
 from smeg.core import Message
-from smeg.messages import Tick
+from smeg.messages import FactsChanged, Tick
 
 WALL_START = 1_800_000_000
 """Seconds since 1970 at virtual time 0."""
@@ -370,6 +370,9 @@ def _call(event: Callable[[], None]) -> None:
 
 def describe(message: object) -> str:
     """A message as text that is the same in every process. Sets and maps are sorted, and secrets are left out."""
+    if isinstance(message, FactsChanged):
+        # The members are in `MembersChanged`, and which facts have been derived so far makes no difference.
+        return describe((message.facts.wall, message.facts.annexes, message.facts.settings))
     if is_dataclass(message) and not isinstance(message, type):
         parts = ",".join(describe(getattr(message, item.name)) for item in fields(message) if item.repr)
         return f"{type(message).__name__}({parts})"

@@ -46,15 +46,12 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.DialledBack: (ActorKind.MESH,),
     m.PortsOpened: (ActorKind.MESH,),
     m.DialBacksExpected: (ActorKind.WIREGUARD_DEVICE,),
-    m.MembersChanged: (
-        ActorKind.HEARTBEAT,
+    m.MembersChanged: (ActorKind.HEARTBEAT, ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.GOSSIP),
+    m.FactsChanged: (
         ActorKind.ROUTING,
-        ActorKind.WIREGUARD_DEVICE,
-        ActorKind.PATHS,
         # Control comes before Mesh, whose answer to `new-mesh` or `join-mesh` must not overtake the members.
         ActorKind.CONTROL,
         ActorKind.MESH,
-        ActorKind.GOSSIP,
         ActorKind.HOST,
         ActorKind.RULES,
         *_ZONE_KEEPERS,
@@ -91,19 +88,10 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.DigestDiffers: (ActorKind.MEMBERSHIP,),
     m.StaticClientsServed: (ActorKind.NODE, ActorKind.EXIT_DNS, ActorKind.WIREGUARD_DEVICE, ActorKind.HOST),
     m.DevicesSeen: (ActorKind.MESH,),
-    m.AnnexesChanged: (
-        ActorKind.ROUTING,
-        ActorKind.MESH,
-        ActorKind.CONTROL,
-        ActorKind.RULES,
-        ActorKind.HOST,
-        *_ZONE_KEEPERS,
-    ),
     m.AdvertisementsChanged: (ActorKind.MESH, ActorKind.CONTROL, ActorKind.EXIT_DNS),
     m.OwnCertificates: (ActorKind.ROUTING, ActorKind.CONTROL),
     m.Reconfigured: (ActorKind.ROUTING, ActorKind.CONTROL),
     m.SelfConfigured: (ActorKind.MESH,),
-    m.AuthorityChanged: (ActorKind.MESH, ActorKind.CONTROL, ActorKind.ROUTING, *_ZONE_KEEPERS, ActorKind.RULES),
     m.RulesEnforced: (ActorKind.MESH,),
     m.HistoryAsked: (ActorKind.MEMBERSHIP,),
     m.DocumentsLost: (ActorKind.MEMBERSHIP,),
@@ -268,8 +256,7 @@ STATES = frozenset(
         m.PresharedKeys,
         m.StaticClientsServed,
         m.DevicesSeen,
-        m.AnnexesChanged,
-        m.AuthorityChanged,
+        m.FactsChanged,
         m.RulesEnforced,
         m.AdvertisementsChanged,
         m.OwnCertificates,
@@ -306,11 +293,11 @@ STATES = frozenset(
 the last one of its kind, and again to an actor that replaces another. No inbox drops one (`inbox.py`)."""
 UNCOMPARED = frozenset(
     {
-        *(m.MembersChanged, m.AnnexesChanged, m.AuthorityChanged, m.InterfaceApplied),
+        *(m.MembersChanged, m.FactsChanged, m.InterfaceApplied),
         *(m.InterfaceReady, m.PathsChanged, m.CatchUp),
     }
 )
-"""States that are sent whenever they are emitted. The first four grow with the mesh, so comparing them would cost too
+"""States that are sent whenever they are emitted. The first three grow with the mesh, so comparing them would cost too
 much. The others are also news if they are equal: the interface was opened again, or an answer is needed again."""
 
 StateKey = tuple[type[Message], str, str]

@@ -78,7 +78,7 @@ class _Host(Host):
 
     def __init__(self, world: World, number: int) -> None:
         super().__init__(world, number)
-        self.zone = Zone((), self.runtime.wall)
+        self.zone = Zone(())
 
     def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         rules = OptionalActor(lambda keys: RulesActor(self.runtime, self.key, DryRunRulesTable))
@@ -129,7 +129,7 @@ class MeshWithLiar(World):
     def publish(self, label: str, body: bytes) -> None:
         annex = seal_annex(self.mesh, self.liar.key, label, next(self._counters), body, self.liar.identity)
         self.send_documents(annex.raw)
-        assert self.victim.dashboard.find(MESH).member_annexes[self.liar.key][label].body == body
+        assert self.victim.dashboard.find(MESH).facts.annexes[self.liar.key][label].body == body
 
     def sign_setting(self, name: str, value: bytes) -> None:
         version, wall = next(self._counters), self.victim.runtime.wall()

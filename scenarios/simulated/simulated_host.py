@@ -285,9 +285,9 @@ class SimulatedHost(Host):
         match message:
             case m.Reply(ticket) if ticket in self._pending:
                 self._pending.pop(ticket)(message)
-            case m.MembersChanged(mesh):
+            case m.FactsChanged(mesh, members=snapshot):
                 view = self.mesh_views.setdefault(mesh, MeshReports())
-                view.members, view.list_tag = message.members, message.with_hidden.ranks.tag
+                view.members, view.list_tag = snapshot.members, snapshot.with_hidden.ranks.tag
             case m.LivenessChanged(mesh):
                 view = self.mesh_views.setdefault(mesh, MeshReports())
                 view.silent, view.pruned, view.leader = message.offline, message.pruned, message.leader

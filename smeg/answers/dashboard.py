@@ -94,6 +94,12 @@ class Dashboard:
         """Store a snapshot or an event. Returns the events that follow from it. `wall` is in seconds since 1970, and is
         only displayed. `now` is in monotonic seconds."""
         view = self.meshes.get(getattr(message, "mesh", ""))
+        if not isinstance(message, m.FactsChanged):
+            return self._update(message, view, wall, now)
+        parts = message.with_new_parts(view.snapshot if view is not None else None)
+        return [event for part in parts for event in self._update(part, view, wall, now)]
+
+    def _update(self, message: Message, view: MeshView | None, wall: int, now: float) -> Sequence[Event]:
         events = self._journal.update(message, view, wall)
         self._counters.count(message, view)
         self._outside.update(message)

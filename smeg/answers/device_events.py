@@ -13,7 +13,9 @@ from smeg.model.devices.static_clients import LABEL, StaticClient, published
 
 def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str]]:
     """The kind, the device's name and the text of each event. `view` still has the annexes from before."""
-    old = view.member_annexes
+    old = view.facts.annexes
+    if new is old:
+        return
     has_new_sightings = labelled(old, sightings.LABEL) is not labelled(new, sightings.LABEL)
     for peer in sorted({*labelled(old, LABEL), *labelled(new, LABEL)}):
         if peer not in view.table or (old.get(peer) is new.get(peer) and not has_new_sightings):

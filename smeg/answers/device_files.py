@@ -18,7 +18,7 @@ from smeg.model.devices.files import MESH_DNS, RANGES, FileFacts, FileOptions
 from smeg.model.devices.networks import Network, apart_from, is_within, merged, parse_networks
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.shares import Share, held_range, holders, shares
+from smeg.model.shares import held_range, holders
 
 _ALL_MESHES = IPv6Network(ALL_MESHES)
 _FROM_EXPORT = "its file is from `export --static`, and may lack names and later networks"
@@ -42,7 +42,7 @@ class DeviceFiles:
             "wireguard": wireguard_text(plan.public_key),
             "mtu": plan.mtu,
             "domain": self._domain,
-            "ipv4_network": str(view.ipv4.network),
+            "ipv4_network": str(view.facts.network),
             "networks": _texts({*self._in_every_file(self._own), *self._without_range}),
             "without_range": _texts(self._without_range),
             "shared_here": _texts((*self._ipv4_shared_by(self._own), *self._ipv6_shares.get(self._own, ()))),
@@ -56,7 +56,7 @@ class DeviceFiles:
         details = client.details
         if details is None:
             return [_FROM_EXPORT]
-        lost = "" if has_ipv4 else why_without_ipv4(self._view.ipv4.network, client)
+        lost = "" if has_ipv4 else why_without_ipv4(self._view.facts.network, client)
         others = () if details.file is None else self._reasons(peer, details, details.file)
         return [lost, *others] if lost else list(others)
 
@@ -95,7 +95,7 @@ class DeviceFiles:
     def _in_every_file(self, peer: NodeKey) -> list[Network]:
         """The ranges and the IPv6 networks outside those of the meshes."""
         ranges = (part for _, part in self._ranges if part is not None)
-        return apart_from((*ranges, *self._ipv6(peer)), (self._view.ipv4.network, _ALL_MESHES))
+        return apart_from((*ranges, *self._ipv6(peer)), (self._view.facts.network, _ALL_MESHES))
 
     def _ipv6(self, peer: NodeKey) -> list[IPv6Network]:
         """Only this node's routes are known. The default route is left out."""
@@ -109,26 +109,25 @@ class DeviceFiles:
         return merged([prefix for prefix in used if prefix.subnet_of(_ALL_MESHES)])
 
     def _ipv4_shared_by(self, peer: NodeKey) -> list[Network]:
-        return apart_from((share.network for share in self._ipv4_shares.get(peer, ())), [self._view.ipv4.network])
+        return apart_from(
+            (share.network for share in self._view.facts.shares.get(peer, ())), [self._view.facts.network]
+        )
 
     @cached_property
     def _without_range(self) -> list[Network]:
-        return apart_from((network for network, part in self._ranges if part is None), [self._view.ipv4.network])
+        return apart_from((network for network, part in self._ranges if part is None), [self._view.facts.network])
 
     @cached_property
     def _ranges(self) -> list[tuple[IPv4Network, IPv4Network | None]]:
         """Each shared IPv4 network, with its range if it has one."""
-        mesh, held = self._view.ipv4.network, holders(self._ipv4_shares)
-        return [(share.network, held_range(mesh, share, held)) for own in self._ipv4_shares.values() for share in own]
-
-    @cached_property
-    def _ipv4_shares(self) -> Mapping[NodeKey, Collection[Share]]:
-        return shares(self._view.table, self._view.member_annexes)
+        facts = self._view.facts
+        held = holders(facts.shares)
+        return [(each.network, held_range(facts.network, each, held)) for own in facts.shares.values() for each in own]
 
     @cached_property
     def _ipv6_shares(self) -> Mapping[NodeKey, Collection[IPv6Network]]:
         view = self._view
-        return {key: found for key in view.member_annexes if key in view.table and (found := ipv6_shares(view, key))}
+        return {key: found for key in view.facts.annexes if key in view.table and (found := ipv6_shares(view, key))}
 
 
 def _texts(networks: Iterable[Network]) -> list[str]:

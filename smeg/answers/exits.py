@@ -43,7 +43,7 @@ def names_of_used_exits(view: MeshView, own: NodeKey, policy: RoutePolicy) -> li
 
 def _chains(view: MeshView) -> Chains:
     """The chain of each member that is set to be an exit."""
-    annexes = view.member_annexes
+    annexes = view.facts.annexes
     keys = {each.node for each in withheld_in(view) if each.prefix == DEFAULT}
     keys |= {key for key in annexes.keys() & view.table.keys() if offers_exit(view, key)}
     return {key: chain_of(annexes[key]) for key in sorted(keys)}
@@ -53,7 +53,7 @@ def _exits(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow]:
     used = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}
     for key in chains:
         if key != own and offers_exit(view, key):
-            has_ipv4 = ipv4.LABEL in view.member_annexes[key]
+            has_ipv4 = ipv4.LABEL in view.facts.annexes[key]
             yield {**view.advertiser(key, own), "used": key in used, "ipv4": has_ipv4, "uses": _used_by(key, chains)}
 
 
@@ -86,7 +86,7 @@ def _used_here(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePolicy
 
 def offers_exit(view: MeshView, key: NodeKey) -> bool:
     """`key` is a member that has annexes."""
-    return _may_be_exit(view, key) and DEFAULT in advertised(view.member_annexes[key])
+    return _may_be_exit(view, key) and DEFAULT in advertised(view.facts.annexes[key])
 
 
 def _may_be_exit(view: MeshView, key: NodeKey) -> bool:

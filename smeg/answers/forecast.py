@@ -41,5 +41,5 @@ def forecast(
 def _snapshots(view: MeshView, without: frozenset[NodeKey]) -> list[Message]:
     liveness = view.liveness or m.LivenessChanged(view.id, None, frozenset())
     liveness = replace(liveness, pruned=liveness.pruned | without)
-    snapshots = (view.started, view.authority, view.members, view.annexes, view.admitted)
+    snapshots = (view.started, view.snapshot, view.admitted)
     return [liveness, *(message for message in snapshots if message is not None)]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cached_property
 from typing import Literal
 
 from smeg.answers.mesh_view import MeshView
@@ -14,13 +13,11 @@ from smeg.documents.addresses import node_id
 from smeg.domains import outermost
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
-from smeg.model.given_names import GivenName, GivenNames, Machine, full_name
+from smeg.model.given_names import GivenName, Machine, full_name
 from smeg.model.name_merging import SETTING, merge
 from smeg.model.naming import names_of
-from smeg.model.standing import standing_of
 from smeg.names.hosts_file import may_be_written
 from smeg.names.outside import OutsideNames
-from smeg.names.sites import Sites
 from smeg.problems.names import NAME_GIVEN, NAMES_NEED_DNS, NAMES_NOT_ACCEPTED, NAMES_UNREADABLE
 
 Service = Literal["dns", "hosts", "none"]
@@ -36,7 +33,7 @@ class NamesReport:
         self._zone = f"{view.name}.{zone}"
         self._service = service
         self._is_applied = is_applied
-        self._given = outside.given.get(view.id) or GivenNames()
+        self._given = view.facts.settings.given_names
 
     def listed(self) -> NameList:
         view = self._view
@@ -52,7 +49,7 @@ class NamesReport:
 
     def notes(self) -> Iterator[Problem]:
         view, states = self._view, {name: self._state(name) for name in self._given.by_key.values()}
-        if not merge(standing_of(SETTING, view.admin_documents).rivals).is_complete:
+        if not merge(view.facts.settings.standing(SETTING).rivals).is_complete:
             yield NAMES_UNREADABLE.problem(f"an admin of {view.name} has signed names that this node cannot read")
         if waiting := outermost(name.base for name, state in states.items() if state == "not-accepted"):
             message = f"{view.name} has names in {first_few(waiting)}, which this host has not accepted"
@@ -79,7 +76,7 @@ class NamesReport:
 
     def _state(self, name: GivenName) -> NameState:
         target = name.target
-        address = self._sites.address_of(target) if isinstance(target, Machine) else None
+        address = self._view.facts.sites.address_of(target) if isinstance(target, Machine) else None
         if address is None and target not in self._view.table:
             return "no-target"
         if name.is_outside and self._outside.mesh_of(name.base) != self._view.id:
@@ -90,7 +87,3 @@ class NamesReport:
             return "not-served"
         fits_file = name.is_exact and (address is None or may_be_written(address))
         return "active" if fits_file or self._service == "dns" else "needs-dns"
-
-    @cached_property
-    def _sites(self) -> Sites:
-        return Sites.of(self._view.ipv4.network, self._view.table, self._view.member_annexes)

@@ -25,6 +25,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.errors import Problem
+from smeg.model.annex_table import Annexes
 
 MAX_EVENTS = 4096
 MAX_PER_CHANGE = 32
@@ -156,13 +157,13 @@ class Journal:
                 yield from _liveness_events(message, view.liveness, view)
             case m.RoutesChanged() if view is not None and view.routes is not None:
                 yield from _route_events(message.routes, view.routes.routes, view)
-            case m.AnnexesChanged() if view is not None and (view.annexes is not None or view.started is not None):
-                yield from _device_events(message, view)
+            case m.FactsChanged() if view is not None and (view.facts.annexes or view.started is not None):
+                yield from _device_events(message.facts.annexes, view)
 
 
-def _device_events(new: m.AnnexesChanged, view: MeshView) -> Iterator[Event]:
+def _device_events(annexes: Annexes, view: MeshView) -> Iterator[Event]:
     counts = Counter[str]()
-    for kind, name, text in device_changes(view, new.annexes):
+    for kind, name, text in device_changes(view, annexes):
         counts[kind] += 1
         if counts[kind] <= MAX_PER_CHANGE:
             yield Event(kind, view.name, name=name, text=text)

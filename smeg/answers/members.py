@@ -19,15 +19,14 @@ from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import Grant, Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
-from smeg.model.devices.numbers import device_addresses, why_without_ipv4
+from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.devices.sightings import sighting
 from smeg.model.devices.static_clients import StaticClient, spare_of
 from smeg.model.interface import PeerStats
 from smeg.model.ipv4 import plain
 from smeg.model.role_reasons import role_reason
-from smeg.model.shares import Share, member_addresses, shares
-from smeg.model.standing import standings
-from smeg.model.tags import tags_of_device, tags_of_members
+from smeg.model.shares import Share
+from smeg.model.tags import tags_of_device
 from smeg.model.versions import version_of
 
 
@@ -57,9 +56,7 @@ def mesh_row(view: MeshView, own: NodeKey) -> MeshRow:
 def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: float, wall: int) -> list[MemberRow]:
     """The members in one of these states."""
     paths = PathReport(view, own, now, wall)
-    tags = tags_of_members(view.table, view.admin_documents) if view.authority is not None else {}
-    ipv4 = member_addresses(view.ipv4, view.table, view.member_annexes) if view.annexes is not None else {}
-    ipv4_shares = shares(view.table, view.member_annexes)
+    facts = view.facts
 
     def row(member: Member, state: MemberState) -> MemberRow:
         key, certified = member.key, member.certified
@@ -88,9 +85,9 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
             "rights": _rights(certified.grant),
             **_traffic(view.handshakes.get(certified.wireguard)),
             **paths.fields(key),
-            **_offers(view, key, ipv4_shares.get(key, ())),
-            "tags": sorted(tags.get(key, ())),
-            **_other_addresses(view, member, ipv4.get(key), wall),
+            **_offers(view, key, facts.shares.get(key, ())),
+            "tags": sorted(facts.settings.tags_of(member)) if key in view.table else [],
+            **_other_addresses(view, member, facts.shown_ipv4(key), wall),
         }
 
     return [row(member, state) for member, state in view.member_states() if state in states]
@@ -98,11 +95,10 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
 
 def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> list[DeviceRow]:
     """The static clients, which run no daemon."""
-    clients = view.static_clients(wall)
-    if not clients:
+    facts = view.facts.at(wall)
+    if not facts.devices:
         return []
-    paths, network, settings = PathReport(view, own), view.ipv4.network, standings(view.admin_documents)
-    ipv4, files = device_addresses(network, clients), DeviceFiles(view, own, zone)
+    paths, files, ipv4 = PathReport(view, own), DeviceFiles(view, own, zone), facts.device_ipv4
     return [
         {
             "name": client.name,
@@ -110,8 +106,8 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> li
             "options": client.file_options.fields(),
             "address": str(address),
             "ipv4": str(ipv4[address]) if address in ipv4 else None,
-            "ipv4_problem": "" if address in ipv4 else why_without_ipv4(network, client),
-            "tags": sorted(tags_of_device(client.first_peer or peer, client, settings)),
+            "ipv4_problem": "" if address in ipv4 else why_without_ipv4(facts.network, client),
+            "tags": sorted(tags_of_device(client.first_peer or peer, client, facts.settings.standings)),
             "state": (state := _static_client_state(view, own, peer, client.wireguard)),
             "condition": "unreachable" if paths.condition(peer) == "unreachable" else state,
             "via": view.display_name(peer),
@@ -128,17 +124,17 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> li
             "outdated": files.outdated(client.first_peer or peer, client, address in ipv4),
             **_traffic(view.handshakes.get(client.wireguard)),
         }
-        for address, (peer, client) in clients.items()
+        for address, (peer, client) in facts.devices.items()
     ]
 
 
 def _is_connected(view: MeshView, peer: NodeKey, wireguard: bytes) -> bool:
-    return peer not in view.pruned and sighting(view.member_annexes, peer, wireguard).connected
+    return peer not in view.pruned and sighting(view.facts.annexes, peer, wireguard).connected
 
 
 def _last_connected(view: MeshView, peer: NodeKey, client: StaticClient, wall: int) -> int | None:
     peers = {client.first_peer or peer, spare_of(client, view.table) or peer}
-    times = [sighting(view.member_annexes, each, client.wireguard).at for each in peers]
+    times = [sighting(view.facts.annexes, each, client.wireguard).at for each in peers]
     if (tunnel := view.handshakes.get(client.wireguard)) is not None and tunnel.age is not None:
         times.append(round(wall - tunnel.age))
     return min(max(times), wall) or None
@@ -155,7 +151,7 @@ def _static_client_state(
 
 
 def _offers(view: MeshView, key: NodeKey, ipv4_shares: Collection[Share]) -> Offers:
-    if key not in view.table or key not in view.member_annexes:
+    if key not in view.table or key not in view.facts.annexes:
         return {"exit": False, "shares": []}
     networks = [*(share.network for share in ipv4_shares), *ipv6_shares(view, key)]
     return {"exit": offers_exit(view, key), "shares": list(map(str, networks))}

@@ -7,7 +7,6 @@ To show a new snapshot, give it a field and a case in `MeshView.update`, and add
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from ipaddress import IPv6Address
 from typing import TypeVar
 
 from msgspec import Struct, field
@@ -20,24 +19,18 @@ from smeg.commands.values import MeshName, NodeName
 from smeg.core import Message
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
-from smeg.documents.annexes import Annex
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
-from smeg.documents.removes import AdminDocument
 from smeg.errors import LocalError
 from smeg.membership.name_conflicts import name_keepers
-from smeg.model.devices.evictions import evicted_by_settings
-from smeg.model.devices.static_clients import StaticClient, static_clients
-from smeg.model.enforced_rules import SETTING as RULES
 from smeg.model.former_members import FormerMembers
 from smeg.model.interface import InterfaceState, PeerStats, Quality
-from smeg.model.ipv4 import MeshNetwork, network_of
 from smeg.model.members import Members
+from smeg.model.mesh_facts import MeshFacts
 from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, unknown_node
 from smeg.model.path_state import PathState
 from smeg.model.rules_value import summary
-from smeg.model.standing import standing_of
 from smeg.paths.relays import Relays
 
 V = TypeVar("V")
@@ -71,7 +64,8 @@ class MeshView(Struct):
     liveness: m.LivenessChanged | None = None
     dead_since: Mapping[NodeKey, int] = field(default_factory=dict)
     """Since when each pruned member is dead, in seconds since 1970."""
-    annexes: m.AnnexesChanged | None = None
+    snapshot: m.FactsChanged | None = None
+    """The message that has brought the facts, `members` and `authority`."""
     admitted: m.OwnCertificates | None = None
     digest: bytes = b""
     """The digest of the replica."""
@@ -141,8 +135,8 @@ class MeshView(Struct):
                 self.liveness = message
             case m.DeathsDated():
                 self.dead_since = message.since
-            case m.AnnexesChanged():
-                self.annexes = message
+            case m.FactsChanged():
+                self.snapshot = message
             case m.OwnCertificates():
                 self.admitted = message
             case m.AdvertisementsChanged():
@@ -208,21 +202,13 @@ class MeshView(Struct):
         return self.members.members if self.members is not None else Members()
 
     @property
-    def ipv4(self) -> MeshNetwork:
-        """The IPv4 network of the mesh."""
-        return network_of(self.id, self.admin_documents)
-
-    @property
-    def admin_documents(self) -> Collection[AdminDocument]:
-        """The evictions and the settings that admins have signed."""
-        return self.authority.admin_documents.values() if self.authority is not None else ()
+    def facts(self) -> MeshFacts:
+        return self.snapshot.facts if self.snapshot is not None else MeshFacts.without_documents(self.id)
 
     @property
     def rules_trial_until(self) -> int:
         """When the rules on trial end, in seconds since 1970. 0 if there are none."""
-        if self.authority is None:
-            return 0
-        rules = standing_of(RULES, self.admin_documents, self.authority.clock).setting
+        rules = self.facts.settings.rules.setting
         return summary(rules).until if rules is not None else 0
 
     @property
@@ -285,14 +271,6 @@ class MeshView(Struct):
     @property
     def chosen_routes(self) -> tuple[Route, ...]:
         return self.routes.routes if self.routes is not None else ()
-
-    @property
-    def member_annexes(self) -> Mapping[NodeKey, Mapping[str, Annex]]:
-        return self.annexes.annexes if self.annexes is not None else {}
-
-    def static_clients(self, wall: int) -> Mapping[IPv6Address, tuple[NodeKey, StaticClient]]:
-        """The static clients by address, each with the peer that serves it."""
-        return static_clients(self.id, self.table, self.member_annexes, wall, evicted_by_settings(self.admin_documents))
 
     @property
     def reference(self) -> MeshName:

@@ -13,8 +13,8 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting
 from smeg.gossip_versions import Since
-from smeg.model.enforced_rules import SETTING, read_body
-from smeg.model.standing import NO_CLOCK, Rival, standing_of
+from smeg.model.enforced_rules import read_body
+from smeg.model.standing import Rival
 from smeg.rules.access import Access, indexes
 from smeg.rules.based_on import objection_to_base
 from smeg.rules.differences import differences
@@ -39,16 +39,14 @@ class RulesReport:
         self._view = view
         self._meshes = meshes
         self._wall = wall
-        clock = view.authority.clock if view.authority is not None else NO_CLOCK
-        self._standing = standing_of(SETTING, view.admin_documents, clock)
+        self._standing = view.facts.settings.rules
 
     @property
     def _current(self) -> Setting | None:
         return self._standing.setting
 
     def _entities(self) -> tuple[Entity, ...]:
-        view = self._view
-        return known_entities(view.id, view.table, view.member_annexes, view.admin_documents, self._wall)
+        return known_entities(self._view.facts.at(self._wall))
 
     def show(self) -> RulesInForce:
         """The rules, and which members enforce them."""
@@ -107,7 +105,7 @@ class RulesReport:
     def _enforcement_row(self, key: NodeKey) -> EnforcingMember:
         """Whether a member enforces the newest rules."""
         member, present = self._view.table[key], self._current
-        version, problem = read_body(self._view.member_annexes.get(key, {}))
+        version, problem = read_body(self._view.facts.annexes.get(key, {}))
         # Rules came with the same version of gossip as encrypted relaying.
         if member.record.protocol < Since.RULES:
             problem = "runs an older version of smegmesh"

@@ -10,7 +10,7 @@ from smeg.answers.mesh_view import MeshView
 from smeg.answers.shares import ipv6_shares
 from smeg.documents.keys import NodeKey
 from smeg.model.kernel_routing import Address, Network
-from smeg.model.shares import held_range, holders, shares
+from smeg.model.shares import held_range, holders
 
 
 class Sharer(Struct, frozen=True):
@@ -57,13 +57,13 @@ def range_notes(sharers: Iterable[Sharer], address: Address) -> list[str]:
 
 def _sharers(view: MeshView, family: int) -> Iterator[Sharer]:
     if family == 6:
-        nodes = sorted(view.member_annexes.keys() & view.table.keys())
+        nodes = sorted(view.facts.annexes.keys() & view.table.keys())
         yield from (Sharer(view, node, network) for node in nodes for network in ipv6_shares(view, node))
         return
-    found = shares(view.table, view.member_annexes)
+    found = view.facts.shares
     ranges = holders(found)
     for node, share in ((node, share) for node, of_node in found.items() for share in of_node):
-        yield Sharer(view, node, share.network, share.site, held_range(view.ipv4.network, share, ranges))
+        yield Sharer(view, node, share.network, share.site, held_range(view.facts.network, share, ranges))
 
 
 def _moved(address: Address, network: Network) -> Address:

@@ -15,7 +15,7 @@ from smeg.model.advertised_routes import may_advertise
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shared_here import read_network
-from smeg.model.shares import holders, may_ask_for_ipv4, range_of, shares
+from smeg.model.shares import holders, may_ask_for_ipv4, range_of
 from smeg.routing.advertisement_labels import networks_behind
 
 
@@ -28,10 +28,10 @@ def shares_answer(
         {
             **view.reference,
             "prefix": str(overlay_prefix(view.id)),
-            "ipv4_network": str(view.ipv4.network),
+            "ipv4_network": str(view.facts.network),
             "may_share": _may_share(view, own, wanted),
             "exported": not wanted or policy.of(view.id, view.name).exports.passes(wanted[0]),
-            "ipv4_for_all": view.ipv4.for_all or policy.ipv4_for_all,
+            "ipv4_for_all": view.facts.settings.ipv4.for_all or policy.ipv4_for_all,
             "may_ask_for_ipv4": own in view.table and may_ask_for_ipv4(view.table[own].certified.grant),
         }
         for view in views
@@ -56,10 +56,10 @@ def _may_share(view: MeshView, own: NodeKey, networks: Collection[IPv4Network | 
 def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRow]:
     """Of an IPv6 network, only its own member knows whether it goes both ways."""
     imports = policy.of(view.id, view.name).imports
-    annexes, routes = view.member_annexes, view.routes
+    annexes, routes = view.facts.annexes, view.routes
     used = {(ipv4.plain(route.prefix), route.via) for route in routes.ipv4} if routes is not None else set()
     used |= {(route.prefix, route.via) for route in view.chosen_routes}
-    found, mesh = shares(view.table, annexes), view.ipv4.network
+    found, mesh = view.facts.shares, view.facts.network
     ranges = holders(found)
     for key in sorted(annexes.keys() & view.table.keys()):
         member = view.advertiser(key, own)
@@ -91,4 +91,4 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
 def ipv6_shares(view: MeshView, key: NodeKey) -> list[IPv6Network]:
     """The IPv6 networks that a member shares, as far as its certificate allows them. The member has annexes."""
     grant = view.table[key].certified.grant
-    return [prefix for prefix in networks_behind(key, view.member_annexes[key]) if may_advertise(grant, prefix)]
+    return [prefix for prefix in networks_behind(key, view.facts.annexes[key]) if may_advertise(grant, prefix)]

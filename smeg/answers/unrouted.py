@@ -30,7 +30,7 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
     if reason := _why_no_exit(routes, to):
         return reason
     if isinstance(to, IPv4Address):
-        if view := next((view for view in views if to in view.ipv4.network), None):
+        if view := next((view for view in views if to in view.facts.network), None):
             return f"nobody in {view.name} has the address {to}"
         return f"no member shares a network with {to}; see `smeg-cli shares`"
     if containing := [prefix for prefix in routes.forecast.table.path_vector.prefixes() if to in prefix]:
@@ -54,7 +54,7 @@ def _why_no_exit(routes: RouteReports, to: Address) -> str:
     exits = [
         (view, key)
         for view in routes.views.values()
-        for key, annexes in view.member_annexes.items()
+        for key, annexes in view.facts.annexes.items()
         if key != routes.own and key in view.table and DEFAULT in advertised(annexes)
     ]
     if routes.forecast.policy.uses_exit:

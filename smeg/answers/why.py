@@ -23,7 +23,6 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.membership.device_names import find_device
-from smeg.model.devices.numbers import device_addresses
 from smeg.model.ipv4 import EVERYTHING, plain
 from smeg.model.kernel_routing import Address, Network
 from smeg.model.load_sharing import DEFAULT, part_of
@@ -70,7 +69,7 @@ class Tracer:
 
     def _ipv4_addresses(self, view: MeshView) -> dict[IPv6Address, IPv4Address]:
         """The IPv4 addresses of this node and of the devices, by their IPv6 addresses."""
-        found = dict(device_addresses(view.ipv4.network, view.static_clients(self._wall)))
+        found = dict(view.facts.at(self._wall).device_ipv4)
         if view.routes is not None and view.routes.address is not None and self._own in view.table:
             found[view.table[self._own].address] = view.routes.address.ip
         return found
@@ -167,7 +166,7 @@ class Tracer:
     def _resolve_static_client(self, views: Views, text: str) -> tuple[IPv6Address, str] | None:
         """The address of a static client, in the first mesh that has one of this name. Raises `LocalError`."""
         for view in sorted(views.values(), key=lambda view: view.name):
-            clients = view.static_clients(self._wall)
+            clients = view.facts.at(self._wall).devices
             address = find_device(clients, view.table, text)
             if address is not None:
                 peer, client = clients[address]
@@ -195,7 +194,7 @@ class Tracer:
 
     def _steps_to_static_client(self, view: MeshView, to: IPv6Address) -> list[Step]:
         """The steps to a static client, through the peer that serves it."""
-        first_peer, client = view.static_clients(self._wall).get(to, (self._own, None))
+        first_peer, client = view.facts.at(self._wall).devices.get(to, (self._own, None))
         if client is not None and client.details is not None and client.details.disabled:
             raise _Unreached(f"the device {client.name} is disabled on {view.display_name(first_peer)}")
         prefix = host_prefix(to)

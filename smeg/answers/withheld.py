@@ -37,8 +37,8 @@ class WithheldOffer(Struct, frozen=True):
 def withheld_in(view: MeshView) -> list[WithheldOffer]:
     """The offers that members withhold, those of this node included. A dead member's reasons are outdated."""
     return [
-        WithheldOffer(node, prefix, reason, prefix == DEFAULT and DEFAULT in advertised(view.member_annexes[node]))
-        for node, offers in withheld_offers(view.table, view.member_annexes).items()
+        WithheldOffer(node, prefix, reason, prefix == DEFAULT and DEFAULT in advertised(view.facts.annexes[node]))
+        for node, offers in withheld_offers(view.table, view.facts.annexes).items()
         for prefix, reason in offers.items()
         if node not in view.pruned
     ]

@@ -81,10 +81,9 @@ class HostMeshes:
                 self.dns = message
             case m.MeshStopped():
                 self._meshes.pop(message.mesh, None)
-            case m.MembersChanged():
-                self._mesh(message.mesh).members = message.members
-            case m.AnnexesChanged():
-                self._mesh(message.mesh).annexes = message.annexes
+            case m.FactsChanged(_, facts):
+                mesh = self._mesh(message.mesh)
+                mesh.members, mesh.annexes = facts.members, facts.annexes
             case m.MeshStarted():
                 self._mesh(message.mesh).name = message.name
             case m.FilterWanted() if message.filter is not None:

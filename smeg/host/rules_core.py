@@ -1,6 +1,6 @@
 """The core that works out the rules of this host's meshes: it makes one table of nftables for each mesh interface.
 
-1. The rules are a setting of the mesh that an admin has signed. Gossip delivers it, in `AuthorityChanged`. That
+1. The rules are a setting of the mesh that an admin has signed. Gossip delivers it, in `FactsChanged`. That
    message also comes when a trial is over.
 2. `rules_of` unpacks it: the YAML text, and the id that each name had when it was signed.
 3. `KnownEntities` lists the members, phones and networks, and `targets` computes which of their addresses may reach
@@ -15,7 +15,7 @@ node that joins do not. A table that an earlier daemon has left stays until the 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import count
 from random import Random
 
@@ -24,26 +24,20 @@ from msgspec import Struct, field
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
-from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
-from smeg.documents.removes import AdminDocument
-from smeg.documents.signed_settings import Setting
 from smeg.errors import Problem
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.host.rules_filter import open_filter, rules_filter
-from smeg.model.enforced_rules import SETTING, Instead, equal_but_for_reports, not_enforced
-from smeg.model.ipv4 import network_of, static_client_network
-from smeg.model.members import Members
-from smeg.model.standing import NO_CLOCK, SettingsClock, standing_of
+from smeg.model.enforced_rules import Instead, equal_but_for_reports, not_enforced
+from smeg.model.ipv4 import static_client_network
+from smeg.model.mesh_facts import MeshFacts
 from smeg.rules.access import Targets, targets
-from smeg.rules.entities import KnownEntities, Network
+from smeg.rules.entities import Entity, KnownEntities, Network
 from smeg.rules.named_members import NamedMembers
 from smeg.rules.senders import Senders, senders
 from smeg.rules.signed_rules import SignedRules, rules_of
 from smeg.schedule import Schedule, Scheduled
 
-EXPIRY_EVERY = 30.0
-"""Seconds between two updates without a cause, because phones expire by the wall clock."""
 PAUSE_AFTER_UPDATE = 5.0
 """The least time until the next update for changed members, as a multiple of the time that the last one took. Changes
 that admins have signed do not wait."""
@@ -58,10 +52,7 @@ class _Mesh(Struct):
 
     id: str
     entities: KnownEntities
-    members: Members = field(default_factory=Members)
-    annexes: Mapping[NodeKey, Mapping[str, Annex]] = field(default_factory=dict)
-    admin_documents: Mapping[NodeKey, AdminDocument] = field(default_factory=dict)
-    clock: SettingsClock = NO_CLOCK
+    facts: MeshFacts
     started: bool = False
     interface: str | None = None
     """None until the interface is ready."""
@@ -69,12 +60,12 @@ class _Mesh(Struct):
     changed: bool = True
     paused_until: float = 0.0
     named: NamedMembers | None = None
-    inputs: object = None
+    inputs: tuple[SignedRules, Sequence[Entity], tuple[Network, ...]] | None = None
     """The values from which `targets` was computed."""
     targets: Targets = ()
     senders: Senders = field(default_factory=Senders)
     networks: tuple[Network, ...] = ()
-    sent: object = None
+    sent: tuple[str, int, Targets | None, tuple[int, str, tuple[Network, ...], Senders]] | None = None
     """The values from which the last `FilterWanted` was made."""
     loading: tuple[int, float] | None = None
     """The number of that message and the time of its update, until the answer has come."""
@@ -84,14 +75,17 @@ class _Mesh(Struct):
     """The value of `enforced` that the other members know."""
     report_at: float | None = None
 
-    def setting(self) -> Setting | None:
-        """The version of the rules that counts."""
-        return standing_of(SETTING, self.admin_documents.values(), self.clock).setting
+    def take(self, facts: MeshFacts) -> None:
+        before, self.facts = self.facts, facts
+        if facts.settings is not before.settings:
+            self.changed, self.paused_until = True, 0.0
+        is_same = facts.members is before.members and before.hold_at(facts.wall)
+        self.changed = self.changed or not is_same or not equal_but_for_reports(before.annexes, facts.annexes)
 
     @property
     def knows_rules(self) -> bool:
         """A node that joins gets the rules together with the other members."""
-        return self.started or len(self.members) > 1
+        return self.started or len(self.facts.members) > 1
 
 
 class Rules(Scheduled):
@@ -100,37 +94,24 @@ class Rules(Scheduled):
         own: NodeKey,
         random: Random,
         stopwatch: Callable[[], float],
-        wall: Callable[[], int],
         dry_run: DryRunTables | None = None,
     ) -> None:
         """`stopwatch` gives monotonic seconds, to measure an update. `dry_run` is for a node without a Host actor."""
         self._own = own
         self._random = random
         self._stopwatch = stopwatch
-        self._wall = wall
         self._dry_run = dry_run
         self._meshes: dict[str, _Mesh] = {}
         self._gossip_port = 0
         self._numbers = count(1)
-        self._expiry_at: float | None = None if dry_run is not None else stopwatch() + EXPIRY_EVERY
 
     def begin(self, now: float) -> Iterable[Message]:
         return ()
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
-            case m.MembersChanged():
-                self._mark_changed(message.mesh).members = message.members
-            case m.AnnexesChanged():
-                mesh = self._mesh(message.mesh)
-                if not equal_but_for_reports(mesh.annexes, message.annexes):
-                    mesh.changed = True
-                mesh.annexes = message.annexes
-            case m.AuthorityChanged():
-                mesh = self._mark_changed(message.mesh)
-                if mesh.admin_documents is not message.admin_documents or mesh.clock != message.clock:
-                    mesh.admin_documents, mesh.clock = message.admin_documents, message.clock
-                    mesh.paused_until = 0.0
+            case m.FactsChanged():
+                self._mesh(message.mesh).take(message.facts)
             case m.InterfaceReady():
                 self._mesh(message.mesh).former_interface = message.former_interface
                 return self._close_until_known(self._mark_changed(message.mesh), message.interface)
@@ -149,10 +130,6 @@ class Rules(Scheduled):
         return []
 
     def act(self, schedule: Schedule) -> Iterator[Message]:
-        if schedule.is_due(self._expiry_at):
-            for mesh in self._meshes.values():
-                mesh.changed = True
-            self._expiry_at = schedule.now + EXPIRY_EVERY
         for mesh in self._meshes.values():
             if mesh.changed and mesh.interface and mesh.knows_rules and schedule.is_due(mesh.paused_until):
                 yield from self._update(mesh, mesh.interface, schedule.now)
@@ -166,7 +143,7 @@ class Rules(Scheduled):
 
     def _mesh(self, mesh_id: str) -> _Mesh:
         if mesh_id not in self._meshes:
-            self._meshes[mesh_id] = _Mesh(mesh_id, KnownEntities(mesh_id))
+            self._meshes[mesh_id] = _Mesh(mesh_id, KnownEntities(mesh_id), MeshFacts.without_documents(mesh_id))
         return self._meshes[mesh_id]
 
     def _mark_changed(self, mesh_id: str) -> _Mesh:
@@ -180,7 +157,7 @@ class Rules(Scheduled):
         is_new = mesh.interface != interface
         mesh.interface = interface
         mesh.paused_until = 0.0
-        if not is_new or (mesh.knows_rules and rules_of(mesh.setting()).text is None):
+        if not is_new or (mesh.knows_rules and rules_of(mesh.facts.settings.rules.setting).text is None):
             return []
         if self._dry_run is None:
             return [m.FilterWanted(mesh.id, interface, None, former_interface=mesh.former_interface)]
@@ -189,7 +166,7 @@ class Rules(Scheduled):
 
     def _update(self, mesh: _Mesh, interface: str, now: float) -> Iterator[Message]:
         mesh.changed = False
-        setting = mesh.setting()
+        setting = mesh.facts.settings.rules.setting
         signed = rules_of(setting)
         version, allowed = 0, None
         if setting is not None and signed.text is not None:
@@ -215,16 +192,15 @@ class Rules(Scheduled):
             mesh.loading = None
         mesh.enforced = loaded.version, loaded.error, loaded.instead
         if mesh.enforced != mesh.reported and mesh.report_at is None:
-            mesh.report_at = now + self._random.uniform(0, len(mesh.members) / REPORTS_PER_SECOND)
+            mesh.report_at = now + self._random.uniform(0, len(mesh.facts.members) / REPORTS_PER_SECOND)
 
     def _targets(self, mesh: _Mesh, signed: SignedRules) -> Targets:
         """The result is cached, because most changes of members and annexes do not affect it."""
-        admin_documents = mesh.admin_documents.values()
-        mesh.entities.update(mesh.members, mesh.annexes, admin_documents, self._wall())
+        mesh.entities.update(mesh.facts)
         if mesh.named is None or mesh.named.signed != signed:
             mesh.named = NamedMembers(signed, self._own)
         entities = mesh.named.relevant(mesh.entities.of_members, mesh.entities.others)
-        networks = overlay_prefix(mesh.id), network_of(mesh.id, admin_documents).network, static_client_network(mesh.id)
+        networks = overlay_prefix(mesh.id), mesh.facts.network, static_client_network(mesh.id)
         if mesh.inputs != (signed, entities, networks):
             mesh.inputs = signed, entities, networks
             access, mesh.networks = signed.access(entities), networks

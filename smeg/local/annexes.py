@@ -78,10 +78,10 @@ class OwnAnnexes:
         self._advertised = message
         self._changed = True
 
-    def adapt_to_replica(self, message: m.AnnexesChanged, now: float) -> bool:
+    def adapt_to_replica(self, message: m.FactsChanged, now: float) -> bool:
         """Returns whether other members have newer annexes of this node than it has signed itself."""
         before = self._replicated
-        self._replicated = message.annexes.get(self._node, {})
+        self._replicated = message.facts.annexes.get(self._node, {})
         if self._writer is None or self._replicated is before or not self._writer.merge(self._replicated.values()):
             return False
         self._changed = True

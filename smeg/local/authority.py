@@ -87,7 +87,7 @@ def create_mesh(
 def _new_root(entropy: Entropy, routed: Collection[IPv4Network]) -> Secret:
     for _ in range(ROOT_KEY_ATTEMPTS):
         root = new_secret(entropy)
-        network = ipv4.network_of(mesh_id(node_key(root))).network
+        network = ipv4.derived_network(mesh_id(node_key(root)))
         if not any(network.overlaps(each) for each in routed):
             break
     return root

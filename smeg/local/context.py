@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable
-from ipaddress import IPv6Address
 from random import Random
 
 from smeg import messages as m
@@ -19,8 +18,8 @@ from smeg.local.publishing import Publishing
 from smeg.local.saving import Saving
 from smeg.local.setting_signer import SettingSigner
 from smeg.local.settings import Keys
-from smeg.model.devices.evictions import evicted
-from smeg.model.devices.static_clients import Listing, StaticClient, listings, static_clients
+from smeg.model.devices.static_clients import StaticClient
+from smeg.model.mesh_facts import MeshFacts
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
@@ -43,7 +42,7 @@ class MeshContext:
         self.wall = wall
         """Returns seconds since 1970."""
         self.progress = Progress()
-        self.directory = MemberDirectory(node_key(keys.identity), stored.name)
+        self.directory = MemberDirectory(node_key(keys.identity), stored.id, stored.name)
         self.authority = Authority(stored, verifier, entropy, wall, keys.identity)
         self.settings = SettingSigner(stored.id, self.authority, self.directory, wall)
         self.saving = Saving(stored)
@@ -57,20 +56,10 @@ class MeshContext:
         """Whether the directory is about to show a change of this node that commands have to see."""
         return self.saving.holds_commands or self.publishing.is_about_to_sign_annexes(now)
 
-    def devices(self) -> dict[IPv6Address, Listing]:
-        """All valid devices by address, each with the peer that serves it now."""
-        directory = self.directory
-        return static_clients(self.mesh, directory.members, directory.annexes, self.wall(), directory.evicted_devices)
-
-    def device_listings(self) -> dict[bytes, list[Listing]]:
-        """For the key of each valid device, all peers that list it."""
-        directory = self.directory
-        return listings(self.mesh, directory.members, directory.annexes, self.wall(), directory.evicted_devices)
-
-    def evicted_devices(self) -> frozenset[bytes]:
-        """The keys of the devices that are evicted in either form."""
-        directory = self.directory
-        return directory.evicted_devices | evicted(self.mesh, directory.members, directory.annexes, self.wall())
+    @property
+    def facts(self) -> MeshFacts:
+        """The facts at this moment, even if the clock has just jumped."""
+        return self.directory.facts.at(self.wall())
 
 
 class Behaviour:

@@ -68,6 +68,7 @@ class Mesh(Scheduled):
         self._early_links: list[m.LinkFailed | m.LinkAccepted] = []
         """The results of the first dial that arrived before the device was ready."""
         self._activate_at = 0.0
+        self._snapshot: m.FactsChanged | None = None
 
         self._introduction = Introduction(context.directory.own)
         self._relay = OwnRelay(context.directory.own)
@@ -113,9 +114,13 @@ class Mesh(Scheduled):
                 return self._saving.failed(message.ticket, message.problem, now)
             case _, m.Published():
                 self._saving.published(message.number)
-            case _, m.MembersChanged():
-                self._update(message, now)
-                return self._members_changed(message, now)
+            case _, m.FactsChanged():
+                before, self._snapshot = self._snapshot, message
+                out: list[Message] = []
+                for part in message.with_new_parts(before):
+                    self._update(part, now)
+                    out += self._members_changed(part, now) if isinstance(part, m.MembersChanged) else []
+                return out
             case _, m.Request():
                 return self._requests.add(message)
             case _:

@@ -49,7 +49,7 @@ def prepared(context: MeshContext, arguments: PreparingDevice, present: StaticCl
 
 def _namesakes(context: MeshContext, name: str) -> list[str]:
     members, own = context.directory.members, context.directory.own
-    peers = (client.first_peer or peer for peer, client in context.devices().values() if client.name == name)
+    peers = (client.first_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
     return [
         *(f"the member {member.record.name}" for member in members.values() if name in names_of(member)),
         *(f"a device of {members[peer].record.name}" for peer in peers if peer != own),

@@ -14,17 +14,15 @@ from smeg.model import tags
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import choose_address
 from smeg.model.devices.static_clients import StaticClient, listed_by_anybody
-from smeg.model.ipv4 import network_of
 from smeg.replacing import replace
 
 
 def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
     """The details of a new device of this node, with a free IPv4 address. Raises `LocalError`."""
     directory = context.directory
-    network = network_of(context.mesh, directory.admin_documents.values()).network
-    others = (*context.saving.stored.statics, *listed_by_anybody(directory.annexes))
+    others = (*context.saving.stored.statics, *listed_by_anybody(directory.facts.annexes))
     address = choose_address(
-        context.mesh, network, directory.own, directory.members, others, int.from_bytes(details.wireguard)
+        context.mesh, context.facts.network, directory.own, directory.members, others, int.from_bytes(details.wireguard)
     )
     return replace(details, ipv4=str(address), added=context.settings.time())
 

@@ -19,7 +19,6 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import device_addresses
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.enforced_rules import SETTING
-from smeg.model.ipv4 import network_of
 from smeg.replacing import replace
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
 
@@ -30,11 +29,12 @@ def inheriting(context: MeshContext, details: DeviceDetails, old: StaticClient) 
     if old.details is None:
         return with_address(context, details)
     details = replace(details, typed_name=old.details.typed_name).with_disabled(old.details.disabled)
-    network = network_of(context.mesh, context.directory.admin_documents.values()).network
     # The annexes may not yet show this node's latest changes, but its files do.
     own, address = context.directory.own, overlay_address(context.mesh, old.wireguard)
-    others = {at: (peer, each) for at, (peer, each) in context.devices().items() if (each.first_peer or peer) != own}
-    if address not in device_addresses(network, {**others, address: (own, old)}):
+    others = {
+        at: (peer, each) for at, (peer, each) in context.facts.devices.items() if (each.first_peer or peer) != own
+    }
+    if address not in device_addresses(context.facts.network, {**others, address: (own, old)}):
         return with_address(context, details)
     return replace(details, ipv4=old.details.ipv4, added=old.details.added)
 

@@ -1,7 +1,7 @@
 """The directory of a mesh: its members, admins and invitations, and which members are up.
 
-Everything comes from the latest `MembersChanged`, `AuthorityChanged`, `AnnexesChanged` and `LivenessChanged`. This file
-only looks things up. It does not decide who is a member, or alive.
+Everything comes from the latest `FactsChanged`, its parts, and `LivenessChanged`. This file only looks things up. It
+does not decide who is a member, or alive.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ from immutables import Map
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, Role
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
@@ -26,10 +25,10 @@ from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
 from smeg.documents.tokens import Contact
 from smeg.membership.presence import is_time_limited
 from smeg.membership.retired_tokens import RetiredTokens
-from smeg.model.devices.evictions import NOBODY, evicted_by_settings
 from smeg.model.former_members import FormerMembers
 from smeg.model.members import Members
-from smeg.model.standing import NO_CLOCK, Standing, standing_of, standings
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.standing import Standing
 
 D = TypeVar("D", bound=AdminDocument)
 
@@ -37,7 +36,7 @@ D = TypeVar("D", bound=AdminDocument)
 class MemberDirectory:
     """`own` is this node, which is among the members."""
 
-    def __init__(self, own: NodeKey, mesh_name: str = "") -> None:
+    def __init__(self, own: NodeKey, mesh: str, mesh_name: str) -> None:
         self.own = own
         self.mesh_name = mesh_name
         self.former_members = FormerMembers()
@@ -59,10 +58,7 @@ class MemberDirectory:
         self.admins: tuple[AdminCertificate, ...] = ()
         """The certificates of the current admins. The longest-serving admin comes first."""
         self.admin_documents: Mapping[NodeKey, AdminDocument] = {}
-        self.evicted_devices = NOBODY
-        """The WireGuard keys of the devices that these documents evict."""
-        self.settings_clock = NO_CLOCK
-        self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
+        self.facts = MeshFacts.without_documents(mesh)
         self._credentials: Mapping[bytes, CertifiedNode] = {}
         self._tallies: tuple[Tally, ...] = ()
 
@@ -78,11 +74,9 @@ class MemberDirectory:
                 self.issuers = message.issuers
                 self.admins = message.admins
                 self.admin_documents = message.admin_documents
-                self.evicted_devices = evicted_by_settings(message.admin_documents.values())
                 self._credentials, self._tallies = message.credentials, message.tallies
-                self.settings_clock = message.clock
-            case m.AnnexesChanged():
-                self.annexes = message.annexes
+            case m.FactsChanged():
+                self.facts = message.facts
             case m.LivenessChanged():
                 self._offline = message.offline
                 self._pruned = message.pruned
@@ -91,12 +85,8 @@ class MemberDirectory:
         """The documents of one type that admins have signed."""
         return [each for each in self.admin_documents.values() if isinstance(each, kind)]
 
-    def settings(self) -> dict[str, Standing]:
-        """The settings that admins have signed for the whole mesh."""
-        return standings(self.admin_documents.values(), self.settings_clock)
-
     def setting(self, name: str) -> Standing:
-        return standing_of(name, self.admin_documents.values(), self.settings_clock)
+        return self.facts.settings.standing(name)
 
     def retired_tokens(self) -> RetiredTokens:
         return RetiredTokens(self.admin_documents.values())

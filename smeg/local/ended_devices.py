@@ -37,7 +37,7 @@ class EndedDevices(Behaviour):
         self._check_at: float | None = 0.0
 
     def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.MembersChanged | m.AnnexesChanged | m.AuthorityChanged):
+        if isinstance(message, m.FactsChanged):
             self._check_at = now
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -46,9 +46,9 @@ class EndedDevices(Behaviour):
             return []
         # A clock that is known to be ahead of the other members' clocks ends no device for good.
         wall = min(context.wall(), context.settings.time())
-        evicted = context.evicted_devices()
+        evicted = context.facts.evicted_devices
         own = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)
-        listed = listed_by_anybody(context.directory.annexes)
+        listed = listed_by_anybody(context.directory.facts.annexes)
         as_spare = [each for each in listed if each.details and each.details.spare == context.directory.own]
         expired = {(each.expires, each.wireguard) for each in as_spare if each.expires <= wall}
         remembered = tuple(sorted(expired.union(stored.expired_devices))[-MAX_REMEMBERED:])

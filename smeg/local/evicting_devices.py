@@ -8,11 +8,11 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 from smeg.model.devices.evictions import LABEL as EVICTED
 from smeg.model.devices.evictions import MAX_EVICTED, evictions, read_evictions, setting_name, setting_value
-from smeg.model.devices.static_clients import LABEL, StaticClient, static_clients
+from smeg.model.devices.static_clients import StaticClient
+from smeg.model.mesh_facts import MeshFacts
 from smeg.schedule import Schedule
 
 
@@ -30,22 +30,18 @@ def evict_static_client(context: MeshContext, peer: NodeKey, client: StaticClien
     if client.wireguard in before:
         context.saving.check_written()
         return Change(answer={**answer, "changed": False})
-    keys = keys_to_evict(context.directory, mesh, before, client, context.wall())
+    keys = keys_to_evict(context.facts, before, client)
     documents = _sign_setting(context, client.wireguard, reason)
     annexes.set(EVICTED, evictions(mesh, *context.authority.admin(), keys))
     return Change(documents=documents, answer=answer, waits_for_annexes=True, retry=True)
 
 
-def keys_to_evict(
-    directory: MemberDirectory, mesh: str, before: frozenset[bytes], client: StaticClient, wall: int
-) -> frozenset[bytes]:
+def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], client: StaticClient) -> frozenset[bytes]:
     """The keys from `before` and that of `client`. If these are too many for one annex, keys that no peer vouches for
     any more are left out. Raises `LocalError`."""
     keys = before | {client.wireguard}
     if len(keys) > MAX_EVICTED:
-        vouching = {node: {LABEL: annexes[LABEL]} for node, annexes in directory.annexes.items() if LABEL in annexes}
-        vouched = static_clients(mesh, directory.members, vouching, wall)
-        keys &= {each.wireguard for _, each in vouched.values()} | {client.wireguard}
+        keys &= {*facts.listings_with_evicted, client.wireguard}
     if len(keys) > MAX_EVICTED:
         message = f"{MAX_EVICTED} evicted devices are still connected to a peer"
         raise LocalError("too-many-evicted", message, "evict those peers")
@@ -66,7 +62,7 @@ class LastingDeviceEvictions(Behaviour):
         if context.saving.holds_commands or context.saving.has_failed_changes:
             return []
         in_annex, _ = read_evictions(context.mesh, context.publishing.annexes.body(EVICTED))
-        missing = in_annex - directory.evicted_devices - self._signed
+        missing = in_annex - directory.facts.settings.evicted_devices - self._signed
         if missing and not directory.is_catching_up and context.authority.is_admin():
             for key in sorted(missing):
                 context.saving.commit(Change(documents=_sign_setting(context, key), retry=True))
@@ -78,7 +74,7 @@ def _sign_setting(context: MeshContext, key: bytes, reason: str = "") -> tuple[b
     directory = context.directory
     names = (
         f"{client.name}.{directory.members[client.first_peer or peer].record.name}"
-        for peer, client in context.devices().values()
+        for peer, client in context.facts.devices.values()
         if client.wireguard == key
     )
     value = setting_value(next(names, ""), reason)

@@ -109,7 +109,7 @@ class NameGiver:
                 message = f"{key} already leads to the member {member.record.name}"
                 raise LocalError("name-taken", message, "choose another name")
         label, _, peer = key.partition(".")
-        for serving, device in self._context.devices().values():
+        for serving, device in self._context.facts.devices.values():
             if device.name == label and (key == label or peer in names_of(members[device.first_peer or serving])):
                 raise LocalError("name-taken", f"{key} already leads to a device", "choose another name")
 

@@ -68,7 +68,10 @@ def _change_tags(
     context: MeshContext, member: Member, arguments: ChangingRights
 ) -> tuple[tuple[bytes, ...], list[str]]:
     """The documents that give tags to a member, or take them away, and all tags that it has then."""
-    before, named = tags.merged_tags(member, context.directory.settings()), tags.checked(arguments.get("tags", ()))
+    before, named = (
+        tags.merged_tags(member, context.directory.facts.settings.standings),
+        tags.checked(arguments.get("tags", ())),
+    )
     after = tags.changed(before.tags, named, arguments.get("revoke") is True)
     if not named or (after == before.tags and not before.overruled):
         return (), sorted(after)

@@ -7,13 +7,13 @@ from smeg.errors import LocalError
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.saving import Change
-from smeg.model.ipv4 import NONE, PRIVATE, SETTING, network_of, read_range
+from smeg.model.ipv4 import NONE, PRIVATE, SETTING, read_range
 
 
 @carries_out(SET_IPV4)
 def set_ipv4(context: MeshContext, arguments: SigningRange) -> Change[SignedRange]:
     wanted = arguments.get("range", "")
-    current = network_of(context.mesh, context.directory.admin_documents.values())
+    current = context.facts.settings.ipv4
     try:
         network = read_range(wanted) if wanted not in ("", NONE) else current.network
     except ValueError as error:

@@ -42,7 +42,7 @@ def find_node(directory: MemberDirectory, text: str) -> NodeKey:
 def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
     """Like `find_node`, or a device with the peer that has added it. Raises `LocalError`."""
     directory = context.directory
-    devices = context.devices()
+    devices = context.facts.devices
     everything: list[Named[NodeKey | IPv6Address]] = [*_named_nodes(directory)]
     everything += named_devices(devices, directory.members)
     found = Naming(everything).meanings(text)

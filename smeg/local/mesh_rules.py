@@ -89,8 +89,7 @@ class MeshRules(Behaviour):
     def _check(self, text: str, meshes: Mapping[str, str]) -> Checked:
         """Raises `LocalError` if the rules have mistakes. `meshes` has the names of this node's meshes by id."""
         directory = self._directory
-        documents = directory.admin_documents.values()
-        entities = known_entities(self._mesh, directory.members, directory.annexes, documents, self._wall())
+        entities = known_entities(directory.facts.at(self._wall()))
         former = map(node_id, directory.ever_joined())
         checked = check_proposal(text, entities, meshes, rules_of(self._standing().setting), former)
         if checked.mistakes:

@@ -10,10 +10,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.lookup import find_member
-from smeg.model import enforced_rules
 from smeg.model.given_names import Machine
-from smeg.model.ipv4 import network_of
-from smeg.names.sites import Sites
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_of
@@ -32,7 +29,7 @@ def find_target(context: MeshContext, arguments: NameTarget) -> NodeKey | Machin
     if isinstance(address, IPv6Address):
         hint = "give the name of a member, or the IPv4 address of a machine in a shared network"
         raise LocalError("bad-argument", "a name cannot lead to an IPv6 address", hint)
-    sites = [each for each in _sites(context).having(address) if site in ("", each)]
+    sites = [each for each in context.facts.sites.having(address) if site in ("", each)]
     if not sites:
         where = f" at the site {site[:63]}" if site else ""
         hint = "`smeg-cli shares` lists the networks and their sites; give a member by its name"
@@ -46,14 +43,13 @@ def find_target(context: MeshContext, arguments: NameTarget) -> NodeKey | Machin
 def refused_askers(context: MeshContext, server: NodeKey | Machine) -> list[str]:
     """The names of the members that the rules do not let reach port 53 of a server by both UDP and TCP."""
     directory = context.directory
-    rules = rules_of(directory.setting(enforced_rules.SETTING).setting)
+    rules = rules_of(context.facts.settings.rules.setting)
     address = (
-        _sites(context).address_of(server) if isinstance(server, Machine) else directory.everybody()[server].address
+        context.facts.sites.address_of(server) if isinstance(server, Machine) else directory.everybody()[server].address
     )
     if rules.text is None or address is None:
         return []
-    documents = directory.admin_documents.values()
-    access = rules.access(known_entities(context.mesh, directory.members, directory.annexes, documents, context.wall()))
+    access = rules.access(known_entities(context.facts))
     judge, ports = Judge(access, ()), (read_service("53/udp"), read_service("53/tcp"))
     return [
         entity.name
@@ -61,9 +57,3 @@ def refused_askers(context: MeshContext, server: NodeKey | Machine) -> list[str]
         for index, entity in enumerate(access.entities)
         if entity.kind is Kind.MEMBER and not all(judge.verdict(judge.end(index), end, each).allowed for each in ports)
     ]
-
-
-def _sites(context: MeshContext) -> Sites:
-    directory = context.directory
-    network = network_of(context.mesh, directory.admin_documents.values()).network
-    return Sites.of(network, directory.members, directory.annexes)

@@ -48,7 +48,7 @@ class OwnCertificate(Behaviour):
         self._check_at: float | None = None
 
     def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.AnnexesChanged):
+        if isinstance(message, m.FactsChanged):
             self._check_at = now
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -111,7 +111,7 @@ class OwnCertificate(Behaviour):
         """The valid certificates by current admins that contain this node's key."""
         admins = {admin.document.hash: admin for admin in self._directory.admins}
         own_key = base64(self._directory.own).encode()
-        bodies = (annex.body for annex in labelled(self._directory.annexes, LABEL).values())
+        bodies = (annex.body for annex in labelled(self._directory.facts.annexes, LABEL).values())
         for raw in (raw for body in bodies if body for raw in offered_certificates(body, own_key)):
             with suppress(RemoteError):
                 certificate = self._verifier.read(raw)

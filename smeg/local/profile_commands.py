@@ -33,7 +33,6 @@ from smeg.local.carrying_out import method_carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.model.aliases import may_share_alias
-from smeg.model.name_merging import given_names
 from smeg.model.record_settings import MeshSettings
 from smeg.notation import single_spaced
 from smeg.problems.names import RECORD_FULL
@@ -186,7 +185,7 @@ class OwnProfile(Behaviour):
 def _check_alias_is_free(context: MeshContext, alias: str) -> None:
     """Raise `LocalError` if the alias is a name that an admin has given, or the alias or name of another member."""
     directory = context.directory
-    given_names(directory.admin_documents.values()).check_is_free(alias, directory.mesh_name, "alias-taken")
+    directory.facts.settings.given_names.check_is_free(alias, directory.mesh_name, "alias-taken")
     own = directory.members.get(directory.own)
     for member in directory.members.values():
         name = member.record.name

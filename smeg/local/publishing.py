@@ -110,7 +110,7 @@ class Publishing:
                 self._writer.set_upkeep(message.ends, message.tally)
             case m.AdvertisementsChanged():
                 self.annexes.set_advertisements(message)
-            case m.AnnexesChanged():
+            case m.FactsChanged():
                 if self.annexes.adapt_to_replica(message, now) and self._second_daemon.is_past_startup(now):
                     self._second_daemon.note_conflict(now)
 

@@ -100,8 +100,8 @@ class Renewing(Behaviour):
 
     def update(self, message: Message, now: float) -> None:
         match message:
-            case m.AnnexesChanged():
-                requests = labelled(message.annexes, KEY_REQUEST).values()
+            case m.FactsChanged():
+                requests = labelled(message.facts.annexes, KEY_REQUEST).values()
                 bodies = {request.node: request.body for request in requests if request.body}
                 if bodies != self._key_requests:
                     self._key_requests = bodies

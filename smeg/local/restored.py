@@ -63,8 +63,8 @@ class Restored:
             case m.MembersChanged():
                 own = message.members.get(self._node)
                 self._replicated_record = own.record if own is not None else None
-            case m.AnnexesChanged():
-                self._replicated_annexes = message.annexes.get(self._node, {})
+            case m.FactsChanged():
+                self._replicated_annexes = message.facts.annexes.get(self._node, {})
             case m.TwinWasRestored():
                 self._twin_restored_at = message.restored
         has_news = self._publishing.paused and before != (self._replicated_record, self._replicated_annexes)

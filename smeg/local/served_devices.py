@@ -47,7 +47,7 @@ class ServedDevices(Behaviour):
         self._problems: list[Problem] = []
 
     def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.MembersChanged | m.AnnexesChanged | m.AuthorityChanged):
+        if isinstance(message, m.FactsChanged):
             self._is_outdated = True
         elif isinstance(message, m.DevicesSeen):
             self._seen, self._review_at = message, now
@@ -56,7 +56,7 @@ class ServedDevices(Behaviour):
         """`own` are the static clients of this node that are on disk."""
         context, directory = self._context, self._directory
         self._own, self._is_outdated = own, False
-        devices = context.devices().values()
+        devices = context.facts.devices.values()
         own_keys = {client.wireguard for client in own}
         left_out = own_keys | expired_here(context, (client for _, client in devices))
         others = (each for each in devices if each[1].wireguard not in left_out)
@@ -64,7 +64,7 @@ class ServedDevices(Behaviour):
         context.as_spare = tuple(named[:MAX_AS_SPARE])
         keys = own_keys | {client.wireguard for client in context.as_spare}
         standby = {
-            client.wireguard: sighting(directory.annexes, peer, client.wireguard).turn
+            client.wireguard: sighting(directory.facts.annexes, peer, client.wireguard).turn
             for peer, client in devices
             if client.wireguard in keys and peer != directory.own and self._is_shared(client)
         }
@@ -95,7 +95,7 @@ class ServedDevices(Behaviour):
 
     def _last_sighting(self, key: bytes) -> Sighting:
         """After a restart, or the loss of the database, only the annex knows it."""
-        published = sighting(self._directory.annexes, self._directory.own, key)
+        published = sighting(self._directory.facts.annexes, self._directory.own, key)
         last = self._sightings.get(key, NOT_SEEN)
         return published if last == NOT_SEEN or published.turn > last.turn else last
 
@@ -121,7 +121,7 @@ class ServedDevices(Behaviour):
     def _contested(self) -> Iterator[Problem]:
         """A problem for each device of this node that another peer has taken or blocked by listing its key."""
         context, directory = self._context, self._directory
-        listed = context.device_listings() if self._own else {}
+        listed = context.facts.listings if self._own else {}
         for client in self._own:
             claims = listed.get(client.wireguard, [])
             rivals: list[NodeKey] = [peer for peer, _ in claims if peer != directory.own]

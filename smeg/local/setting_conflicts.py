@@ -8,18 +8,18 @@ from functools import partial
 from smeg.documents.certificates import AdminCertificate
 from smeg.errors import Problem
 from smeg.local.directory import MemberDirectory
-from smeg.model.setting_kinds import KINDS, MeshFacts
+from smeg.model.setting_kinds import KINDS, MeshAndSigners
 from smeg.model.standing import Rival, Standing
 
 
 def conflicts(directory: MemberDirectory, standings: Mapping[str, Standing]) -> list[Problem]:
     """At most one problem for each kind of setting."""
-    found = (kind.conflict(standings, mesh_facts(directory)) for kind in KINDS if kind.conflict is not None)
+    found = (kind.conflict(standings, mesh_and_signers(directory)) for kind in KINDS if kind.conflict is not None)
     return [problem for problem in found if problem is not None]
 
 
-def mesh_facts(directory: MemberDirectory) -> MeshFacts:
-    return MeshFacts(directory.mesh_name, directory.members, partial(signers, directory))
+def mesh_and_signers(directory: MemberDirectory) -> MeshAndSigners:
+    return MeshAndSigners(directory.mesh_name, directory.members, partial(signers, directory))
 
 
 def signers(directory: MemberDirectory, rivals: Iterable[Rival]) -> list[str]:

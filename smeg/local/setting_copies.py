@@ -12,14 +12,16 @@ from functools import partial
 
 from smeg import messages as m
 from smeg.core import Message
+from smeg.documents.certificates import AdminCertificate
 from smeg.documents.lineage import ChangeId
 from smeg.errors import Problem
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
-from smeg.local.setting_conflicts import conflicts, mesh_facts
+from smeg.local.setting_conflicts import conflicts, mesh_and_signers
 from smeg.local.setting_signer import Signed
 from smeg.model.rules_value import summary
 from smeg.model.setting_kinds import KINDS, TIMED
+from smeg.model.settings_in_force import SettingsInForce
 from smeg.model.standing import Standing
 from smeg.schedule import Schedule
 
@@ -34,7 +36,7 @@ class SettingCopies(Behaviour):
         self._context = context
         self._directory = context.directory
         self._signer = context.settings
-        self._examined: object = None
+        self._examined: tuple[SettingsInForce, tuple[AdminCertificate, ...], int] | None = None
         """The values from which `_wanted` was computed."""
         self._is_outdated = False
         self._wanted: list[Callable[[], Signed]] = []
@@ -65,11 +67,11 @@ class SettingCopies(Behaviour):
     def _examine(self, now: float) -> None:
         directory = self._directory
         self._is_outdated = False
-        values = directory.admin_documents, directory.admins, directory.settings_clock, len(directory.members)
+        values = directory.facts.settings, directory.admins, len(directory.members)
         if values == self._examined:
             return
         self._examined = values
-        all_standings = directory.settings()
+        all_standings = directory.facts.settings.standings
         self._signer.forget_arrived(all_standings)
         # A setting with one change and nothing else needs no attention. Most are like that.
         standings = {name: each for name, each in all_standings.items() if name in TIMED or not _is_simple(each)}
@@ -92,7 +94,7 @@ class SettingCopies(Behaviour):
 
     def _checked_times(self, standing: Standing) -> dict[ChangeId, bool]:
         """For each rival whose time some admin can judge, whether it is in the future."""
-        clock, checked = self._directory.settings_clock, dict(standing.in_future)
+        clock, checked = self._directory.facts.settings.clock, dict(standing.in_future)
         if clock.is_checked and len(standing.rivals) > 1:
             for id_ in (each.change.id for each in standing.rivals):
                 checked[id_] = checked.get(id_, False) or (standing.name, id_) in clock.in_future
@@ -100,7 +102,7 @@ class SettingCopies(Behaviour):
 
     def _merges(self, standings: Mapping[str, Standing]) -> Iterator[Callable[[], Signed]]:
         for merge in filter(None, (kind.merged_for_release_3 for kind in KINDS)):
-            for standing, value in merge(standings, mesh_facts(self._directory)):
+            for standing, value in merge(standings, mesh_and_signers(self._directory)):
                 yield partial(self._signer.merged, standing, value)
 
     def _delay(self, standings: Mapping[str, Standing]) -> float:

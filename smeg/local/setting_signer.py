@@ -41,7 +41,7 @@ class SettingSigner:
 
     def time(self) -> int:
         """In seconds since 1970, by the clock that most members have."""
-        return max(0, self._wall() - self._directory.settings_clock.ahead)
+        return max(0, self._wall() - self._directory.facts.settings.clock.ahead)
 
     def change(
         self,

@@ -50,7 +50,9 @@ def find_spare(context: MeshContext, name: str, renewed: StaticClient | None) ->
     """The peer of this name, if it can take a device. A `renewed` device frees its own place. Raises `LocalError`."""
     directory = context.directory
     spare = find_member(directory, name)
-    devices = [each for each in context.devices().values() if renewed is None or each[1].wireguard != renewed.wireguard]
+    devices = [
+        each for each in context.facts.devices.values() if renewed is None or each[1].wireguard != renewed.wireguard
+    ]
     if spare.key == directory.own:
         reason = "it is the device's first peer"
     elif spare.key not in directory.members:
@@ -71,7 +73,7 @@ def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -
     """The details of a new device, with the proof that it belongs to this node. Raises `LocalError`, also if a peer has
     the key already."""
     directory = context.directory
-    others = context.device_listings().get(details.wireguard, ())
+    others = context.facts.listings.get(details.wireguard, ())
     for peer, client in others:
         if peer != directory.own:
             message = f"the device {client.name} of {directory.members[peer].record.name} has this key"

@@ -57,7 +57,6 @@ from smeg.model.devices.static_clients import (
     without_client,
 )
 from smeg.model.ipv4 import static_client_address
-from smeg.model.name_merging import given_names
 from smeg.replacing import replace
 
 _PEERS_SHOWN = 8
@@ -133,7 +132,7 @@ class StaticClientHost:
         self._check_is_peer()
         name, wall = label_or_text(arguments["name"]), self._context.wall()
         directory = self._context.directory
-        given_names(directory.admin_documents.values()).check_is_free(name, directory.mesh_name)
+        directory.facts.settings.given_names.check_is_free(name, directory.mesh_name)
         clients = with_client(self._saving.stored.statics, name, arguments["wireguard"], wall, expires)
         return self._checked(clients)
 
@@ -142,7 +141,7 @@ class StaticClientHost:
         if self._saving.stored.planned is not None:
             message = "this node is replacing its WireGuard key, so the file of the device would name the old key"
             raise LocalError("key-changing", message, "try again when an admin's daemon has signed the new key")
-        if clients[-1].wireguard in self._context.evicted_devices():
+        if clients[-1].wireguard in self._context.facts.evicted_devices:
             raise LocalError("key-taken", "an admin has evicted the device with this key", "make another key")
         if not self._context.publishing.annexes.fits(LABEL, body(clients)):
             message = f"this peer has no room for another device beside its {len(clients) - 1}"
@@ -198,9 +197,9 @@ class StaticClientHost:
         context, name = self._context, ".".join(map(label_or_text, text.split(".")))
         for client in still_valid(self._saving.stored.statics, context.wall()):
             is_meant = name in (client.name, f"{client.name}.{context.publishing.record.name}")
-            if is_meant and client.wireguard not in context.evicted_devices():
+            if is_meant and client.wireguard not in context.facts.evicted_devices:
                 return client
-        owners = (client.first_peer or peer for peer, client in context.devices().values() if client.name == name)
+        owners = (client.first_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
         peers = sorted(context.directory.members[key].record.name for key in owners if key != context.directory.own)
         hint = f"run this on the device's own peer: {', '.join(peers)}" if peers else "see `smeg-cli device list`"
         raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)

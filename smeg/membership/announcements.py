@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import isfinite
 
 from smeg import messages as m
 from smeg.core import Message
@@ -14,9 +15,15 @@ from smeg.membership.range_digest import EMPTY
 from smeg.membership.roster import Verdict
 from smeg.membership.settings_watch import SettingsWatch
 from smeg.membership.shown_members import ShownMembers
-from smeg.model.annex_table import AnnexTable
+from smeg.model.arrival import Arrival
 from smeg.model.members import Members
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings_in_force import SettingsInForce
+from smeg.replacing import replace
 from smeg.schedule import Schedule
+
+CLOCK_CHECK_SECONDS = 5.0
+"""The wall clock jumps when it is set or the host has slept. So it is read this often while a fact depends on it."""
 
 
 class Announcements:
@@ -42,42 +49,53 @@ class Announcements:
         """The answers to `Publish`. They are sent after the snapshots that show the published documents."""
         self.members = Members()
         """As last announced, together with the hidden ones."""
-        self._announced_basis: object = None
+        self._announced_basis: tuple[int, Arrival, bool, bool, frozenset[NodeKey], bool] | None = None
         """The versions and states from which the last `MembersChanged` was made."""
-        self._announced_annexes = AnnexTable()
-        self._announced_authority = m.AuthorityChanged(ledger.mesh, {}, (), {})
+        self._last = m.FactsChanged(
+            ledger.mesh,
+            MeshFacts.without_documents(ledger.mesh),
+            m.AuthorityChanged(ledger.mesh, {}, (), {}),
+            m.MembersChanged(ledger.mesh, self.members),
+        )
 
     def announce(self, schedule: Schedule) -> list[Message]:
-        # The annexes come before the members, because routes are chosen when the members arrive. Otherwise a node would
-        # have no routes at first after a restart.
-        out = self._announce_annexes() + self._announce_authority(schedule) + self._announce_members()
-        out += [*self._announce_digest(), *self.replies]
+        out = [*self._announce_facts(schedule), *self._announce_digest(), *self.replies]
         self.replies.clear()
         return out
 
-    def _announce_annexes(self) -> list[Message]:
-        annexes = self._ledger.replica.annexes
-        if annexes is self._announced_annexes or not (annexes or self._announced_annexes):
-            return []
-        self._announced_annexes = annexes
-        return [m.AnnexesChanged(self._mesh, annexes)]
+    def _announce_facts(self, schedule: Schedule) -> list[Message]:
+        last, wall, annexes = self._last, self._wall(), self._ledger.replica.annexes
+        settings = self._settings(schedule)
+        authority = self._authority(settings)
+        members = self._members_snapshot()
+        out: list[Message] = [] if members is last.members else [members]
+        if out or authority is not last.authority or annexes is not last.facts.annexes or not last.facts.hold_at(wall):
+            facts = replace(last.facts, settings=settings, members=members.members, annexes=annexes, wall=wall)
+            self._last = m.FactsChanged(self._mesh, facts, authority, members, members.gone if out else ())
+            out.append(self._last)
+        begin, end = self._last.facts.period
+        if isfinite(begin) or isfinite(end):
+            schedule.wake_at(schedule.now + min(CLOCK_CHECK_SECONDS, end - wall))
+        return out
 
-    def _announce_authority(self, schedule: Schedule) -> list[Message]:
-        chain, last = self._ledger.chain, self._announced_authority
-        clock = self._settings_watch.read(self._ledger.replica.admin_documents, len(self.members), schedule)
-        tallies = self._ledger.past.tallies
-        is_same = chain.credentials is last.credentials and clock == last.clock and tallies == last.tallies
-        if is_same and not self.have_admins_signed():
-            return []
+    def _settings(self, schedule: Schedule) -> SettingsInForce:
+        """Like `_authority` and `_members_snapshot`, this returns the last announced object if nothing has changed."""
+        documents, last = self._ledger.replica.admin_documents, self._last.facts.settings
+        clock = self._settings_watch.read(documents, len(self.members), schedule)
+        is_same = documents is last.documents and clock == last.clock
+        return last if is_same else SettingsInForce(self._mesh, documents, clock)
+
+    def _authority(self, settings: SettingsInForce) -> m.AuthorityChanged:
+        chain, tallies, last = self._ledger.chain, self._ledger.past.tallies, self._last.authority
+        is_same = chain.credentials is last.credentials and tallies == last.tallies
+        if is_same and settings is self._last.facts.settings and not self.have_admins_signed():
+            return last
         admins = self._ledger.roster.admins.current()
-        self._announced_authority = m.AuthorityChanged(
-            self._mesh, chain.issuers, admins, self._ledger.replica.admin_documents, chain.credentials, clock, tallies
-        )
-        return [self._announced_authority]
+        return m.AuthorityChanged(self._mesh, chain.issuers, admins, settings.documents, chain.credentials, tallies)
 
     def have_admins_signed(self) -> bool:
         """Whether the certificates or other documents of admins have changed since the last announcement."""
-        last = self._announced_authority
+        last = self._last.authority
         return (
             self._ledger.chain.issuers is not last.issuers
             or self._ledger.replica.admin_documents is not last.admin_documents
@@ -92,11 +110,11 @@ class Announcements:
         changed = {key: member for key, member in certain.items() if member and key not in announced}
         return announced.change(changed) if changed else announced
 
-    def _announce_members(self) -> list[Message]:
+    def _members_snapshot(self) -> m.MembersChanged:
         roster, state = self._ledger.roster, self._first_state
         basis = roster.version, state.arrival, state.is_misleading, state.numbers is None, self.hidden, self.has_ended
         if basis == self._announced_basis:
-            return []
+            return self._last.members
         self._announced_basis = basis
         members = self.certain_members()
         members.prepare()
@@ -114,7 +132,7 @@ class Announcements:
             unabridged=members if self.hidden else None,
         )
         self.members = members
-        return [snapshot]
+        return snapshot
 
     def _announce_digest(self) -> list[Message]:
         digest = self.lagging_digest or self._ledger.replica.digest.of()

@@ -47,7 +47,9 @@ def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | 
     return found[0]
 
 
-class DeviceNames:
+class DeviceIndex:
+    """The devices of one mesh, by name and by address."""
+
     def __init__(self) -> None:
         self._devices: Devices = {}
         self._by_name: dict[str, dict[NodeKey, IPv6Address]] = {}

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from msgspec import Struct, field
 
-from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member
@@ -15,7 +14,8 @@ from smeg.documents.tallies import Tally
 from smeg.messages.people import Reply
 from smeg.model.arrival import Arrival
 from smeg.model.members import Members
-from smeg.model.standing import NO_CLOCK, SettingsClock
+from smeg.model.mesh_facts import MeshFacts
+from smeg.replacing import replace
 
 
 class MembersChanged(Struct, frozen=True):
@@ -49,7 +49,7 @@ class MembersChanged(Struct, frozen=True):
 
 
 class AuthorityChanged(Struct, frozen=True):
-    """The documents that admins have signed."""
+    """The documents that admins have signed. It is sent as a part of `FactsChanged`."""
 
     mesh: str
     issuers: Mapping[bytes, AdminCertificate | InviteCertificate]
@@ -60,10 +60,28 @@ class AuthorityChanged(Struct, frozen=True):
     """Evictions, settings and all else that admins have signed: see `documents.removes`."""
     credentials: Mapping[bytes, CertifiedNode] = field(default_factory=dict)
     """The certificates that have admitted nodes, by hash. This includes nodes that are gone."""
-    clock: SettingsClock = NO_CLOCK
-    """With the documents, it decides which version of a setting counts: see `model.standing`."""
     tallies: tuple[Tally, ...] = ()
     """With the credentials, they give the uses of invitations: see `documents.tallies`."""
+
+
+class FactsChanged(Struct, frozen=True):
+    """What the documents of a mesh mean now. One message has everything, so no listener sees half of a change."""
+
+    mesh: str
+    facts: MeshFacts
+    authority: AuthorityChanged
+    members: MembersChanged
+    """This part, like `authority`, stays the same object until it changes."""
+    gone: tuple[tuple[NodeKey, str], ...] = ()
+    """As in `MembersChanged`, but since the receiver got the previous `FactsChanged`."""
+
+    def with_new_parts(self, before: FactsChanged | None) -> Iterator[FactsChanged | AuthorityChanged | MembersChanged]:
+        """This message, and then its parts that have changed since the message before."""
+        yield self
+        if before is None or self.authority is not before.authority:
+            yield self.authority
+        if before is None or self.members is not before.members:
+            yield replace(self.members, gone=self.gone)
 
 
 class RecordUpkeep(Struct, frozen=True):
@@ -73,13 +91,6 @@ class RecordUpkeep(Struct, frozen=True):
     ends: int
     tally: bytes | None
     """None if it stays as it is."""
-
-
-class AnnexesChanged(Struct, frozen=True):
-    """All annexes in a mesh's replica, by author and label. This includes authors that are not members now."""
-
-    mesh: str
-    annexes: Mapping[NodeKey, Mapping[str, Annex]]
 
 
 class RulesEnforced(Struct, frozen=True):

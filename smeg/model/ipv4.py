@@ -11,7 +11,7 @@ backends of WireGuard tell them apart.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from hashlib import blake2b
 from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network
@@ -22,10 +22,9 @@ from msgspec import Struct
 from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
-from smeg.documents.removes import AdminDocument
+from smeg.documents.signed_settings import Setting
 from smeg.model import seniority
 from smeg.model.members import Members
-from smeg.model.standing import standing_of
 from smeg.prefixes import prefix
 
 LABEL = "ipv4"
@@ -56,16 +55,16 @@ class MeshNetwork(Struct, frozen=True):
     """Whether all members have an address there, even if nobody shares a network or uses an exit."""
 
 
-def network_of(mesh: str, admin_documents: Iterable[AdminDocument] = ()) -> MeshNetwork:
-    """The IPv4 network of a mesh. It is a setting among the `admin_documents`."""
-    chosen = standing_of(SETTING, admin_documents).setting
+def read_network(mesh: str, chosen: Setting | None) -> MeshNetwork:
+    """`chosen` is the version of the setting that counts."""
     if chosen is not None:
         with suppress(ValueError):
             return MeshNetwork(read_range(chosen.value.decode()), for_all=True)
-    return MeshNetwork(_default(mesh))
+    return MeshNetwork(derived_network(mesh))
 
 
-def _default(mesh: str) -> IPv4Network:
+def derived_network(mesh: str) -> IPv4Network:
+    """The network that a mesh has unless an admin chooses another one. `MeshFacts.network` is the one in use."""
     second = blake2b(mesh.encode(), digest_size=1, person=b"smeg-ipv4-net").digest()
     return IPv4Network((bytes((10, *second, 0, 0)), MESH_LENGTH))
 
@@ -96,7 +95,7 @@ def static_client_network(mesh: str) -> IPv4Network:
     """The addresses in files from `export --static`: the last quarter of the network that follows from the id of the
     mesh. They stay if an admin gives the mesh another network. Their peer translates them, so no other node sees them.
     `device_numbers.py` has the addresses of other devices."""
-    return last_quarter(_default(mesh))
+    return last_quarter(derived_network(mesh))
 
 
 def last_quarter(network: IPv4Network) -> IPv4Network:
@@ -108,15 +107,10 @@ def static_client_address(mesh: str, wireguard: bytes) -> IPv4Address:
     return static_client_network(mesh)[1 + drawn % _STATIC_CLIENTS]
 
 
-def numbers(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:
-    """The members with an IPv4 address, and their numbers."""
-    return kept(published(annexes), members, annexes)
-
-
 def kept(
     wanted: Mapping[NodeKey, int], members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
 ) -> dict[NodeKey, int]:
-    """The same as `numbers`, for a caller that has the `published` numbers already."""
+    """The members with an IPv4 address, and their numbers. `wanted` are the `published` numbers."""
     found = {node: wanted[node] for node in sorted(filter(members.__contains__, wanted))}
     if len(set(found.values())) == len(found):
         return found

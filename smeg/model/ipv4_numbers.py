@@ -1,12 +1,13 @@
 """Follows the IPv4 numbers of a mesh from snapshot to snapshot, and reads only the annexes that have changed.
 
-`ipv4.numbers` is the definition: `kept` is always equal to it.
+`ipv4.kept` is the definition: `kept` is always equal to its result for all published numbers.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from collections.abc import Set as AbstractSet
+from copy import copy
+
+from immutables import Map
 
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
@@ -16,28 +17,31 @@ from smeg.model.tracked_map import TrackedMap, changed_keys
 
 
 class Ipv4Numbers:
+    """Immutable. `Ipv4Numbers()` is empty, and `after` makes the others."""
+
     def __init__(self) -> None:
         self._members = Members()
         self._annexes: Annexes = {}
-        self._published: dict[NodeKey, int] = {}
-        self._publishers: dict[int, frozenset[NodeKey]] = {}
-        self._contested: set[NodeKey] = set()
+        self._published: Map[NodeKey, int] = Map()
+        self.publishers: Map[int, frozenset[NodeKey]] = Map()
+        """The nodes that have published each number, whether or not they are members."""
+        self._contested: frozenset[NodeKey] = frozenset()
         """The nodes whose number another node has published, too."""
         self.kept: TrackedMap[NodeKey, int] = TrackedMap()
         """The members with an IPv4 address, and their numbers."""
 
-    @property
-    def publishers(self) -> Mapping[int, AbstractSet[NodeKey]]:
-        """The nodes that have published each number, whether or not they are members."""
-        return self._publishers
+    def after(self, members: Members, annexes: Annexes) -> Ipv4Numbers:
+        """The numbers of another snapshot."""
+        successor = copy(self)
+        successor._update(members, annexes)
+        return successor
 
-    def update(self, members: Members, annexes: Annexes) -> TrackedMap[NodeKey, int]:
-        """Returns `kept`."""
+    def _update(self, members: Members, annexes: Annexes) -> None:
         authors = changed_keys(self._annexes, annexes)
         changed = authors | members.changed_since(self._members)
         self._members, self._annexes = members, annexes
         if not changed:
-            return self.kept
+            return
         published = ipv4.published({node: annexes[node] for node in authors if node in annexes})
         # Any member may decide whether seniority counts, so all contests are judged again.
         changed |= self._contested
@@ -46,19 +50,19 @@ class Ipv4Numbers:
         changed |= self._contested
         wanted = {node: self._published[node] for node in changed if node in self._published}
         self.kept = self.kept.change({**dict.fromkeys(changed), **ipv4.kept(wanted, members, annexes)})
-        return self.kept
 
     def _set_number(self, node: NodeKey, number: int) -> None:
         """0 stands for none."""
-        if before := self._published.pop(node, 0):
-            self._contested.discard(node)
-            others = self._publishers.pop(before) - {node}
-            if others:
-                self._publishers[before] = others
+        if before := self._published.get(node):
+            self._published = self._published.delete(node)
+            self._contested -= {node}
+            others = self.publishers[before] - {node}
+            self.publishers = self.publishers.set(before, others) if others else self.publishers.delete(before)
             if len(others) == 1:
                 self._contested -= others
         if number:
-            self._published[node] = number
-            publishers = self._publishers[number] = self._publishers.get(number, frozenset()) | {node}
+            publishers = self.publishers.get(number, frozenset()) | {node}
+            self._published = self._published.set(node, number)
+            self.publishers = self.publishers.set(number, publishers)
             if len(publishers) > 1:
                 self._contested |= publishers

@@ -22,10 +22,9 @@ from smeg.dns_labels import label
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.documents.lineage import ChangeId, has_seen
-from smeg.documents.removes import AdminDocument
 from smeg.foreign_json import parse_json
 from smeg.model.given_names import GivenName, GivenNames, Machine, checked_key
-from smeg.model.standing import Rival, standing_of
+from smeg.model.standing import Rival
 
 SETTING = "names"
 MAX_REMOVED = 256
@@ -73,11 +72,6 @@ class _Value(Struct):
     admins: list[bytes]
     targets: list[_Target]
     names: list[_Row]
-
-
-def given_names(documents: Iterable[AdminDocument]) -> GivenNames:
-    """The names that count in a mesh with these documents."""
-    return names_in(merge(standing_of(SETTING, documents).rivals).decisions.values())
 
 
 def names_in(decisions: Iterable[Decision]) -> GivenNames:

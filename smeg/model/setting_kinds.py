@@ -47,7 +47,7 @@ class Importance(Enum):
     OTHER = auto()
 
 
-class MeshFacts(Struct, frozen=True):
+class MeshAndSigners(Struct, frozen=True):
     name: str
     members: Mapping[NodeKey, Member]
     signers: Callable[[Iterable[Rival]], list[str]]
@@ -58,9 +58,9 @@ class SettingKind(Struct, frozen=True, kw_only=True):
     name: str
     """The name of the setting. If it ends with a colon, it is the beginning of the names of many settings."""
     merge: Merge
-    merged_for_release_3: Callable[[Standings, MeshFacts], Iterable[tuple[Standing, bytes]]] | None = None
+    merged_for_release_3: Callable[[Standings, MeshAndSigners], Iterable[tuple[Standing, bytes]]] | None = None
     """Returns the values that an admin has to sign, because release 3 reads this kind but does not merge it."""
-    conflict: Callable[[Standings, MeshFacts], Problem | None] | None
+    conflict: Callable[[Standings, MeshAndSigners], Problem | None] | None
     """Tells admins in `status` that a change has lost. None if no change can lose."""
     event: str
     """The field `what` of its lines in the history."""
@@ -69,17 +69,17 @@ class SettingKind(Struct, frozen=True, kw_only=True):
     importance: Importance
 
 
-def _rules_conflict(standings: Standings, mesh: MeshFacts) -> Problem | None:
+def _rules_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None:
     message = _about_lost_version(standings.get(enforced_rules.SETTING), "the rules", mesh)
     return RULES_CONFLICT.problem(message, mesh=mesh.name) if message else None
 
 
-def _ipv4_conflict(standings: Standings, mesh: MeshFacts) -> Problem | None:
+def _ipv4_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None:
     message = _about_lost_version(standings.get(ipv4.SETTING), "the IPv4 network", mesh)
     return IPV4_CONFLICT.problem(message) if message else None
 
 
-def _about_lost_version(standing: Standing | None, subject: str, mesh: MeshFacts) -> str:
+def _about_lost_version(standing: Standing | None, subject: str, mesh: MeshAndSigners) -> str:
     """Empty if no version has lost."""
     if standing is None or not standing.lost:
         return ""
@@ -91,7 +91,7 @@ def _about_lost_version(standing: Standing | None, subject: str, mesh: MeshFacts
     )
 
 
-def _tags_conflict(standings: Standings, mesh: MeshFacts) -> Problem | None:
+def _tags_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None:
     overruled = [
         f"{tag} of {member.record.name}"
         for member, standing in tags.of_members(mesh.members, standings)
@@ -104,13 +104,13 @@ def _tags_conflict(standings: Standings, mesh: MeshFacts) -> Problem | None:
     return TAGS_CONFLICT.problem(message)
 
 
-def _merged_tags(standings: Standings, mesh: MeshFacts) -> Iterator[tuple[Standing, bytes]]:
+def _merged_tags(standings: Standings, mesh: MeshAndSigners) -> Iterator[tuple[Standing, bytes]]:
     for member, standing in tags.of_members(mesh.members, standings):
         if (value := tags.value_for_release_3(member, standing)) is not None:
             yield standing, value
 
 
-def _names_conflict(standings: Standings, mesh: MeshFacts) -> Problem | None:
+def _names_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None:
     standing = standings.get(name_merging.SETTING)
     if standing is None or not (lost := name_merging.merge(standing.rivals).lost):
         return None

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from dataclasses import dataclass, field
 from hashlib import blake2b
-from ipaddress import IPv4Address, IPv4Network, IPv6Network
+from ipaddress import IPv4Network, IPv6Network
 
 import msgspec
 import orjson
@@ -154,15 +154,6 @@ def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Anne
         return True
     asking = (members.get(node) for node, annex in labelled(annexes, LABEL).items() if annex.body)
     return any(may_ask_for_ipv4(member.certified.grant) for member in asking if member is not None)
-
-
-def member_addresses(
-    mesh: ipv4.MeshNetwork, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
-) -> dict[NodeKey, IPv4Address]:
-    """The IPv4 addresses of the members. Empty if only exits and their users have one."""
-    if not mesh.for_all and not is_ipv4_wanted(members, annexes):
-        return {}
-    return {node: mesh.network[number] for node, number in ipv4.numbers(members, annexes).items()}
 
 
 def may_ask_for_ipv4(grant: Grant) -> bool:

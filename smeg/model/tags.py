@@ -22,7 +22,7 @@ from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.errors import LocalError
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.standing import Standing, standings
+from smeg.model.standing import Standing
 from smeg.model.tag_merging import Merged, merge, read_tags, write_tags
 
 PREFIX = "tags:"
@@ -142,17 +142,6 @@ def tag_documents(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
         for each in admin_documents
         if isinstance(each, AdminChange) or (isinstance(each, SettingPart) and each.setting.startswith(PREFIX))
     )
-
-
-def tags_of_members(
-    members: Mapping[NodeKey, Member], admin_documents: Iterable[AdminDocument]
-) -> dict[NodeKey, frozenset[str]]:
-    """The members that have tags."""
-    settings = standings(admin_documents)
-    if not any(name.startswith(PREFIX) for name in settings):
-        return {}
-    found = ((key, merged_tags(member, settings).tags) for key, member in members.items())
-    return {key: tags for key, tags in found if tags}
 
 
 def of_members(

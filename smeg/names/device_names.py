@@ -10,7 +10,7 @@ Snapshots are only kept, and are indexed when a device asks. So an exit without 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import TypeVar
 
 import dns.message
@@ -22,9 +22,7 @@ from smeg.names.dns_messages import Responder, labels_of
 from smeg.names.zone import LookupResult, Name, Zone
 from smeg.replacing import replace
 
-EXPIRY_SECONDS = 30.0
-"""The longest time for which the name of an expired device is still answered."""
-_OF_ZONE = (m.MembersChanged, m.AnnexesChanged, m.AuthorityChanged, m.LivenessChanged, m.RoutesChanged)
+_OF_ZONE = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)
 _OF_BRIDGES = (m.MeshStarted, m.AdvertisementsChanged)
 _RECURSION_AVAILABLE = 0x80
 """A bit in the fourth byte of a DNS message."""
@@ -34,8 +32,8 @@ M = TypeVar("M", bound=Message)
 class _SearchedZone(Zone):
     """The first of `meshes` is that of the device."""
 
-    def __init__(self, meshes: tuple[m.MeshStarted, ...], wall: Callable[[], int], apex: Name) -> None:
-        super().__init__((), wall, apex, for_devices=True)
+    def __init__(self, meshes: tuple[m.MeshStarted, ...], apex: Name) -> None:
+        super().__init__((), apex, for_devices=True)
         own, *bridged = meshes
         self._search_domain = (own.name, *apex)
         self.update(own)
@@ -56,13 +54,12 @@ class _SearchedZone(Zone):
 class VisibleNames:
     """The names for the devices of one mesh."""
 
-    def __init__(self, meshes: tuple[m.MeshStarted, ...], wall: Callable[[], int], apex: Name) -> None:
+    def __init__(self, meshes: tuple[m.MeshStarted, ...], apex: Name) -> None:
         self.meshes = meshes
-        self.zone = _SearchedZone(meshes, wall, apex)
+        self.zone = _SearchedZone(meshes, apex)
         self.indexed: dict[tuple[str, type[Message]], Message] = {}
         """The snapshots that the zone has."""
         self._responder = Responder(self.zone)
-        self._expiry_at = 0.0
 
     def has(self, query: dns.message.Message) -> bool:
         """Other names that end like those of the meshes, as in `.internal`, may belong to somebody else."""
@@ -70,17 +67,15 @@ class VisibleNames:
         return found is not None and found.apex != self.zone.apex
 
     def answer(self, raw: bytes, tcp: bool, now: float) -> bytes | None:
-        if now >= self._expiry_at:
-            self._expiry_at = now + EXPIRY_SECONDS
-            self.zone.remove_expired()
         answer = self._responder.answer(raw, tcp, now)
         # Some resolvers distrust a server that says that it finds no other names.
         return answer and answer[:3] + bytes([answer[3] | _RECURSION_AVAILABLE]) + answer[4:]
 
 
-class DeviceNames:
-    def __init__(self, wall: Callable[[], int], apex: Name) -> None:
-        self._wall = wall
+class NamesForDevices:
+    """Keeps the `VisibleNames` of each mesh up to date."""
+
+    def __init__(self, apex: Name) -> None:
         self._apex = apex
         self._snapshots: dict[str, dict[type[Message], Message]] = {}
         self._visible: dict[str, VisibleNames] = {}
@@ -107,7 +102,7 @@ class DeviceNames:
             return None
         meshes, visible = (own, *self._bridged_to(mesh)), self._visible.get(mesh)
         if visible is None or visible.meshes != meshes:
-            visible = self._visible[mesh] = VisibleNames(meshes, self._wall, self._apex)
+            visible = self._visible[mesh] = VisibleNames(meshes, self._apex)
         for each, kind in ((each.mesh, kind) for each in meshes for kind in _OF_ZONE):
             snapshot = self._snapshots[each].get(kind)
             if snapshot is not None and snapshot is not visible.indexed.get((each, kind)):

@@ -15,23 +15,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cache
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv6Address
 from typing import Any
 
 from smeg.documents.addresses import node_id
-from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import LABEL, Service
 from smeg.documents.records import Member
-from smeg.membership.device_names import DeviceNames
+from smeg.membership.device_names import DeviceIndex
 from smeg.membership.name_conflicts import name_keepers
 from smeg.model.aliases import alias_holder
 from smeg.model.given_names import GivenName, Machine
-from smeg.model.ipv4 import network_of
-from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.model.members import Members
-from smeg.model.shares import is_ipv4_wanted
-from smeg.names.sites import Sites
 
 MAX_MEMBERS = 16
 """Members in an answer, if several share a name. The members with the lowest keys are taken."""
@@ -44,7 +39,7 @@ class MeshNames:
 
     def __init__(self) -> None:
         self.members = Members()
-        self.static_clients = DeviceNames()
+        self.static_clients = DeviceIndex()
         """The static clients for which these members vouch."""
         self.given: Mapping[str, GivenName] = {}
         """The labels that admins have given."""
@@ -179,42 +174,3 @@ class MeshNames:
             yield self._names, record.name
         for service in record.profile.services:
             yield self._services, service.name_and_protocol
-
-
-class Ipv4Names:
-    """The IPv4 addresses of the members of one mesh, and of the machines in its shared networks."""
-
-    def __init__(self, mesh: str) -> None:
-        self.mesh = network_of(mesh)
-        """The IPv4 network of the mesh. Admins can choose another one."""
-        self._all_numbers = Ipv4Numbers()
-        self._numbers: Mapping[NodeKey, int] = {}
-        """Empty if only exits and their users have an address."""
-        self._network = self.mesh.network
-        """The network at the last update."""
-        self.sites = Sites()
-
-    def update(self, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> bool:
-        """Set the members and their annexes. Returns whether anything has changed."""
-        before = self._network, self._numbers, self.sites
-        is_for_all = self.mesh.for_all or is_ipv4_wanted(members, annexes)
-        self._numbers = self._all_numbers.update(members, annexes) if is_for_all else {}
-        self._network = self.mesh.network
-        self.sites = Sites.of(self._network, members, annexes)
-        return before != (self._network, self._numbers, self.sites)
-
-    def of_members(self, keys: Collection[NodeKey]) -> tuple[IPv4Address, ...]:
-        return tuple(self._network[self._numbers[key]] for key in keys if key in self._numbers)
-
-    def member_at(self, address: IPv4Address) -> NodeKey | None:
-        publishers = self._all_numbers.publishers.get(int(address) - int(self._network.network_address), ())
-        return next((key for key in publishers if key in self._numbers), None)
-
-    def of_machine(self, label: str, site: str) -> IPv4Address | None:
-        """The label `192-168-1-20` is the machine 192.168.1.20 at a site. The result is in the range of that site, so
-        it also works where 192.168.1.20 is another machine."""
-        try:
-            address = IPv4Address(label.replace("-", "."))
-        except ValueError:
-            return None
-        return self.sites.in_range(Machine(site, address))

@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 from smeg import messages as m
 from smeg.config.keys import MAX_SHARDS
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.model.annex_table import Annexes
-from smeg.model.devices.evictions import NOBODY
-from smeg.model.devices.numbers import device_addresses
-from smeg.model.devices.static_clients import static_clients
 from smeg.model.given_names import GivenNames, Machine
 from smeg.model.ipv4 import EVERYTHING, mapped
-from smeg.model.shares import shares
-from smeg.names.index import Ipv4Names, MeshNames
+from smeg.model.mesh_facts import MeshFacts
+from smeg.names.index import MeshNames
 
 _SHARD_BITS = MAX_SHARDS.bit_length() - 1
 """The longest prefix of a part of the default route."""
@@ -29,26 +24,44 @@ class NamedMesh:
         self.name = ""
         self.interface = ""
         self.own_address = ""
-        self.given = GivenNames()
+        self.facts = MeshFacts.without_documents(mesh_id)
         self.routes = m.RoutesChanged(mesh_id, ())
         self._for_devices = for_devices
-        self.annexes: Annexes = {}
-        self.evicted_devices = NOBODY
         self.index = MeshNames()
-        self.ipv4 = Ipv4Names(mesh_id)
-        self._device_ipv4: Mapping[IPv6Address, IPv4Address] = {}
+
+    def take(self, facts: MeshFacts) -> bool:
+        """Replace the facts. Returns whether members, devices or addresses have changed."""
+        before, self.facts = self.facts, facts
+        self.index.given = self.given.labels
+        changed = self.index.set_members(facts.members)
+        changed |= self.index.static_clients.take(facts.devices)
+        old, new = ((each.network, each.shown_numbers, each.sites) for each in (before, facts))
+        return changed or old != new
+
+    @property
+    def given(self) -> GivenNames:
+        return self.facts.settings.given_names
 
     @property
     def networks(self) -> tuple[IPv6Network, IPv4Network]:
-        return overlay_prefix(self.id), self.ipv4.mesh.network
+        return overlay_prefix(self.id), self.facts.network
 
     def addresses(self, keys: tuple[NodeKey, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses of these members, IPv6 first."""
-        return (*(self.index.members[key].address for key in keys), *self.ipv4.of_members(keys))
+        return (*(self.index.members[key].address for key in keys), *filter(None, map(self.facts.shown_ipv4, keys)))
 
     def with_ipv4(self, devices: tuple[IPv6Address, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses of these static clients, IPv6 first."""
-        return (*devices, *(self._device_ipv4[each] for each in devices if each in self._device_ipv4))
+        return (*devices, *filter(None, map(self.facts.device_ipv4.get, devices)))
+
+    def machine_address(self, label: str, site: str) -> IPv4Address | None:
+        """The label `192-168-1-20` is the machine 192.168.1.20 at a site. The result is in the range of that site, so
+        it also works where 192.168.1.20 is another machine."""
+        try:
+            address = IPv4Address(label.replace("-", "."))
+        except ValueError:
+            return None
+        return self.facts.sites.in_range(Machine(site, address))
 
     def addresses_called(self, label: str) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses of the members, the machine or the static clients to which a label leads."""
@@ -60,24 +73,16 @@ class NamedMesh:
 
     def labels_at(self, address: IPv4Address | IPv6Address) -> tuple[str, ...]:
         """The labels that lead only to the member or static client with this address. Empty if there is none."""
-        key = self.index.members.at(address) if isinstance(address, IPv6Address) else self.ipv4.member_at(address)
+        key = self.index.members.at(address) if isinstance(address, IPv6Address) else self._member_at(address)
         if key is not None:
             return (self.index.canonical(key),)
         if isinstance(address, IPv6Address):
             return self.index.static_client_labels(address)
-        return next((self.labels_at(device) for device, its in self._device_ipv4.items() if its == address), ())
+        return next((self.labels_at(device) for device, its in self.facts.device_ipv4.items() if its == address), ())
 
-    def read_annexes(self, wall: int) -> bool:
-        """Update the IPv4 addresses and the static clients. Returns whether they have changed."""
-        ipv4_changed = self.ipv4.update(self.index.members, self.annexes)
-        static_clients_changed = self.read_static_clients(wall)
-        return ipv4_changed or static_clients_changed
-
-    def read_static_clients(self, wall: int) -> bool:
-        """Update the static clients. Returns whether they have changed."""
-        devices = static_clients(self.id, self.index.members, self.annexes, wall, self.evicted_devices)
-        self._device_ipv4 = device_addresses(self.ipv4.mesh.network, devices)
-        return self.index.static_clients.take(devices)
+    def _member_at(self, address: IPv4Address) -> NodeKey | None:
+        publishers = self.facts.numbers.publishers.get(int(address) - int(self.facts.network.network_address), ())
+        return next((key for key in publishers if key in self.facts.shown_numbers), None)
 
     # The targets of given names.
 
@@ -85,7 +90,7 @@ class NamedMesh:
         """The addresses for an answer. Empty if the member is gone, or the network is not shared."""
         if not isinstance(target, Machine):
             return self.addresses((target,)) if target in self.index.members else ()
-        address = target.address if self.is_asked_at(target) else self.ipv4.sites.address_of(target)
+        address = target.address if self.is_asked_at(target) else self.facts.sites.address_of(target)
         return () if address is None else (address,)
 
     def is_here(self, target: NodeKey | Machine) -> bool:
@@ -121,7 +126,7 @@ class NamedMesh:
         if isinstance(server, Machine):
             sites = [server.site]
         else:
-            sites = [each.site for each in shares(self.index.members, self.annexes).get(server, ())]
+            sites = [each.site for each in self.facts.shares.get(server, ())]
         machines = (Machine(site, address) for site in sites)
-        in_ranges = (self.ipv4.sites.in_range(each) for each in machines if not self.is_asked_at(each))
+        in_ranges = (self.facts.sites.in_range(each) for each in machines if not self.is_asked_at(each))
         return next(filter(None, in_ranges), address)

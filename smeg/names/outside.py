@@ -13,7 +13,6 @@ from smeg.core import Message
 from smeg.domains import MAX_DOMAINS, closest, is_within, outermost
 from smeg.model.given_names import GivenName, GivenNames
 from smeg.model.members import Members
-from smeg.model.name_merging import given_names
 
 
 class OutsideNames:
@@ -32,11 +31,10 @@ class OutsideNames:
             case m.NamesAccepted(domains):
                 self.accepted = domains
                 return True
-            case m.AuthorityChanged(mesh, admin_documents=documents):
-                before, self.given[mesh] = self.given.get(mesh), given_names(documents.values())
+            case m.FactsChanged(mesh, facts):
+                self._members[mesh], self._endpoints = message.members.members, None
+                before, self.given[mesh] = self.given.get(mesh), facts.settings.given_names
                 return before is None or before.by_key != self.given[mesh].by_key
-            case m.MembersChanged(mesh, members=members):
-                self._members[mesh], self._endpoints = members, None
             case m.MeshStopped(mesh):
                 self._members.pop(mesh, None)
                 self._endpoints = None

@@ -24,7 +24,7 @@ alias or the name of a member, in this order (`index`). CLIENT is the name of a 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
@@ -35,9 +35,7 @@ from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import Service
-from smeg.model.devices.evictions import evicted_by_settings
 from smeg.model.given_names import full_name
-from smeg.model.ipv4 import network_of
 from smeg.names.named_mesh import NamedMesh
 from smeg.names.outside import OutsideNames
 from smeg.replacing import replace
@@ -95,21 +93,15 @@ class LookupResult(Struct, frozen=True):
 
 
 class Zone:
-    """`addresses` are those of the server itself. `wall` returns seconds since 1970. A mesh is left out
-    until it has started."""
+    """`addresses` are those of the server itself. A mesh is left out until it has started."""
 
     def __init__(
-        self,
-        addresses: Iterable[IPv4Address | IPv6Address],
-        wall: Callable[[], int],
-        apex: Name = APEX,
-        for_devices: bool = False,
+        self, addresses: Iterable[IPv4Address | IPv6Address], apex: Name = APEX, for_devices: bool = False
     ) -> None:
         self.apex = apex
         self.outside = OutsideNames()
         self._for_devices = for_devices
         self._server_records = _address_records(tuple(addresses))
-        self._wall = wall
         self._meshes: dict[str, NamedMesh] = {}
         self._started: dict[str, NamedMesh] = {}
         """The meshes that have started, by id, in the order of their start."""
@@ -128,21 +120,8 @@ class Zone:
         if self.outside.update(message):
             self.version += 1
         match message:
-            case m.MembersChanged(mesh_id, members=members):
-                mesh = self._mesh(mesh_id)
-                changed = mesh.index.set_members(members)
-                changed |= mesh.read_annexes(self._wall())
-            case m.AnnexesChanged(mesh_id, annexes=annexes):
-                mesh = self._mesh(mesh_id)
-                mesh.annexes = annexes
-                changed = mesh.read_annexes(self._wall())
-            case m.AuthorityChanged(mesh_id, admin_documents=admin_documents):
-                mesh = self._mesh(mesh_id)
-                mesh.ipv4.mesh = network_of(mesh_id, admin_documents.values())
-                mesh.given = self.outside.given[mesh_id]
-                mesh.index.given = mesh.given.labels
-                mesh.evicted_devices = evicted_by_settings(admin_documents.values())
-                changed = mesh.read_annexes(self._wall())
+            case m.FactsChanged(mesh_id, facts):
+                changed = self._mesh(mesh_id).take(facts)
             case m.RoutesChanged(mesh_id):
                 mesh = self._mesh(mesh_id)
                 changed, mesh.routes = mesh.routes.shares != message.shares, message
@@ -171,15 +150,6 @@ class Zone:
         if mesh_id not in self._meshes:
             self._meshes[mesh_id] = NamedMesh(mesh_id, self._for_devices)
         return self._meshes[mesh_id]
-
-    def remove_expired(self) -> None:
-        """Remove static clients that have expired."""
-        for mesh in self._meshes.values():
-            if mesh.read_static_clients(self._wall()):
-                self.version += 1
-
-    def has_static_clients(self) -> bool:
-        return any(mesh.index.static_clients.labels() for mesh in self._meshes.values())
 
     def allows_client(self, address: IPv4Address | IPv6Address) -> bool:
         """Whether a client with this address may send queries. Only this host itself and members may."""
@@ -305,7 +275,7 @@ class Zone:
         found, given = self._of_members(mesh, name), mesh.given.covering(key) if len(name) > 1 else None
         if given is not None and (given.is_exact or not found.exists):
             found = self._with_addresses(mesh.addresses_of(given.target))
-        if not found.exists and (key in mesh.given.parents or any(key == site for site, _ in mesh.ipv4.sites.ranges)):
+        if not found.exists and (key in mesh.given.parents or any(key == site for site, _ in mesh.facts.sites.ranges)):
             # Resolvers take NXDOMAIN to mean that there are no names below, either (RFC 8020).
             return LookupResult(self.apex)
         return found
@@ -331,7 +301,7 @@ class Zone:
                 services = (service for key in index.called(label) for service in index.services(key))
                 return LookupResult(self.apex, exists=any(service.protocol == protocol[1:] for service in services))
             case (machine, label):
-                if address := mesh.ipv4.of_machine(machine, site=label):
+                if address := mesh.machine_address(machine, site=label):
                     return LookupResult(self.apex, records={"A": (address,)})
                 return self._with_addresses(mesh.with_ipv4(index.static_clients_of(machine, index.called(label))))
             case (service, protocol, label):

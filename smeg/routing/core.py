@@ -29,8 +29,7 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
-from smeg.model.devices.evictions import evicted_by_settings
-from smeg.model.ipv4 import mapped, network_of, plain
+from smeg.model.ipv4 import mapped, plain
 from smeg.model.load_sharing import DEFAULT, part_of
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached
@@ -85,26 +84,19 @@ class RoutingTable(Scheduled):
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
-            case m.MembersChanged():
-                routed = self._mark_changed(message.mesh)
-                routed.received.members = message.members
-                routed.ipv4.arrival, routed.ipv4.taken_numbers = message.arrival, message.taken_numbers
+            case m.FactsChanged(mesh, facts, members=members):
+                routed = self._mark_changed(mesh)
+                routed.facts, routed.received.members, routed.received.annexes = facts, facts.members, facts.annexes
+                routed.ipv4.arrival, routed.ipv4.taken_numbers = members.arrival, members.taken_numbers
+                if facts.annexes and not routed.has_restored_distances:
+                    routed.has_restored_distances = True
+                    routed.offers.inherit(facts.annexes.get(self._own, {}))
+                    self._restore_distances(facts.annexes.get(self._own, {}), now)
             case m.LivenessChanged():
                 routed = self._mark_changed(message.mesh)
                 routed.received.set_pruned(message.pruned, now)
                 routed.ipv4.set_down(message.down, now)
                 routed.faulty_exits.down = message.down
-            case m.AnnexesChanged():
-                routed = self._mark_changed(message.mesh)
-                routed.received.annexes = message.annexes
-                if not routed.has_restored_distances:
-                    routed.has_restored_distances = True
-                    routed.offers.inherit(message.annexes.get(self._own, {}))
-                    self._restore_distances(message.annexes.get(self._own, {}), now)
-            case m.AuthorityChanged(mesh):
-                routed = self._mark_changed(mesh)
-                routed.ipv4_network = network_of(mesh, message.admin_documents.values())
-                routed.evicted_devices = evicted_by_settings(message.admin_documents.values())
             case m.OwnCertificates():
                 self._mark_changed(message.mesh).own_certificates = message.certificates
                 for routed in self._meshes.values():
@@ -218,7 +210,7 @@ class RoutingTable(Scheduled):
 
     def _meshes_to_recheck(self, schedule: Schedule) -> set[str]:
         """The meshes whose advertisements have to be checked again now, although nothing has come from them."""
-        if self._expiry_at is None and any(routed.may_expire for routed in self._meshes.values()):
+        if self._expiry_at is None and any(routed.received.may_expire for routed in self._meshes.values()):
             self._expiry_at = schedule.now + EXPIRY_EVERY
         if schedule.is_due(self._expiry_at):
             # Check all certificates even if none has expired, because the wall clock may have been set back.
@@ -251,7 +243,7 @@ class RoutingTable(Scheduled):
             return
         routed.position = part_of(routed.received.members[self._own].address)
         self._table.join(mesh, routed.position, routed.policy.bridge)
-        routed.update_static_clients(self._wall())
+        routed.update_static_clients()
         routed.update_ipv4(reached(self._policy.shares, self._reached.lost), self._policy.ipv4, self._wall(), now)
         policy = routed.received.with_exit_id(routed.policy)
         routed.received.find_loops(policy, self._policy.is_chained_exit)

@@ -18,8 +18,8 @@ from smeg.documents.records import Route
 from smeg.errors import Problem
 from smeg.model import ipv4, shares
 from smeg.model.arrival import Arrival
-from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.model.members import Members
+from smeg.model.mesh_facts import MeshFacts
 from smeg.model.route_policy import PrefixFilter
 from smeg.model.seniority import number_claim, range_claim
 from smeg.model.shares import Location, Range, Share
@@ -41,7 +41,7 @@ class MeshIpv4:
 
     def __init__(self, mesh: str, own: NodeKey) -> None:
         self._own = own
-        self._network = ipv4.network_of(mesh).network
+        self._network = ipv4.derived_network(mesh)
         self.number = 0
         """The number of this node's address; 0 if it needs none."""
         self.shares: tuple[Share, ...] = ()
@@ -65,7 +65,6 @@ class MeshIpv4:
         """The addresses and ranges that it had to give up, each with the end of the report."""
         self._lacks: list[Problem] = []
         """The number and the chosen ranges that it cannot have."""
-        self._all_numbers = Ipv4Numbers()
         self._numbers: Mapping[NodeKey, int] = {}
         """The numbers of the other members. Empty if this node has no address."""
         self._addresses: TrackedMap[NodeKey, IPv6Network] = TrackedMap()
@@ -83,9 +82,7 @@ class MeshIpv4:
 
     def update(
         self,
-        mesh: ipv4.MeshNetwork,
-        members: Members,
-        annexes: Annexes,
+        facts: MeshFacts,
         pruned: Collection[NodeKey],
         wanted: Collection[Share],
         needed: bool,
@@ -98,21 +95,21 @@ class MeshIpv4:
         whether its annexes have changed, and whether the routes have changed."""
         own_before = self.number, self.shares, self.held_for
         routes_before = self._network, self._numbers, self._gateways
-        self._network = mesh.network
+        self._network = facts.network
         self._lacks = []
-        shared = shares.shares(members, annexes)
+        members, annexes, shared = facts.members, facts.annexes, facts.shares
         self._resume(members, annexes, shared.get(self._own, ()), wall, now)
         self._choose_ranges(members, annexes, shared, wanted, now)
-        is_needed = needed or mesh.for_all or bool(self.shares) or shares.is_ipv4_wanted(members, annexes)
+        is_needed = needed or bool(self.shares) or facts.has_ipv4_for_all
         if is_needed or (self.number and self.arrival.is_awaited):
-            self._choose_number(members, annexes, now)
+            self._choose_number(facts, now)
         else:
             self.number = 0
             self._numbers = {}
         self._claims.hold(_claims(self.number, self.shares), self.arrival is Arrival.COMPLETE, now)
         self.held_for = self._claims.contested()
         self._losses = [loss for loss in self._losses if loss[0] > now]
-        self._choose_gateways(shared | {self._own: self._ranked(self.shares, shared)}, pruned, now)
+        self._choose_gateways({**shared, self._own: self._ranked(self.shares, shared)}, pruned, now)
         own_changed = own_before != (self.number, self.shares, self.held_for)
         return own_changed, routes_before != (self._network, self._numbers, self._gateways)
 
@@ -227,26 +224,27 @@ class MeshIpv4:
         self._lacks.append(problems.range_taken(share.network, share.range, ranges[share.range][0]))
         return replace(share, range=0)
 
-    def _choose_number(self, members: Members, annexes: Annexes, now: float) -> None:
-        kept = self._all_numbers.update(members, annexes)
-        if self.number and not self._keeps_number(members, annexes, now):
+    def _choose_number(self, facts: MeshFacts, now: float) -> None:
+        kept = facts.numbers.kept
+        if self.number and not self._keeps_number(facts, now):
             self.number = 0
         if not self.number and (self.taken_numbers is not None or not self.arrival.is_awaited):
             # A node in quarantine, or one whose certificate has ended, may become a member again.
-            avoided = {*self._all_numbers.publishers, *(self.taken_numbers or ())}
+            avoided = {*facts.numbers.publishers, *(self.taken_numbers or ())}
             self.number = ipv4.choose(self._own, 0, avoided) or ipv4.choose(self._own, 0, {*kept.values()})
             self._lacks += [] if self.number else [problems.ipv4_full(self._network)]
         # A rival that has the number for the moment gets no route, because the address is still this host's.
-        self._numbers = kept.change(dict.fromkeys((self._own, *self._rivals(members))))
+        self._numbers = kept.change(dict.fromkeys((self._own, *self._rivals(facts))))
 
-    def _rivals(self, members: Members) -> list[NodeKey]:
+    def _rivals(self, facts: MeshFacts) -> list[NodeKey]:
         """The other members that have published this node's number."""
-        publishers = self._all_numbers.publishers.get(self.number, ())
-        return sorted(node for node in publishers if node != self._own and node in members)
+        publishers = facts.numbers.publishers.get(self.number, ())
+        return sorted(node for node in publishers if node != self._own and node in facts.members)
 
-    def _keeps_number(self, members: Members, annexes: Annexes, now: float) -> bool:
-        rivals = self._rivals(members)
-        holder = next((node for node in rivals if node in self._all_numbers.kept), None)
+    def _keeps_number(self, facts: MeshFacts, now: float) -> bool:
+        members, annexes = facts.members, facts.annexes
+        rivals = self._rivals(facts)
+        holder = next((node for node in rivals if node in facts.numbers.kept), None)
         contest = Contest(number_claim(self.number), rivals, holder)
         if not rivals:
             return self._claims.keeps(contest, members, annexes, now)

@@ -13,13 +13,11 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.documents.verifier import Verifier
 from smeg.model.advertised_routes import Advertisement, may_advertise
-from smeg.model.devices.evictions import NOBODY
-from smeg.model.devices.numbers import device_addresses
-from smeg.model.devices.static_clients import static_clients
 from smeg.model.exit_chains import ExitChain
 from smeg.model.exits import ANY_DNS_SERVER
-from smeg.model.ipv4 import mapped_host, network_of, plain
+from smeg.model.ipv4 import mapped_host, plain
 from smeg.model.load_sharing import DEFAULT
+from smeg.model.mesh_facts import MeshFacts
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
 from smeg.model.withheld_offers import Withheld
@@ -43,6 +41,7 @@ class RoutedMesh:
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self.id = mesh
         self._own = own
+        self.facts = MeshFacts.without_documents(mesh)
         self.received = ReceivedAdvertisements(mesh, own, verifier)
         self.faulty_exits = FaultyExits()
         self._dns_stand_in: NodeKey | None = None
@@ -72,11 +71,9 @@ class RoutedMesh:
         """Prefixes behind this node that its certificate does not allow."""
         self._static_client_routes: Routes = {}
         """Routes to static clients, through the peers that vouch for them."""
-        self.evicted_devices = NOBODY
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
         self._older = OlderDestinations()
         self.ipv4 = MeshIpv4(mesh, own)
-        self.ipv4_network = network_of(mesh)
         self._routes: Routes = {}
         self._own_routes: Routes = {}
         self._routes_changed = True
@@ -98,15 +95,14 @@ class RoutedMesh:
         member = self.received.members.get(node)
         return member.certified.grant if member is not None else None
 
-    def update_static_clients(self, wall: int) -> None:
-        """Update the routes to static clients, which are listed in annexes."""
-        found = static_clients(self.id, self.received.members, self.received.annexes, wall, self.evicted_devices)
+    def update_static_clients(self) -> None:
+        """Update the routes to static clients."""
         routes: Routes = {
             (prefix := host_prefix(address)): (Route(prefix, via, True),)
-            for address, (via, _) in found.items()
+            for address, (via, _) in self.facts.devices.items()
             if via != self._own
         }
-        addresses = device_addresses(self.ipv4_network.network, found)
+        addresses = self.facts.device_ipv4
         device_ipv4 = {host_prefix(device): mapped_host(int(address)) for device, address in addresses.items()}
         if (routes, device_ipv4) != (self._static_client_routes, self._device_ipv4):
             self._static_client_routes, self._device_ipv4 = routes, device_ipv4
@@ -114,14 +110,11 @@ class RoutedMesh:
 
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
         """Update the IPv4 addresses and the shared networks: see `MeshIpv4.update`."""
-        members, annexes, pruned = self.received.members, self.received.annexes, self.received.pruned
         wanted = [share for share in wanted if self.policy.exports.passes(share.network)]
         self.ipv4.imports = self.policy.imports
-        own_changed, routes_changed = self.ipv4.update(
-            self.ipv4_network, members, annexes, pruned, wanted, needed, wall, now
-        )
+        own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
         if self._device_ipv4:
-            routes_changed |= self._older.update(members, self.ipv4.addresses(), self.ipv4.routes(()))
+            routes_changed |= self._older.update(self.facts.members, self.ipv4.addresses(), self.ipv4.routes(()))
         if own_changed:
             self.must_publish = True
         if own_changed or routes_changed:
@@ -142,11 +135,6 @@ class RoutedMesh:
     def next_check(self) -> float | None:
         """When to update the advertisements and shared networks again, even if nothing is received."""
         return min((at for at in (self.received.next_check(), self.ipv4.next_check) if at is not None), default=None)
-
-    @property
-    def may_expire(self) -> bool:
-        """Whether routes depend on certificates that may expire."""
-        return self.received.may_expire or bool(self._static_client_routes or self._device_ipv4)
 
     def update_own_table(self, behind: Iterable[IPv6Network], has_other_addresses: bool) -> None:
         """Keep a separate table for this node's address in this mesh, if it also has addresses in other meshes."""

@@ -11,19 +11,14 @@ from msgspec import Struct
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
-from smeg.documents.removes import AdminDocument
 from smeg.model import ipv4
 from smeg.model.annex_table import Annexes, authors
-from smeg.model.devices.evictions import evicted_by_settings
-from smeg.model.devices.numbers import device_addresses
-from smeg.model.devices.static_clients import spare_of, static_clients
-from smeg.model.ipv4_numbers import Ipv4Numbers
+from smeg.model.devices.static_clients import spare_of
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.members import Members
+from smeg.model.mesh_facts import MeshFacts
 from smeg.model.naming import MIN_BEGINNING, Named, Naming
-from smeg.model.shares import Share, first_sites, held_range, holders, shares
-from smeg.model.standing import standings
-from smeg.model.tags import tag_documents, tags_of_device, tags_of_members
+from smeg.model.shares import Share, first_sites, held_range, holders
+from smeg.model.tags import tags_of_device
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes, networks_behind
@@ -99,76 +94,58 @@ def naming_of_hosts(entities: Iterable[Entity], absent: Iterable[str] = ()) -> N
     return Naming((*hosts, *(Named(None, each, rank=1) for each in others)), MIN_BEGINNING)
 
 
-def known_entities(
-    mesh: str,
-    members: Members,
-    annexes: Annexes,
-    admin_documents: Collection[AdminDocument],
-    wall: int,
-) -> tuple[Entity, ...]:
+def known_entities(facts: MeshFacts) -> tuple[Entity, ...]:
     """All entities of a mesh, and the internet. Equal documents give equal entities on all nodes."""
-    known = KnownEntities(mesh)
-    known.update(members, annexes, admin_documents, wall)
-    return (*(known.of_members[key] for key in members), *known.others)
+    known = KnownEntities(facts.mesh)
+    known.update(facts)
+    return (*(known.of_members[key] for key in facts.members), *known.others)
 
 
 class KnownEntities:
     """Follows the `known_entities` of one snapshot after another. It keeps those of unchanged members."""
 
     def __init__(self, mesh: str) -> None:
-        self._mesh = mesh
-        self._members = Members()
-        self._numbers = Ipv4Numbers()
-        self._settings: object = None
-        """The settings of the mesh from which `of_members` was made."""
+        self._facts = MeshFacts.without_documents(mesh)
         self.of_members: TrackedMap[NodeKey, Entity] = TrackedMap()
         self.others: tuple[Entity, ...] = ()
         """The phones, the networks and the internet."""
 
-    def update(self, members: Members, annexes: Annexes, admin_documents: Collection[AdminDocument], wall: int) -> None:
-        network, before = ipv4.network_of(self._mesh, admin_documents).network, self._numbers.kept
-        numbers = self._numbers.update(members, annexes)
+    def update(self, facts: MeshFacts) -> None:
+        before, self._facts = self._facts, facts
+        members, annexes, network, numbers = facts.members, facts.annexes, facts.network, facts.numbers.kept
         # A former address ends with time.
-        changed = members.changed_since(self._members).union(changed_keys(before, numbers), members.rekeyed)
-        if (settings := (network, tag_documents(admin_documents))) != self._settings:
+        changed = members.changed_since(before.members).union(
+            changed_keys(before.numbers.kept, numbers), members.rekeyed
+        )
+        if (network, facts.settings.tag_documents) != (before.network, before.settings.tag_documents):
             changed.update(members.table)
-        self._members, self._settings = members, settings
         present = {key: members[key] for key in changed if key in members}
-        tags = tags_of_members(present, admin_documents)
         entities: dict[NodeKey, Entity | None] = dict.fromkeys(changed)
         for key, member in present.items():
             entities[key] = Entity(
                 Kind.MEMBER,
                 node_id(key)[:ID_LENGTH],
                 member.record.name,
-                (*_addresses(self._mesh, member, wall), *_ipv4(network, numbers.get(key, 0))),
+                (*_addresses(facts.mesh, member, facts.wall), *_ipv4(network, numbers.get(key, 0))),
                 frozenset((key,)),
                 member.record.profile.alias,
-                tags.get(key, frozenset()),
+                facts.settings.tags_of(member),
             )
         self.of_members = self.of_members.change(entities)
         advertisers = {key: annexes[key] for key in authors(annexes, is_for_routes) if key in members}
         self.others = (
-            *_phones(self._mesh, network, members, annexes, admin_documents, wall),
-            *_networks(network, shares(members, annexes), advertisers),
+            *_phones(facts),
+            *_networks(network, facts.shares, advertisers),
             replace(
                 INTERNET_ENTITY, via=frozenset(key for key, own in advertisers.items() if DEFAULT in advertised(own))
             ),
         )
 
 
-def _phones(
-    mesh: str,
-    network: IPv4Network,
-    members: Members,
-    annexes: Annexes,
-    admin_documents: Collection[AdminDocument],
-    wall: int,
-) -> Iterable[Entity]:
-    devices = static_clients(mesh, members, annexes, wall, evicted_by_settings(admin_documents))
-    numbered = device_addresses(network, devices)
-    taken, settings = set(numbered.values()), standings(admin_documents) if devices else {}
-    for address, (peer, client) in devices.items():
+def _phones(facts: MeshFacts) -> Iterable[Entity]:
+    mesh, members, numbered = facts.mesh, facts.members, facts.device_ipv4
+    taken = set(numbered.values())
+    for address, (peer, client) in facts.devices.items():
         own, first = numbered.get(address), client.first_peer or peer
         # Only the phone's peer sees a hashed address. Other members see the address of the peer instead.
         if client.details is None and (hashed := ipv4.static_client_address(mesh, client.wireguard)) not in taken:
@@ -180,7 +157,7 @@ def _phones(
             (IPv6Network(address),) if own is None else (IPv6Network(address), IPv4Network(own)),
             frozenset((peer,)),
             f"{client.name}.{members[first].record.name}",
-            tags_of_device(first, client, settings),
+            tags_of_device(first, client, facts.settings.standings),
             is_translated=client.details is None,
             has_default_route=client.details is not None and client.details.exit,
             standby=spare_of(client, members) if peer == first else first,

@@ -6,7 +6,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.meshes import NEW_MESH, MadeMesh
 from smeg.edges.system.host_routes import routed_ipv4
 from smeg.errors import LocalError
-from smeg.model.ipv4 import free_range, network_of
+from smeg.model.ipv4 import derived_network, free_range
 from smeg.steps.ipv4 import NO_IPV4, sign_ipv4_range
 
 
@@ -31,7 +31,7 @@ def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> MadeMesh:
 def _unused_range(mesh_id: str) -> str:
     """The network that is derived from the id of a mesh, or another one if this host has a route into that.
     `NO_IPV4` if none is free."""
-    derived = network_of(mesh_id).network
+    derived = derived_network(mesh_id)
     routed = routed_ipv4()
     if not any(map(derived.overlaps, routed)):
         return str(derived)

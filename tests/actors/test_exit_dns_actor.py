@@ -76,7 +76,7 @@ def bench() -> Iterator[Bench]:
 
 
 def test_the_actor_is_told_of_interfaces_and_of_the_names_of_meshes() -> None:
-    for message in (m.InterfaceReady, m.MeshStarted, m.MeshStopped, m.AuthorityChanged):
+    for message in (m.InterfaceReady, m.MeshStarted, m.MeshStopped, m.FactsChanged):
         assert ActorKind.EXIT_DNS in LISTENERS[message]
 
 

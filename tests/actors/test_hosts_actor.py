@@ -16,6 +16,7 @@ from smeg import messages as m
 from smeg.edges.system.hosts_file import HostsFile
 from smeg.names.short_names import FORGET_AFTER, Meanings
 from tests.actors.test_watched_links import HOME, OBSERVER, PEER, members
+from tests.mesh_facts import facts_changed
 from tests.nodes import GENEROUS, wait_for
 
 
@@ -33,7 +34,7 @@ class Names:
         self.now = 0.0
         """Behind the clock of the lookups, so that no answer of the resolver gets old."""
         self.actor.handle(m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home"), self.now)
-        self.actor.handle(members(HOME, {OBSERVER: (), PEER: ()}), self.now)
+        self.actor.handle(facts_changed(HOME.id, members(HOME, {OBSERVER: (), PEER: ()}).members), self.now)
         wait_for("both have short names", lambda: {"observer", "peer"} <= set(self.check().split()), GENEROUS)
         self.check()
         self.calls.clear()
@@ -78,7 +79,7 @@ def test_a_route_that_clashes_with_the_mesh_is_found_by_the_next_check(
 
 
 def test_the_meaning_of_a_name_is_forgotten_although_nothing_else_happens(names: Names) -> None:
-    names.actor.handle(members(HOME, {OBSERVER: ()}), names.now)
+    names.actor.handle(facts_changed(HOME.id, members(HOME, {OBSERVER: ()}).members), names.now)
     assert "peer" not in names.check().split()
     for _ in range(round(FORGET_AFTER / CHECK_INTERVAL) + 1):
         names.check()

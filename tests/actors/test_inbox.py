@@ -17,6 +17,7 @@ from smeg.errors import Problem
 from smeg.model.members import Members
 from smeg.replacing import replace
 from tests.actors.gossip_samples import CLIENTS, EVICTION, HEARTBEAT, MEMBERSHIP, MESH, RUMOUR, beat
+from tests.mesh_facts import facts_changed
 
 SEEDS = range(100)
 NOBODY = Members()
@@ -31,6 +32,7 @@ def drawn(random: Random, number: int) -> Message:
             m.RoleReason(mesh, text),
             m.ProblemsChanged(mesh, random.choice(("mesh", "device")), (Problem("code", text),)),
             m.MembersChanged(mesh, NOBODY, own_verdict=text, gone=((NodeKey(text.encode()), "leave"),)),
+            facts_changed(mesh, NOBODY, gone=((NodeKey(text.encode()), "evict"),)),
             random.choice([m.Reply(number), m.MeshStopped(mesh, Problem("code", text))]),
         ]
     )
@@ -53,7 +55,7 @@ def drained(inbox: WaitingMessages) -> list[Message]:
 
 
 def without_gone(messages: list[Message]) -> list[Message]:
-    return [replace(each, gone=()) if isinstance(each, m.MembersChanged) else each for each in messages]
+    return [replace(each, gone=()) if hasattr(each, "gone") else each for each in messages]
 
 
 def knowledge(messages: list[Message]) -> list[tuple[Message, dict[StateKey, Message], set[object]]]:

@@ -15,6 +15,7 @@ from smeg.errors import Problem
 from smeg.model.members import Members
 from tests.actors.failing import actor_of, codes, fail, is_working, two_meshes
 from tests.actors.test_virtual_runtime import Probe, started
+from tests.mesh_facts import facts_changed
 from tests.variations import long_cases
 
 BROKEN = Problem("broken", "it is broken")
@@ -59,7 +60,7 @@ def test_tables_of_members_are_not_compared() -> None:
         __hash__ = None
 
     _, passed_on = repeater()
-    assert len(passed_on(m.MembersChanged("a", Incomparable()), m.MembersChanged("a", Incomparable()))) == 2
+    assert len(passed_on(facts_changed("a", Incomparable()), facts_changed("a", Incomparable()))) == 2
 
 
 def test_a_reply_does_not_overtake_the_problem_that_its_command_has_caused() -> None:

@@ -17,6 +17,7 @@ from smeg.model.devices import static_clients
 from smeg.model.route_policy import RoutePolicy
 from smeg.problems.host import NO_DEFAULT_ROUTE
 from tests.builders import MadeMesh, NodeLedger, annex_of, grant
+from tests.mesh_facts import facts_changed
 
 HOME = MadeMesh("home")
 NODES = {
@@ -71,7 +72,8 @@ def test_the_server_says_nothing_about_machines_that_sleep(server, laptops_are_c
 @pytest.mark.parametrize("purpose", OFFERS)
 def test_the_note_says_what_a_member_is_needed_for_and_advises_no_eviction(purpose) -> None:
     board, nas, (label, body) = household("alice"), NODES["nas"], OFFERS[purpose]
-    board.update(m.AnnexesChanged(HOME.id, {nas.key: {label: annex_of(nas.annex(label, body=body))}}))
+    annexes = {nas.key: {label: annex_of(nas.annex(label, body=body))}}
+    board.update(facts_changed(HOME.id, board.meshes[HOME.id].table, annexes))
     (note,) = said(board, pruned=["nas", "bob"])
     assert note["message"] == f"no answer from nas in home, which is needed for {purpose}"
     assert "evict" not in note["hint"]

@@ -19,6 +19,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
 from tests.builders import WALL, grant
+from tests.mesh_facts import facts_changed
 from tests.routing.routed_meshes import BRIDGE, PLAIN, Daemon, Meshes, chain
 
 LAN = IPv6Network("2001:db8:1::/48")
@@ -34,9 +35,8 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
         view = found[mesh.id] = MeshView(mesh.id, label)
         snapshots = [
             m.MeshStarted(mesh.id, label, "", "smeg0"),
-            m.MembersChanged(mesh.id, world.members(mesh.id)),
+            *facts_changed(mesh.id, world.members(mesh.id), dict(world.annexes[mesh.id])).with_new_parts(None),
             m.LivenessChanged(mesh.id, None, dead),
-            m.AnnexesChanged(mesh.id, dict(world.annexes[mesh.id])),
             m.OwnCertificates(mesh.id, tuple(daemon.credentials[mesh.id].certificates)),
             *(each for each in (daemon.routes.get(mesh.id), daemon.advertisements.get(mesh.id)) if each is not None),
         ]

@@ -9,7 +9,7 @@ import pytest
 from smeg.documents.keys import new_secret
 from smeg.edges.system.used_networks import used_ipv4
 from smeg.local.authority import create_mesh
-from smeg.model.ipv4 import network_of
+from smeg.model.ipv4 import derived_network
 from tests.builders import WALL
 
 
@@ -27,4 +27,4 @@ def test_a_new_mesh_gets_a_network_without_an_address_that_is_in_use():
     used = [IPv4Network(f"10.{second}.3.4") for second in range(224)]
     keys = (new_secret(os.urandom) for _ in range(3))
     stored = create_mesh("home", *keys, "smeg-home", 1, os.urandom, WALL, used)
-    assert network_of(stored.id).network.subnet_of(IPv4Network("10.224.0.0/11"))
+    assert derived_network(stored.id).subnet_of(IPv4Network("10.224.0.0/11"))

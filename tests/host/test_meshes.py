@@ -76,6 +76,6 @@ def test_an_exit_that_cannot_be_set_up_blocks_the_hosts_that_would_use_it(accept
     world.publish(withheld_offers.LABEL, withheld_offers.body({DEFAULT: "it does not forward"}))
     view = world.victim.dashboard.find("demo")
     meshes = HostMeshes(HostSettings(RoutePolicy(meshes={accepting_in: ACCEPTING.general})), kept_in=False)
-    for message in (view.members, view.annexes, view.started):
+    for message in (view.snapshot, view.started):
         meshes.handle(message)
     assert meshes.keeps_in is is_blocked

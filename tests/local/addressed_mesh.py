@@ -53,7 +53,7 @@ class WatchedHost(Host):
     def numbers(self) -> dict[NodeKey, int]:
         """The numbers of all members, as this host sees them."""
         view = self.dashboard.find("demo")
-        return ipv4.numbers(view.table, view.member_annexes)
+        return dict(view.facts.numbers.kept)
 
     def join(self, token: str) -> None:
         """Begin to join, without waiting for the answer."""

@@ -69,7 +69,7 @@ class Member(Host):
 
     def port_for_release_3(self) -> int:
         """The port in the highest version that it has."""
-        return port_in(rules_in(newest(self.dashboard.find(MESH).admin_documents)).text)
+        return port_in(rules_in(newest(self.dashboard.find(MESH).facts.settings.documents.values())).text)
 
     def tags_of(self, member: Host) -> set[str]:
         rows = self.dashboard.members(MESH)["members"]
@@ -81,7 +81,7 @@ class Member(Host):
         return {tag for each in highest for tag in read_tags(each.value, entrance) or ()}
 
     def versions(self, name: str) -> list[Setting]:
-        return versions(self.dashboard.find(MESH).admin_documents).get(name, [])
+        return versions(self.dashboard.find(MESH).facts.settings.documents.values()).get(name, [])
 
     def told(self, kind: str = "problems") -> dict[str, str]:
         """The messages of `status` about conflicts, by code."""
@@ -117,7 +117,7 @@ class AdminsWorld(UntracedWorld):
         before = None
         for _ in range(30):
             self.run(10.0)
-            known = {frozenset(each.hash for each in view.admin_documents) for view in views}
+            known = {frozenset(each.hash for each in view.facts.settings.documents.values()) for view in views}
             if len(known) == 1 and known == before:
                 return
             before = known

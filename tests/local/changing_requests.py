@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 from scenarios.simulated.simulation import Host
 from smeg import messages as m
 from smeg.core import Message
-from smeg.model.ipv4 import network_of
 from tests.local.admins_world import MESH, AdminsWorld, Member
 
 SETTLING_SECONDS = 2.0
@@ -128,7 +127,7 @@ class RequestWorld(AdminsWorld):
 
 def _seen_by(host: Member) -> dict[str, object]:
     view, table, rules = host.dashboard.find(MESH), host.dashboard.members(MESH), host.rules()
-    network, admins = network_of(view.id, view.admin_documents), host.do("admin-list")
+    network, admins = view.facts.settings.ipv4, host.do("admin-list")
     return {
         "members": _columns(table["members"], "name", "alias", "description", "services", "rights", "tags"),
         "devices": _columns(table["statics"], "name", "wireguard", "tags", "disabled"),

@@ -44,7 +44,7 @@ def has_tunnel(host) -> bool:
 def knows(host) -> bool:
     """Whether the host lists the phone, or has a route to it."""
     view = host.dashboard.find("demo")
-    return bool(view.static_clients(host.runtime.wall())) or str(overlay_address(view.id, KEY)) in plan(host)
+    return bool(view.facts.at(host.runtime.wall()).devices) or str(overlay_address(view.id, KEY)) in plan(host)
 
 
 @pytest.mark.parametrize("end", ["leaves", "is evicted"])

@@ -42,5 +42,5 @@ def test_the_members_are_known_at_the_answer_although_membership_is_slow(monkeyp
 
 def test_control_gets_the_members_before_the_actor_that_answers() -> None:
     """With threads, Mesh may answer before Membership has told the next listener."""
-    listeners = LISTENERS[m.MembersChanged]
+    listeners = LISTENERS[m.FactsChanged]
     assert listeners.index(ActorKind.CONTROL) < listeners.index(ActorKind.MESH)

@@ -23,7 +23,7 @@ def take_name(world: World, host: Host, how: str, name: str) -> None:
 
 
 def signed_names(admin: Host) -> dict[str, tuple[str, ...]]:
-    return dict(rules_in(newest(admin.dashboard.find("demo").admin_documents)).names)
+    return dict(rules_in(newest(admin.dashboard.find("demo").facts.settings.documents.values())).names)
 
 
 @pytest.mark.slow_variations

@@ -48,8 +48,8 @@ def test_a_newcomer_gets_everything_although_its_peer_dies_halfway(
         send(source, target, mesh, channel, payload)
 
     def note_arrival(message: Message) -> None:
-        if isinstance(message, m.MembersChanged):
-            arrivals.append(message.arrival)
+        if isinstance(message, m.FactsChanged):
+            arrivals.append(message.members.arrival)
 
     arrivals: list[Arrival] = []
     newcomer.heard = note_arrival

@@ -23,6 +23,7 @@ from smeg.model.members import Members
 from smeg.replacing import replace
 from smeg.routing.received_advertisements import AFTER_START
 from tests.builders import QUICK, MadeMesh, NodeLedger, record_of
+from tests.mesh_facts import facts_changed
 
 MESH = MadeMesh("own annexes")
 NODE = MESH.founder()
@@ -171,8 +172,8 @@ ADVERTISED = m.AdvertisementsChanged(
 NOTHING = m.AdvertisementsChanged(MESH.id, {}, {})
 
 
-def replica_with(*annexes: Annex) -> m.AnnexesChanged:
-    return m.AnnexesChanged(MESH.id, {NODE.key: {annex.label: annex for annex in annexes}})
+def replica_with(*annexes: Annex) -> m.FactsChanged:
+    return facts_changed(MESH.id, Members(), {NODE.key: {annex.label: annex for annex in annexes}})
 
 
 def advertisements(*annexes: Annex, now: float = 0.0) -> tuple[OwnAnnexes, OwnRecordWriter]:

@@ -24,6 +24,7 @@ from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
 from tests.builders import QUICK, VERIFIER, WALL, NodeLedger, secret
+from tests.mesh_facts import facts_changed
 
 MESH = "home"
 IDENTITY, CURVE, WIREGUARD = secret("restored"), secret("restored curve"), secret("restored wireguard")
@@ -40,19 +41,15 @@ def record(counter: int, profile: NodeProfile) -> bytes:
     return seal_record(STORED.id, contents, counter, credential, IDENTITY, NODE).raw
 
 
-def members_with(*records: bytes) -> m.MembersChanged:
+def known_to_others(*records: bytes, **bodies: bytes) -> m.FactsChanged:
+    """`bodies` are those of this node's annexes, by label."""
     ledger = NodeLedger(STORED.id)
     ledger.take([*STORED.admission, *records])
-    return m.MembersChanged(STORED.id, ledger.members, {}, "member")
-
-
-def annexes(**bodies: bytes) -> m.AnnexesChanged:
-    """Annexes of this node that others know, by label."""
     by_label = {
         label: read_annex(seal_annex(STORED.id, NODE, label, 900 + at, body, IDENTITY))
         for at, (label, body) in enumerate(bodies.items())
     }
-    return m.AnnexesChanged(STORED.id, {NODE: by_label})
+    return facts_changed(STORED.id, ledger.members, {NODE: by_label})
 
 
 class Resumed:
@@ -90,7 +87,7 @@ def test_the_first_record_after_a_start_outranks_all_that_others_know(
         STORED, documents=(*STORED.admission, record(on_disk, NodeProfile("backup"))), profile=NodeProfile("backup")
     )
     node = Resumed(stored)
-    members = members_with(record(elsewhere, NodeProfile("later")))
+    members = known_to_others(record(elsewhere, NodeProfile("later")))
     for at, message in enumerate((members, READY) if members_come_first else (READY, members)):
         node.on_message(message, float(at))
         for now in (at + 0.1, at + 0.2, at + 40.0, at + 40.1):
@@ -113,8 +110,7 @@ def test_after_a_restore_a_node_recovers_what_it_had_published_since_the_backup(
     node.on_message(m.Tick(), 0.5)
     assert all(each.counter <= 3 for each in node.published), "it waits for what the others know"
     if others_answer:
-        node.on_message(annexes(static=body([phone])), 0.6)
-        node.on_message(members_with(record(7, NodeProfile("later"))), 0.7)
+        node.on_message(known_to_others(record(7, NodeProfile("later")), static=body([phone])), 0.7)
     for now in (2.0, 3.0, 20.0, 30.0):
         node.on_message(m.Tick(), now)
     newest = max(node.published, key=lambda each: each.order)
@@ -128,5 +124,5 @@ def test_a_machine_ends_its_membership_when_its_backup_was_restored_on_another()
     node = Resumed(replace(STORED, documents=(*STORED.admission, record(3, NodeProfile()))))
     node.on_message(READY, 0.0)
     node.on_message(m.Tick(), 1.0)
-    node.on_message(annexes(restored=b"5"), 2.0)
+    node.on_message(known_to_others(record(3, NodeProfile()), restored=b"5"), 2.0)
     assert [ended.problem.code for ended in node.ended if ended.problem] == ["replaced"]

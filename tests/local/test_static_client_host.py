@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from smeg import messages as m
 from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError
-from smeg.local.directory import MemberDirectory
 from smeg.local.evicting_devices import keys_to_evict
 from smeg.membership.core import Membership
+from smeg.model.devices import evictions
 from smeg.model.devices.evictions import MAX_EVICTED
 from smeg.model.devices.static_clients import LABEL, MAX_STATIC, StaticClient, body, read_body
-from tests.builders import WALL, MadeMesh, NodeLedger
+from tests.builders import VERIFIER, WALL, MadeMesh, NodeLedger
 from tests.daemons.simulated import core
 from tests.local.worlds import formed_mesh
+from tests.mesh_facts import facts_of
 
 MESH = MadeMesh("static clients")
 PEERS = MESH.founder("one"), MESH.founder("two")
@@ -23,12 +23,22 @@ EVICTED = [StaticClient(f"c{n}", n.to_bytes(32, "big"), WALL + 9) for n in range
 
 
 def evict_phone(before: list[StaticClient], vouched: list[StaticClient]) -> frozenset[bytes]:
-    ledger, directory = NodeLedger(MESH.id), MemberDirectory(PEERS[0].key)
+    ledger = NodeLedger(MESH.id)
     for peer, clients in zip(PEERS, (vouched[::2], vouched[1::2]), strict=True):
         ledger.take([*peer.documents(), peer.annex(LABEL, 2, body(clients)).raw])
-    directory.update(m.MembersChanged(MESH.id, ledger.members))
-    directory.update(m.AnnexesChanged(MESH.id, ledger.replica.annexes))
-    return keys_to_evict(directory, MESH.id, frozenset(client.wireguard for client in before), PHONE, WALL)
+    keys = frozenset(client.wireguard for client in before)
+    ledger.take(
+        [
+            PEERS[0]
+            .annex(
+                evictions.LABEL, 3, evictions.evictions(MESH.id, VERIFIER.read(MESH.admin.raw), MESH.admin_seed, keys)
+            )
+            .raw
+        ]
+    )
+    facts = facts_of(MESH.id, ledger.members, ledger.replica.annexes)
+    assert not facts.devices
+    return keys_to_evict(facts, keys, PHONE)
 
 
 def test_earlier_evictions_stay_while_there_is_room() -> None:

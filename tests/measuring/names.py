@@ -26,8 +26,10 @@ from smeg.documents.keys import new_secret, node_key, x25519_public
 from smeg.documents.verifier import Verifier
 from smeg.edges.serving.dns_server import DnsServer
 from smeg.membership.ledger import Ledger
+from smeg.model.mesh_facts import MeshFacts
 from smeg.names.dns_messages import Responder
 from smeg.names.zone import Zone
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 MESH = "bench"
@@ -50,9 +52,11 @@ def serve(count: int, ready: Connection) -> None:
         documents += [certificate.raw, credential.raw, record]
     ledger = Ledger(credentials.mesh.id, Verifier())
     ledger.accept_documents(documents, wall)
-    zone = Zone([HERE], lambda: 0)
+    zone = Zone([HERE])
     zone.update(m.MeshStarted(credentials.mesh.id, MESH, "", ""))
-    zone.update(m.MembersChanged(credentials.mesh.id, ledger.roster.members))
+    mesh, members = credentials.mesh.id, ledger.roster.members
+    facts = replace(MeshFacts.without_documents(mesh), members=members)
+    zone.update(m.FactsChanged(mesh, facts, m.AuthorityChanged(mesh, {}, (), {}), m.MembersChanged(mesh, members)))
     responder, server = Responder(zone), DnsServer(HERE, 0)
     ready.send(server.port)
     while True:

@@ -9,7 +9,6 @@ from ipaddress import IPv6Address
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import BLANK
@@ -17,6 +16,7 @@ from smeg.model.devices.static_clients import LABEL, StaticClient, body
 from smeg.model.members import Members
 from smeg.names.zone import Target, Zone, reverse_name
 from tests.builders import QUICK, WALL
+from tests.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, SERVER, alias, id_of, labels, members, show
 from tests.routing.routed_meshes import annex
 
@@ -48,19 +48,16 @@ def meshes(draw: st.DrawFn) -> tuple[Members, frozenset[NodeKey], DevicesByPeer]
 name_lists = st.lists(st.sampled_from(NAMES), unique=True, max_size=3)
 
 
-def zone_with(
-    everybody: Members, devices: DevicesByPeer, dead: frozenset[NodeKey] = frozenset(), wall: list[int] | None = None
-) -> Zone:
-    now = wall if wall is not None else [WALL]
-    zone = Zone([SERVER], lambda: now[0])
+def zone_with(everybody: Members, devices: DevicesByPeer, dead: frozenset[NodeKey] = frozenset()) -> Zone:
+    zone = Zone([SERVER])
     show(zone, everybody, dead)
-    publish(zone, devices)
+    publish(zone, everybody, devices)
     return zone
 
 
-def publish(zone: Zone, devices: DevicesByPeer) -> None:
+def publish(zone: Zone, everybody: Members, devices: DevicesByPeer, wall: int = WALL) -> None:
     annexes = {key: {LABEL: annex(HOME.id, key, LABEL, body(clients))} for key, clients in devices.items()}
-    zone.update(m.AnnexesChanged(HOME.id, annexes))
+    zone.update(facts_changed(HOME.id, everybody, annexes, wall=wall))
 
 
 def resolve(zone: Zone, name: str) -> set[IPv6Address]:
@@ -114,25 +111,23 @@ def test_the_address_of_a_device_leads_back_to_it_alone(
 
 
 def test_a_device_has_its_name_until_its_time_is_over_or_its_peer_is_gone() -> None:
-    everybody, wall = members([("one", BLANK), ("two", BLANK)]), [WALL]
+    everybody = members([("one", BLANK), ("two", BLANK)])
     one, two = everybody
     devices = {one: (device("phone", 1, WALL + 5),), two: (device("printer", 2),)}
-    zone = zone_with(everybody, devices, wall=wall)
+    zone = zone_with(everybody, devices)
     assert resolve(zone, "phone")
     assert resolve(zone, "printer")
     version = zone.version
-    zone.remove_expired()
+    publish(zone, everybody, devices, WALL + 4)
     assert zone.version == version
-    wall[0] += 5
-    zone.remove_expired()
+    publish(zone, everybody, devices, WALL + 5)
     assert not resolve(zone, "phone")
     assert zone.version > version
-    show(zone, Members.of({one: everybody[one]}))
+    publish(zone, Members.of({one: everybody[one]}), devices, WALL + 5)
     assert not resolve(zone, "printer")
-    assert not zone.has_static_clients()
-    show(zone, everybody)
+    publish(zone, everybody, devices, WALL + 5)
     assert resolve(zone, "printer")
-    publish(zone, {})
+    publish(zone, everybody, {})
     assert not resolve(zone, "printer")
 
 
@@ -142,7 +137,7 @@ def test_a_device_takes_no_name_from_a_member_that_comes_later() -> None:
     zone = zone_with(Members.of({one: everybody[one]}), {one: (device("phone", 1),)})
     address = address_of(device("phone", 1))
     assert resolve(zone, "phone") == {address}
-    show(zone, everybody)
+    publish(zone, everybody, {one: (device("phone", 1),)})
     assert resolve(zone, "phone") == {everybody[late].address}
     assert resolve(zone, "phone.one") == {address}
     answer = zone.find(reverse_name(address))

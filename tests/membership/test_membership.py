@@ -175,8 +175,8 @@ def test_an_annex_is_pushed_on_at_once_and_announced() -> None:
     assert TALKER.key not in pushed.to
     assert unpack(pushed.payload) == (PayloadKind.DOCUMENTS, [annex.raw])
     out = list(made.settle(1.0))
-    (changed,) = [message for message in out if isinstance(message, m.AnnexesChanged)]
-    assert {label: each.raw for label, each in changed.annexes[TALKER.key].items()} == {"offer": annex.raw}
+    (changed,) = [message for message in out if isinstance(message, m.FactsChanged)]
+    assert {label: each.raw for label, each in changed.facts.annexes[TALKER.key].items()} == {"offer": annex.raw}
     assert [message for message in out if isinstance(message, m.DigestChanged)]
     assert not [message for message in out if isinstance(message, m.MembersChanged)]
 
@@ -204,12 +204,12 @@ def test_annexes_of_one_author_are_pushed_on_together_each_label_by_its_newest()
 def test_a_snapshot_of_annexes_shares_what_did_not_change() -> None:
     made = core()
     spread(made, TALKER, TALKER.annex("a", 2), OTHERS[0].annex("a", 2))
-    (first,) = settled(made, m.AnnexesChanged)
+    (first,) = settled(made, m.FactsChanged)
     spread(made, TALKER, TALKER.annex("b", 3), now=2.0)
-    (second,) = settled(made, m.AnnexesChanged)
-    assert set(first.annexes[TALKER.key]) == {"a"}
-    assert set(second.annexes[TALKER.key]) == {"a", "b"}
-    assert second.annexes[OTHERS[0].key] is first.annexes[OTHERS[0].key]
+    (second,) = settled(made, m.FactsChanged)
+    assert set(first.facts.annexes[TALKER.key]) == {"a"}
+    assert set(second.facts.annexes[TALKER.key]) == {"a", "b"}
+    assert second.facts.annexes[OTHERS[0].key] is first.facts.annexes[OTHERS[0].key]
 
 
 def test_new_annexes_are_saved_and_replaced_or_voided_ones_are_deleted() -> None:
@@ -234,21 +234,15 @@ def test_annexes_that_were_on_disk_are_announced_at_the_start() -> None:
         1e6,
         (annex.raw, *OWN.documents(), *TALKER.documents()),
     )
-    (announced,) = [message for message in made.begin(0.0) if isinstance(message, m.AnnexesChanged)]
-    assert announced.annexes[TALKER.key]["a"].raw == annex.raw
-
-
-def test_no_annexes_are_announced_while_there_are_none() -> None:
-    made = core()
-    spread(made, TALKER, TALKER.record(2))
-    assert settled(made, m.AnnexesChanged) == []
+    (announced,) = [message for message in made.begin(0.0) if isinstance(message, m.FactsChanged)]
+    assert announced.facts.annexes[TALKER.key]["a"].raw == annex.raw
 
 
 def test_an_annex_that_is_refused_is_counted_and_not_passed_on() -> None:
     made = core()
     forged = seal_annex(MESH.id, TALKER.key, "a", 2, b"body", OTHERS[0].identity)
     assert made.handle(received(TALKER, pack(PayloadKind.DOCUMENTS, [forged.raw])), 1.0) == []
-    assert settled(made, m.AnnexesChanged) == []
+    assert settled(made, m.FactsChanged) == []
     assert made.ledger.refused == {"bad-signature": 1}
 
 

@@ -14,8 +14,9 @@ from smeg.model.devices import sightings as device_sightings
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.proofs import device_key, is_proven, proof
 from smeg.model.devices.sightings import MAX_TURN, Sighting
-from smeg.model.devices.static_clients import NEVER, StaticClient, bodies, static_clients
+from smeg.model.devices.static_clients import NEVER, StaticClient, bodies
 from tests.builders import QUICK, WALL, MadeMesh, Node, NodeLedger
+from tests.mesh_facts import facts_of
 
 MESH = MadeMesh("contested devices")
 PEERS = sorted((MESH.founder(name, serial=at) for at, name in enumerate("abc", 1)), key=lambda node: node.key)
@@ -39,7 +40,7 @@ def serving(*published: tuple[Node, Mapping[str, bytes]]) -> list[Node]:
         ledger.take(peer.documents())
     for peer, annexes in published:
         ledger.take([peer.annex(label, at, body).raw for at, (label, body) in enumerate(annexes.items(), 2)])
-    found = static_clients(MESH.id, ledger.members, ledger.replica.annexes, WALL).values()
+    found = facts_of(MESH.id, ledger.members, ledger.replica.annexes).devices.values()
     return [peer for key, _ in found for peer in PEERS if peer.key == key]
 
 

@@ -18,11 +18,12 @@ from smeg.errors import LocalError
 from smeg.membership.device_names import find_device
 from smeg.model.devices.evictions import LABEL, MAX_EVICTED, NOBODY, evicted, evictions, read_evictions
 from smeg.model.devices.static_clients import LABEL as STATIC
-from smeg.model.devices.static_clients import StaticClient, body, static_clients
+from smeg.model.devices.static_clients import StaticClient, body
 from smeg.model.members import Members
 from smeg.replacing import replace
 from tests.builders import DAY, QUICK, WALL, MadeMesh, secret
 from tests.daemons.simulated import world
+from tests.mesh_facts import facts_of
 from tests.names.named_meshes import HOME, alias, members
 from tests.routing.routed_meshes import annex
 
@@ -100,7 +101,7 @@ def test_an_eviction_counts_whichever_member_publishes_it_until_the_admin_expire
     published = annexes({one: {STATIC: body((PHONE, LAPTOP))}, two: {LABEL: signed_by(HOME, gone)}})
 
     def left(known: Members, wall: int) -> set[str]:
-        return {client.name for _, client in static_clients(HOME.id, known, published, wall).values()}
+        return {client.name for _, client in facts_of(HOME.id, known, published, wall=wall).devices.values()}
 
     assert left(everybody, WALL) == {"laptop"}
     assert left(Members.of({one: everybody[one]}), WALL) == {"phone", "laptop"}
@@ -117,7 +118,7 @@ def test_a_device_is_named_by_its_name_its_peer_too_or_its_address() -> None:
     by_name = {everybody[key].record.name: key for key in (one, two)}
     again = replace(PHONE, wireguard=b"\3" * 32)
     published = annexes({by_name["one"]: {STATIC: body((PHONE, LAPTOP))}, by_name["two"]: {STATIC: body((again,))}})
-    devices = static_clients(HOME.id, everybody, published, WALL)
+    devices = facts_of(HOME.id, everybody, published).devices
     at = {client: overlay_address(HOME.id, client.wireguard) for client in (PHONE, LAPTOP, again)}
     assert find_device(devices, everybody, "laptop") == find_device(devices, everybody, "Laptop") == at[LAPTOP]
     assert find_device(devices, everybody, "phone.one") == find_device(devices, everybody, "phone.web") == at[PHONE]
@@ -135,7 +136,7 @@ def test_a_member_goes_before_a_device_of_its_name() -> None:
     everybody = members([("one", BLANK), ("phone", BLANK)])
     one, _ = everybody
     published = annexes({one: {STATIC: body((PHONE,))}})
-    devices = static_clients(HOME.id, everybody, published, WALL)
+    devices = facts_of(HOME.id, everybody, published).devices
     assert find_device(devices, everybody, "phone") is None
     assert find_device(devices, everybody, f"phone.{everybody[one].record.name}") is not None
 

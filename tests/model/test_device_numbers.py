@@ -14,11 +14,11 @@ from smeg.errors import LocalError
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import choose_address, device_addresses, numbers_of, why_without_ipv4
 from smeg.model.devices.static_clients import MAX_STATIC, NEVER, StaticClient
-from smeg.model.ipv4 import last_quarter, network_of, static_client_address
+from smeg.model.ipv4 import derived_network, last_quarter, static_client_address
 from smeg.replacing import replace
 
 MESH = "b" * 32
-NETWORK = network_of(MESH).network
+NETWORK = derived_network(MESH)
 PEER = NodeKey(bytes(32))
 NUMBER = min(numbers_of(PEER))
 KEYS = (NodeKey(each.to_bytes(32)) for each in count(1))

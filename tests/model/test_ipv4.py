@@ -10,12 +10,13 @@ from hypothesis import strategies as st
 
 from smeg.documents.annexes import read_annex, seal_annex
 from smeg.documents.keys import Secret, node_key
-from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import seal_setting
 from smeg.errors import LocalError
 from smeg.model import ipv4
+from smeg.model.members import Members
 from smeg.model.shared_here import read_network
-from tests.builders import QUICK, VERIFIER, WALL, MadeMesh
+from tests.builders import QUICK, WALL, MadeMesh, remove_of
+from tests.mesh_facts import facts_of
 
 MESH = "m" * 52
 HOME = MadeMesh("home")
@@ -45,15 +46,15 @@ def test_a_member_keeps_its_number_unless_another_has_it(key: bytes, taken: set[
     assert ipv4.choose(key, first, {*taken, first}) not in {*taken, first}
 
 
-def signed(value: str) -> list[AdminDocument]:
+def network_after_signing(value: str) -> ipv4.MeshNetwork:
     documents = seal_setting(HOME.id, ipv4.SETTING, 1, value.encode(), HOME.admin, HOME.admin_seed, WALL)
-    return [part for document in documents if isinstance(part := VERIFIER.read(document.raw), AdminDocument)]
+    return facts_of(HOME.id, Members(), {}, map(remove_of, documents)).settings.ipv4
 
 
 @QUICK
 @given(st.sampled_from([network for private in ipv4.PRIVATE for network in private.subnets(new_prefix=16)]))
 def test_a_mesh_has_the_network_that_an_admin_has_signed(network: IPv4Network) -> None:
-    assert ipv4.network_of(HOME.id, signed(str(network))) == ipv4.MeshNetwork(network, for_all=True)
+    assert network_after_signing(str(network)) == ipv4.MeshNetwork(network, for_all=True)
 
 
 def test_a_free_range_is_found_even_if_a_company_has_all_of_10() -> None:
@@ -65,7 +66,7 @@ def test_a_free_range_is_found_even_if_a_company_has_all_of_10() -> None:
 
 @pytest.mark.parametrize("value", [ipv4.NONE, "", "10.20.1.0/16", "10.0.0.0/8", "100.64.0.0/16", "fd00::/16"])
 def test_a_mesh_without_a_valid_network_keeps_the_usual_one(value: str) -> None:
-    assert ipv4.network_of(HOME.id, signed(value)) == ipv4.network_of(HOME.id)
+    assert network_after_signing(value) == ipv4.MeshNetwork(ipv4.derived_network(HOME.id))
 
 
 def test_if_two_members_publish_one_number_the_lower_key_keeps_it() -> None:
@@ -75,7 +76,7 @@ def test_if_two_members_publish_one_number_the_lower_key_keeps_it() -> None:
         node: {ipv4.LABEL: read_annex(seal_annex(MESH, node, ipv4.LABEL, 1, ipv4.body(number), seeds[node]))}
         for node, number in ((high, 7), (low, 7), (middle, 8), (stranger, 9))
     }
-    assert ipv4.numbers({low, middle, high}, annexes) == {low: 7, middle: 8}
+    assert ipv4.kept(ipv4.published(annexes), {low, middle, high}, annexes) == {low: 7, middle: 8}
 
 
 def test_the_last_free_number_is_found_and_then_there_is_none() -> None:

@@ -18,7 +18,7 @@ from tests.actors.device_bench import members
 @pytest.mark.parametrize("seed", range(5))
 def test_numbers_and_labels_follow_the_changes(seed: int) -> None:
     random, everybody = Random(seed), members(8)
-    present, annexes, numbers = everybody, AnnexTable(), Ipv4Numbers()
+    present, annexes, earlier = everybody, AnnexTable(), [Ipv4Numbers()]
     for _ in range(400):
         node, number = random.choice(everybody.ranks.keys), random.randrange(6)
         if random.random() < 0.3:
@@ -33,6 +33,8 @@ def test_numbers_and_labels_follow_the_changes(seed: int) -> None:
                 node, {label: None if withdraws else Annex("", b"", b"", node, label, 1, body)}
             )
         if random.random() < 0.6:
-            assert dict(numbers.update(present, annexes)) == ipv4.numbers(present, annexes)
+            # Threads may continue from any earlier snapshot.
+            earlier.append(random.choice(earlier[-3:]).after(present, annexes))
+            assert dict(earlier[-1].kept) == ipv4.kept(ipv4.published(annexes), present, annexes)
             assert dict(labelled(annexes, ipv4.LABEL)) == labelled(dict(annexes), ipv4.LABEL)
             assert authors(annexes, seniority.LABEL.__eq__) == authors(dict(annexes), seniority.LABEL.__eq__)

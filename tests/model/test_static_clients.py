@@ -13,7 +13,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from scenarios.real.hosts import World
-from smeg import messages as m
 from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, Secret, from_wireguard_text, wireguard_text, x25519_public
@@ -29,7 +28,6 @@ from smeg.model.devices.static_clients import (
     StaticClient,
     body,
     read_clients,
-    static_clients,
     still_valid,
     with_client,
     without_client,
@@ -38,6 +36,7 @@ from smeg.replacing import replace
 from tests.builders import QUICK, WALL
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.loopback import daemon_factory, form_mesh
+from tests.mesh_facts import facts_changed, facts_of
 from tests.nodes import Node, wait_for
 from tests.nodes import form_mesh as form_real_mesh
 from tests.routing.routed_meshes import PLAIN, Daemon, Meshes, annex
@@ -58,7 +57,7 @@ def test_static_clients_are_read_as_they_were_written(published: tuple[StaticCli
     world = Meshes("a")
     peer = world.add("peer", "a")
     mesh = world["a"].id
-    found = static_clients(mesh, world.members(mesh), {peer.key: labelled(mesh, peer.key, body(published))}, WALL)
+    found = facts_of(mesh, world.members(mesh), {peer.key: labelled(mesh, peer.key, body(published))}).devices
     assert {client for _, client in found.values()} == set(still_valid(published, WALL))
     assert all(overlay_address(mesh, client.wireguard) == address for address, (_, client) in found.items())
 
@@ -69,7 +68,7 @@ def test_a_malformed_annex_admits_no_static_client(published: bytes) -> None:
     world = Meshes("a")
     peer = world.add("peer", "a")
     mesh = world["a"].id
-    assert static_clients(mesh, world.members(mesh), {peer.key: labelled(mesh, peer.key, published)}, WALL) == {}
+    assert facts_of(mesh, world.members(mesh), {peer.key: labelled(mesh, peer.key, published)}).devices == {}
 
 
 def labelled(mesh: str, node: NodeKey, published: bytes) -> dict[str, Annex]:
@@ -107,7 +106,7 @@ def valid_clients(world: Meshes, published: Mapping[str, tuple[StaticClient, ...
     mesh = world["a"].id
     keys = {label: daemon.key for label, daemon in world.daemons.items()}
     annexes = {keys[label]: labelled(mesh, keys[label], body(them)) for label, them in published.items()}
-    found = static_clients(mesh, world.members(mesh), annexes, wall)
+    found = facts_of(mesh, world.members(mesh), annexes, wall=wall).devices
     return {client.name: next(label for label in keys if keys[label] == via) for via, client in found.values()}
 
 
@@ -146,7 +145,7 @@ def test_other_members_route_through_the_peer_while_it_lists_the_client() -> Non
 
     def routes(daemon: Daemon, *published: StaticClient) -> list[Route]:
         annexes = {peer.key: labelled(mesh.id, peer.key, body(published))}
-        daemon.table.handle(m.AnnexesChanged(mesh.id, annexes), world.now)
+        daemon.table.handle(facts_changed(mesh.id, world.members(mesh.id), annexes), world.now)
         return [route for message in daemon.table.settle(world.now) for route in getattr(message, "routes", ())]
 
     address = host_prefix(overlay_address(mesh.id, PHONE.wireguard))

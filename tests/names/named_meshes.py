@@ -13,7 +13,8 @@ from smeg.documents.profile import BLANK, NodeProfile
 from smeg.documents.records import Member, OwnRecord
 from smeg.model.members import Members
 from smeg.names.zone import Name, Zone
-from tests.builders import WALL, MadeMesh, NodeLedger
+from tests.builders import MadeMesh, NodeLedger
+from tests.mesh_facts import facts_changed
 
 SERVER = IPv6Address("::1")
 HOME = MadeMesh("home of names")
@@ -42,7 +43,7 @@ def alias(label: str) -> NodeProfile:
 def zone_of(
     known: Mapping[NodeKey, Member], dead: Collection[NodeKey] = (), mesh: MadeMesh = HOME, name: str = "home"
 ) -> Zone:
-    zone = Zone([SERVER], lambda: WALL)
+    zone = Zone([SERVER])
     show(zone, known, dead, mesh, name)
     return zone
 
@@ -56,7 +57,7 @@ def show(
 ) -> None:
     """Tell the zone about a mesh that has started, its members, and which of them are dead."""
     zone.update(m.MeshStarted(mesh.id, name, "fd00::1", "smeg-home"))
-    zone.update(m.MembersChanged(mesh.id, known if isinstance(known, Members) else Members.of(known)))
+    zone.update(facts_changed(mesh.id, known if isinstance(known, Members) else Members.of(known)))
     zone.update(m.LivenessChanged(mesh.id, None, frozenset(dead)))
 
 

@@ -13,16 +13,17 @@ from smeg.documents.records import OwnRecord
 from smeg.documents.signed_settings import seal_setting
 from smeg.model import shares
 from smeg.model.given_names import GivenName, Machine
-from smeg.model.ipv4 import network_of
+from smeg.model.ipv4 import derived_network
 from smeg.model.members import Members
 from smeg.model.name_merging import SETTING, Decision, pack
 from smeg.names.zone import APEX, Zone
 from tests.builders import WALL, NodeLedger, annex_of, grant, remove_of
+from tests.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, member
 
 OFFICE = shares.Share(IPv4Network("192.168.1.0/24"), "office", 130)
 NAS = Machine("office", IPv4Address("192.168.1.20"))
-MOVED = shares.range_of(network_of(HOME.id).network, OFFICE)[20]
+MOVED = shares.range_of(derived_network(HOME.id), OFFICE)[20]
 WEB = member(HOME.label, 0, "web")
 GATE = HOME.founder("gate", given=grant(prefixes=("::/0",)))
 
@@ -42,14 +43,12 @@ def snapshots(*names: GivenName, accepted: tuple[str, ...] = ()) -> list[Message
     return [
         m.NamesAccepted(dict.fromkeys(accepted, HOME.id)),
         m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home"),
-        m.MembersChanged(HOME.id, _members()),
-        m.AnnexesChanged(HOME.id, {GATE.key: {shares.LABEL: annex}}),
-        m.AuthorityChanged(HOME.id, {}, (), {each.node: each for each in parts}),
+        facts_changed(HOME.id, _members(), {GATE.key: {shares.LABEL: annex}}, parts),
     ]
 
 
 def zone_with(*names: GivenName, accepted: tuple[str, ...] = (), apex: tuple[str, ...] = APEX) -> Zone:
-    zone = Zone((), lambda: WALL, apex)
+    zone = Zone((), apex)
     for message in snapshots(*names, accepted=accepted):
         zone.update(message)
     return zone

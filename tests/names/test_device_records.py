@@ -6,7 +6,6 @@ from itertools import permutations
 
 import pytest
 
-from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.model import ipv4
 from smeg.model.devices.details import DeviceDetails
@@ -14,10 +13,11 @@ from smeg.model.devices.numbers import numbers_of
 from smeg.model.devices.static_clients import NEVER, StaticClient, bodies
 from smeg.names.zone import Target
 from tests.builders import NodeLedger
+from tests.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, labels, zone_of
 
 PEER = HOME.founder("web")
-NETWORK = ipv4.network_of(HOME.id).network
+NETWORK = ipv4.derived_network(HOME.id)
 ADDRESS = NETWORK[min(numbers_of(PEER.key))]
 PHONE = StaticClient("phone", b"p" * 32, NEVER, DeviceDetails(b"p" * 32, ipv4=str(ADDRESS)))
 
@@ -30,7 +30,7 @@ def test_names_lead_to_the_ipv4_address_and_back(annexes: tuple[tuple[str, bytes
     for label, body in annexes:
         ledger.take([PEER.annex(label, 3, body).raw])
         version = zone.version
-        zone.update(m.AnnexesChanged(HOME.id, ledger.replica.annexes))
+        zone.update(facts_changed(HOME.id, ledger.members, ledger.replica.annexes))
     assert zone.version > version
     assert zone.find(labels("phone.home.smeg")).records["A"] == (ADDRESS,)
     assert ("phone", "home", (overlay_address(HOME.id, PHONE.wireguard), ADDRESS)) in zone.host_entries()

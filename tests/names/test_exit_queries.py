@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.documents.addresses import overlay_prefix
-from smeg.model.ipv4 import network_of
+from smeg.model.ipv4 import derived_network
 from smeg.names.exit_queries import (
     NO_RESOLVER,
     OtherMeshes,
@@ -31,11 +31,11 @@ from tests.edges.resolvers import giving, records
 NODE = "n" * 52
 HOME, WORK = "a" * 26, "b" * 26
 AT_HOME, AT_WORK = (str(overlay_prefix(mesh)[5]) for mesh in (HOME, WORK))
-AT_WORK_4 = str(network_of(WORK).network[5])
+AT_WORK_4 = str(derived_network(WORK)[5])
 
 
 def hidden_from_home() -> OtherMeshes:
-    zone = Zone((), lambda: 0, ("internal",))
+    zone = Zone((), ("internal",))
     for mesh, name in ((HOME, "home"), (WORK, "work")):
         zone.update(m.MeshStarted(mesh, name, "", f"smeg-{name}"))
     return other_meshes(zone, HOME)

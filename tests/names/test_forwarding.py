@@ -12,7 +12,6 @@ from smeg import messages as m
 from smeg.model.given_names import GivenName
 from smeg.names.forwarding import ToUpstream, destination
 from smeg.names.zone import Zone
-from tests.builders import WALL
 from tests.names.named_meshes import HOME
 from tests.names.office import GATE, MOVED, NAS, WEB, zone_with
 
@@ -44,7 +43,7 @@ def test_who_is_asked(name: str, kind: str, expected: str) -> None:
 
 
 def test_nobody_is_asked_while_the_mesh_is_loading() -> None:
-    zone = Zone((), lambda: WALL)
+    zone = Zone(())
     zone.update(m.NamesAccepted({"office.lan": HOME.id}))
     assert asked(zone, "nas.office.lan", "A") == "SERVFAIL"
 

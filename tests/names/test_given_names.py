@@ -11,10 +11,10 @@ import pytest
 from smeg import messages as m
 from smeg.config.configuration import parse
 from smeg.model.given_names import GivenName, Machine
-from smeg.names.device_names import DeviceNames
+from smeg.names.device_names import NamesForDevices
 from smeg.names.exit_queries import final_answer, other_meshes
 from smeg.names.zone import APEX, Zone
-from tests.builders import WALL, MadeMesh
+from tests.builders import MadeMesh
 from tests.names.named_meshes import HOME, id_of, labels
 from tests.names.office import GATE, MOVED, NAS, OFFICE, WEB, snapshots, zone_with
 
@@ -51,7 +51,7 @@ def test_a_member_cannot_take_the_name_of_a_removed_member() -> None:
 
 
 def test_the_member_that_shares_a_network_gets_plain_addresses_but_its_devices_do_not() -> None:
-    zone, devices = Zone((), lambda: WALL), DeviceNames(lambda: WALL, APEX)
+    zone, devices = Zone(()), NamesForDevices(APEX)
     for message in (*snapshots(GivenName("printer", NAS)), m.RoutesChanged(HOME.id, (), shares=(OFFICE,))):
         zone.update(message)
         devices.update(message)

@@ -10,25 +10,26 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import BLANK
 from smeg.documents.records import Route
-from smeg.names.device_names import DeviceNames
-from tests.builders import WALL, MadeMesh
+from smeg.names.device_names import NamesForDevices
+from tests.builders import MadeMesh
+from tests.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, members
 
 WORK, CLUB = MadeMesh("work of names"), MadeMesh("club of names")
 BRIDGE = NodeKey(bytes(32))
 
 
-def names_of(*meshes: tuple[MadeMesh, str, str], bridged: tuple[MadeMesh, ...] = ()) -> DeviceNames:
+def names_of(*meshes: tuple[MadeMesh, str, str], bridged: tuple[MadeMesh, ...] = ()) -> NamesForDevices:
     """Each mesh comes with its name, and the names of its members."""
-    names = DeviceNames(lambda: WALL, ("internal",))
+    names = NamesForDevices(("internal",))
     for mesh, name, called in meshes:
         names.update(m.MeshStarted(mesh.id, name, "fd00::1", "smeg-x"))
-        names.update(m.MembersChanged(mesh.id, members([(each, BLANK) for each in called.split()], mesh.label)))
+        names.update(facts_changed(mesh.id, members([(each, BLANK) for each in called.split()], mesh.label)))
     names.update(m.RoutesChanged(HOME.id, (), tuple(Route(overlay_prefix(each.id), BRIDGE) for each in bridged)))
     return names
 
 
-def owner(names: DeviceNames, name: str) -> str | None:
+def owner(names: NamesForDevices, name: str) -> str | None:
     """The name that has the address in the answer. Empty if there is none, and None if the peer has to ask others."""
     visible, query = names.visible_from(HOME.id), dns.message.make_query(name, "AAAA")
     if not visible.has(query):

@@ -17,7 +17,8 @@ from smeg.documents.records import Member
 from smeg.model.members import Members
 from smeg.names.index import MAX_MEMBERS, MeshNames
 from smeg.names.zone import Name, ServiceLocation, Target, Texts, Zone, reverse_name
-from tests.builders import QUICK, WALL, MadeMesh
+from tests.builders import QUICK, MadeMesh
+from tests.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, SERVER, alias, id_of, labels, members, show, zone_of
 
 WEB = Service("http", 80, text=("path=/",))
@@ -226,9 +227,9 @@ def test_members_and_this_host_itself_may_ask_and_nobody_else() -> None:
 
 
 def test_a_mesh_counts_once_it_has_started_and_no_more_when_it_has_stopped() -> None:
-    zone = Zone([SERVER], lambda: WALL)
+    zone = Zone([SERVER])
     everybody = members([("a", BLANK)])
-    zone.update(m.MembersChanged(HOME.id, everybody))
+    zone.update(facts_changed(HOME.id, everybody))
     assert addresses(zone, f"a.{HOME.id}.smeg") == []
     zone.update(m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home"))
     assert len(addresses(zone, "a.home.smeg")) == 1
@@ -269,7 +270,7 @@ def test_an_index_reports_whether_the_members_have_changed() -> None:
 
 
 def test_the_zone_may_have_another_name() -> None:
-    zone = Zone([SERVER], lambda: WALL, labels("corp.internal"))
+    zone = Zone([SERVER], labels("corp.internal"))
     show(zone, members([("a", BLANK)]))
     assert len(addresses(zone, "a.home.corp.internal")) == 1
     assert zone.find(labels("a.home.smeg")) is None

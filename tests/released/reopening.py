@@ -41,7 +41,7 @@ class Reopened(Host):
         self.key = node_key(loaded.identity)
         self.address = f"10.77.0.{number}"
         self.station = world.network.station(x25519_public(self.curve), name, self.address)
-        self.zone = Zone((), self.runtime.wall)
+        self.zone = Zone(())
         config = with_switches(with_variables(replace(defaults(name, True, {}), state_dir=folder), environ))
         self.configured_name = config.name
         self.accepted_domains = with_accepted(config).accepted

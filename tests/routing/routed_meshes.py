@@ -27,6 +27,7 @@ from smeg.routing.advertisement_labels import bodies
 from smeg.routing.core import GRACE, RoutingTable
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
 from tests.builders import WALL, MadeMesh, Node, NodeLedger, grant, secret
+from tests.mesh_facts import facts_changed
 
 Credentials = dict[tuple[str, NodeKey], tuple[bytes, ...]]
 """The certificates that prove a node's membership, by mesh and node."""
@@ -103,19 +104,18 @@ class Meshes:
         """Deliver all messages until nobody publishes anything new."""
         names = {mesh.id: label for label, mesh in self.meshes.items()} | self.names
         dead = frozenset(daemon.key for daemon in self.daemons.values() if not daemon.alive)
+        members = {mesh: self.members(mesh) for mesh in names}
         for mesh in names:
-            members = self.members(mesh)
             for daemon in self._living(mesh):
-                self._deliver(daemon, m.MembersChanged(mesh, members))
                 self._deliver(daemon, m.LivenessChanged(mesh, None, dead))
                 self._admit(daemon, mesh)
                 self._deliver(daemon, m.MeshStarted(mesh, names[mesh], "", "smeg0"))
         for _ in range(50):
-            if self._round():
+            if self._round(members):
                 continue
             # Routes that change again within `ROUTES_INTERVAL` are sent a little later.
             self.now += ROUTES_INTERVAL
-            if not self._round():
+            if not self._round(members):
                 return
         raise AssertionError("it never comes to rest")
 
@@ -137,16 +137,15 @@ class Meshes:
         return [daemon for daemon in self.daemons.values() if daemon.alive and mesh in daemon.credentials]
 
     def _deliver(self, daemon: Daemon, message: object) -> None:
-        assert isinstance(
-            message, m.MembersChanged | m.LivenessChanged | m.OwnCertificates | m.MeshStarted | m.AnnexesChanged
-        )
+        assert isinstance(message, m.LivenessChanged | m.OwnCertificates | m.MeshStarted | m.FactsChanged)
         daemon.table.handle(message, self.now)
 
-    def _round(self) -> bool:
+    def _round(self, members: Mapping[str, Members]) -> bool:
         has_published = False
         for mesh, annexes in self.annexes.items():
             for daemon in self._living(mesh):
-                self._deliver(daemon, m.AnnexesChanged(mesh, dict(annexes)))
+                # The empty entry tells a new daemon that it has no earlier advertisements to take over.
+                self._deliver(daemon, facts_changed(mesh, members[mesh], {daemon.key: {}, **annexes}))
         for daemon in self.daemons.values():
             for message in daemon.table.settle(self.now) if daemon.alive else ():
                 match message:

@@ -18,6 +18,7 @@ from smeg.routing.claims import PATIENCE
 from smeg.routing.core import RoutingTable
 from smeg.routing.mesh_ipv4 import REPORTED_FOR
 from tests.builders import WALL, grant
+from tests.mesh_facts import facts_changed, facts_of
 from tests.routing.routed_meshes import Daemon, Meshes
 
 OFFICE = IPv4Network("192.168.1.0/24")
@@ -64,7 +65,7 @@ class Rivals(Meshes):
         return daemon.advertisements[self.id].number
 
     def numbers(self) -> dict[NodeKey, int]:
-        return ipv4.numbers(self.members(self.id), self.annexes[self.id])
+        return dict(facts_of(self.id, self.members(self.id), self.annexes[self.id]).numbers.kept)
 
     def range(self, daemon: Daemon) -> shares.Range:
         return daemon.advertisements[self.id].shares[0].range
@@ -194,7 +195,7 @@ def test_a_newcomer_takes_nothing_before_it_knows_what_is_taken(world: Rivals) -
     table.handle(m.MeshStarted(world.id, "a", "", "smeg0"), world.now)
 
     def published(arrival: Arrival, taken: frozenset[int] | None = None) -> tuple[int, int]:
-        table.handle(m.MembersChanged(world.id, members, arrival=arrival, taken_numbers=taken), world.now)
+        table.handle(facts_changed(world.id, members, arrival=arrival, taken_numbers=taken), world.now)
         (sent,) = (each for each in table.settle(world.now) if isinstance(each, m.AdvertisementsChanged))
         return sent.number, len(sent.shares)
 

@@ -19,6 +19,7 @@ from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.member_advertisements import CHECK_BURST
 from tests.builders import QUICK, WALL, MadeMesh, grant, secret
+from tests.mesh_facts import facts_changed
 from tests.routing.routed_meshes import BRIDGE, Credentials, Daemon, Meshes, forge, mute
 
 LAN = IPv6Network("2001:db8:1::/48")
@@ -187,7 +188,7 @@ def test_a_member_that_keeps_changing_its_advertisements_is_read_ever_later_and_
         found = {**by_label, **credentials, "offer:2001:db8:77::/48": bytes([number + 1]) * 5000}
         found |= {f"offer:2001:db8:{index:x}::/48": bytes([number + 1]) * 5600 for index in range(100, 230)}
         world.publish(mesh, liar.key, found)
-        one.table.handle(m.AnnexesChanged(mesh, dict(world.annexes[mesh])), world.now)
+        one.table.handle(facts_changed(mesh, world.members(mesh), dict(world.annexes[mesh])), world.now)
         routes_after_settling(world, one)
     due = one.table.next_deadline()
     assert due is not None

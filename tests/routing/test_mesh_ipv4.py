@@ -47,7 +47,7 @@ def test_all_members_have_ipv4_while_one_shares_a_network() -> None:
     (share,) = gate.routes[world["a"].id].shares
     assert set(through(world, one)) == {
         str(OFFICE),
-        str(ipv4.network_of(world["a"].id).network).replace(".0.0/16", f".{share.range}.0/24"),
+        str(ipv4.derived_network(world["a"].id)).replace(".0.0/16", f".{share.range}.0/24"),
     }
     assert through(world, gate) == {}
     reach = {ipv4.plain(route.prefix) for route in gate.routes[world["a"].id].all_ipv4()}
@@ -149,7 +149,7 @@ def test_a_member_can_decline_shared_networks_and_keeps_the_ranges_in_the_mesh(
     world.settle()
     assert set(map(str, one.routes[world["a"].id].beyond)) == accepted
     (part,) = through(world, one).keys() - accepted
-    assert IPv4Network(part).subnet_of(ipv4.network_of(world["a"].id).network)
+    assert IPv4Network(part).subnet_of(ipv4.derived_network(world["a"].id))
 
 
 def test_rules_for_ipv4_say_nothing_about_ipv6() -> None:

@@ -16,6 +16,7 @@ from smeg.routing.core import WITHDRAWN_WITHIN
 from smeg.routing.path_vector import HOLD
 from smeg.routing.received_advertisements import AFTER_RETURN, AFTER_START
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
+from tests.mesh_facts import facts_changed
 from tests.routing.routed_meshes import BRIDGE, Meshes, chain
 
 
@@ -35,7 +36,7 @@ def test_routes_that_change_twice_in_a_moment_are_sent_at_once_and_then_once_mor
     one, mesh, annexes = world.daemons["one"], world["a"].id, world.annexes[world["a"].id]
 
     def receive(annexes: dict[NodeKey, dict[str, Annex]], now: float) -> list[int]:
-        one.table.handle(m.AnnexesChanged(mesh, annexes), now)
+        one.table.handle(facts_changed(mesh, world.members(mesh), annexes), now)
         return [len(message.routes) for message in one.table.settle(now) if isinstance(message, m.RoutesChanged)]
 
     world.now += 1.0
@@ -60,7 +61,7 @@ def test_an_advertisement_waits_for_the_own_device_and_a_withdrawal_for_nobody()
     }
 
     def receive(annexes: dict[NodeKey, dict[str, Annex]], now: float) -> list[tuple[type[object], bool]]:
-        bridge.table.handle(m.AnnexesChanged(out_of, annexes), now)
+        bridge.table.handle(facts_changed(out_of, world.members(out_of), annexes), now)
         found: list[tuple[type[object], bool]] = []
         for message in bridge.table.settle(now):
             match message:
@@ -118,7 +119,7 @@ def test_a_new_advertisement_matches_the_routes_of_the_own_device(
             }
             for name in ("bc", "cb")
         }
-        bridge.table.handle(m.AnnexesChanged(out_of, annexes), now)
+        bridge.table.handle(facts_changed(out_of, world.members(out_of), annexes), now)
         for message in bridge.table.settle(now):
             if isinstance(message, m.RoutesChanged):
                 routes[message.mesh] = message
@@ -172,7 +173,7 @@ def test_a_removed_member_does_not_wait_for_a_returning_bridge() -> None:
     bridge.alive = True
     world.settle()
     assert one.table.next_deadline() is not None
-    one.table.handle(m.MembersChanged(mesh, world.members(mesh).change({one.key: None})), world.now)
+    one.table.handle(facts_changed(mesh, world.members(mesh).change({one.key: None})), world.now)
     one.table.settle(world.now)
     for _ in range(10):
         due = one.table.next_deadline()
@@ -287,7 +288,7 @@ def test_a_restarted_daemon_advertises_nothing_until_its_meshes_have_started() -
     bridge = world.add("bridge", "ab", BRIDGE)
     a, b = world["a"].id, world["b"].id
     for mesh in (a, b):
-        bridge.table.handle(m.MembersChanged(mesh, world.members(mesh)), 0.0)
+        bridge.table.handle(facts_changed(mesh, world.members(mesh)), 0.0)
     bridge.table.handle(m.MeshStarted(a, "a", "", "smeg0"), 0.0)
     assert not [message for message in bridge.table.settle(0.0) if isinstance(message, m.AdvertisementsChanged)]
     bridge.table.handle(m.MeshStarted(b, "b", "", "smeg1"), 0.5)

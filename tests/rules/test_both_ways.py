@@ -16,7 +16,8 @@ from smeg.rules.access import targets
 from smeg.rules.entities import known_entities
 from smeg.rules.services import Service
 from smeg.rules.signed_rules import check
-from tests.builders import WALL, grant
+from tests.builders import grant
+from tests.mesh_facts import facts_of
 from tests.routing.routed_meshes import Meshes
 
 OFFICE = IPv4Network("192.168.1.0/24")
@@ -39,8 +40,8 @@ def let_in(world: Meshes, sources: str) -> set[str]:
     """The sites from whose ranges the server accepts SSH by a rule for these sources, and `plain` if it does from the
     addresses of `OFFICE`."""
     mesh = world["a"].id
-    network = ipv4.network_of(mesh).network
-    entities = known_entities(mesh, world.members(mesh), world.annexes[mesh], (), WALL)
+    network = ipv4.derived_network(mesh)
+    entities = known_entities(facts_of(mesh, world.members(mesh), world.annexes[mesh]))
     checked = check(f"allow: [{{from: [{sources}], to: server, ports: ssh}}]", entities, {})
     assert not checked.mistakes
     found = targets(checked.signed.access(entities), world.daemons["server"].key, [overlay_prefix(mesh), network])

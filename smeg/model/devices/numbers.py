@@ -51,8 +51,8 @@ def _read(text: str) -> IPv4Address | None:
 def device_addresses(
     network: IPv4Network, devices: Mapping[IPv6Address, tuple[NodeKey, StaticClient]]
 ) -> dict[IPv6Address, IPv4Address]:
-    """The IPv4 addresses that count, by the IPv6 addresses of their devices. `devices` is the result of
-    `static_clients`, and `network` that of the mesh."""
+    """The IPv4 addresses that count, by the IPv6 addresses of their devices. `devices` are the valid devices, and
+    `network` is that of the mesh."""
     claims = (
         (client.details.added, client.wireguard, device, address)
         for device, (peer, client) in devices.items()

@@ -33,7 +33,6 @@ from smeg.errors import LocalError
 from smeg.model.annex_table import Annexes, labelled
 from smeg.model.devices import details as device_details
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.evictions import NOBODY, evicted
 from smeg.model.devices.files import FileOptions
 from smeg.model.devices.proofs import is_proven
 from smeg.model.devices.sightings import sighting
@@ -133,33 +132,28 @@ def read_body(listed: list[_ClientFields]) -> tuple[StaticClient, ...]:
     return _clients(listed)
 
 
-def static_clients(
-    mesh: str, members: Members, annexes: Annexes, wall: int, evicted_keys: frozenset[bytes] = NOBODY
-) -> dict[IPv6Address, tuple[NodeKey, StaticClient]]:
-    """All valid static clients of a mesh, by address, each with the peer that serves it now. `wall` is in seconds since
-    1970, and `evicted_keys` come from `evicted_by_settings`. If a member has the address of a static client, the static
-    client does not count."""
+def by_address(
+    mesh: str, listed: Mapping[bytes, Sequence[Listing]], members: Members, annexes: Annexes
+) -> dict[IPv6Address, Listing]:
+    """The static clients that count among the `listed` ones, each with the peer that serves it now. If a member has the
+    address of a static client, the static client does not count."""
     found: dict[IPv6Address, Listing] = {}
-    for wireguard, claims in listings(mesh, members, annexes, wall, evicted_keys).items():
+    for wireguard, claims in listed.items():
         address, held = overlay_address(mesh, wireguard), holder(mesh, claims)
         if held is not None and members.at(address) is None:
             found[address] = _serving_peer(*held, members, annexes), held[1]
     return found
 
 
-def listings(
-    mesh: str, members: Members, annexes: Annexes, wall: int, evicted_keys: frozenset[bytes] = NOBODY
-) -> dict[bytes, list[Listing]]:
-    """The valid static clients that peers list, by their keys. Peers with lower keys come first."""
+def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[Listing]]:
+    """The static clients that peers list and that have not expired, by their keys. Peers with lower keys come first."""
     found: dict[bytes, list[Listing]] = {}
-    vouching = sorted(labelled(annexes, LABEL))
-    gone = evicted_keys | evicted(mesh, members, annexes, wall) if vouching else NOBODY
-    for node in vouching:
+    for node in sorted(labelled(annexes, LABEL)):
         member = members.get(node)
         if member is None or member.role is not Role.PEER:
             continue
         for client in published(annexes[node]):
-            if client.expires > wall and client.wireguard not in gone:
+            if client.expires > wall:
                 has_spare = client.details is not None and client.details.spare
                 listing = node, replace(client, first_peer=node) if has_spare else client
                 found.setdefault(client.wireguard, []).append(listing)

@@ -2,26 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from ipaddress import IPv4Address, IPv4Network
 
-from msgspec import Struct, field
+from msgspec import Struct
 
-from smeg.model.annex_table import Annexes
+from smeg.documents.keys import NodeKey
 from smeg.model.given_names import Machine
-from smeg.model.members import Members
-from smeg.model.shares import Location, first_sites, held_range, holders, shares
+from smeg.model.shares import Location, Share, first_sites, held_range, holders
 
 
 class Sites(Struct, frozen=True):
-    ranges: Mapping[Location, IPv4Network] = field(default_factory=dict)
+    ranges: Mapping[Location, IPv4Network]
     """The range of each shared network that has a range."""
-    first_sites: Mapping[IPv4Network, str] = field(default_factory=dict)
+    first_sites: Mapping[IPv4Network, str]
     """The site to which the plain addresses of each shared network lead."""
 
     @classmethod
-    def of(cls, mesh_network: IPv4Network, members: Members, annexes: Annexes) -> Sites:
-        shared = shares(members, annexes)
+    def of(cls, mesh_network: IPv4Network, shared: Mapping[NodeKey, Collection[Share]]) -> Sites:
         range_holders = holders(shared)
         ranges = {
             share.location: mesh_range

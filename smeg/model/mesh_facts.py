@@ -1,0 +1,141 @@
+"""What the signed documents of a mesh mean at one moment: its IPv4 addresses, devices, shared networks and settings.
+
+The Membership core publishes one `MeshFacts` after each change, and when something in it expires. All actors of a node
+share that object, so each fact is derived once, when the first actor asks for it. A fact depends only on the immutable
+fields. So any thread may ask, and two threads that ask at the same time get equal results. Nobody may change a result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cached_property
+from ipaddress import IPv4Address, IPv4Network, IPv6Address
+from math import inf
+
+from msgspec import Struct, field
+
+from smeg.documents.keys import NodeKey
+from smeg.model.annex_table import Annexes, AnnexTable, labelled
+from smeg.model.devices import evictions, static_clients
+from smeg.model.devices.numbers import device_addresses
+from smeg.model.devices.static_clients import Listing
+from smeg.model.ipv4_numbers import Ipv4Numbers
+from smeg.model.members import Members
+from smeg.model.settings_in_force import SettingsInForce
+from smeg.model.shares import Share, is_ipv4_wanted, shares
+from smeg.model.sites import Sites
+from smeg.model.standing import NO_CLOCK
+from smeg.replacing import replace
+
+
+class _LatestNumbers(Struct):
+    """All `MeshFacts` that descend from each other share one of these. The result of `Ipv4Numbers.after` does not
+    depend on where it starts, so it does not matter which thread has written last."""
+
+    numbers: Ipv4Numbers = field(default_factory=Ipv4Numbers)
+
+
+class MeshFacts(Struct, frozen=True, eq=False, dict=True):
+    """`replace` makes a successor. It shares the unchanged fields, and does not refer to this object."""
+
+    settings: SettingsInForce
+    members: Members
+    """Without the ephemeral members that this node hides."""
+    annexes: Annexes
+    """This includes the annexes of nodes that are not members now."""
+    wall: int
+    """The time by which expiries are judged, in seconds since 1970."""
+    _latest: _LatestNumbers = field(default_factory=_LatestNumbers)
+
+    @classmethod
+    def without_documents(cls, mesh: str) -> MeshFacts:
+        return cls(SettingsInForce(mesh, {}, NO_CLOCK), Members(), AnnexTable(), 0)
+
+    @property
+    def mesh(self) -> str:
+        return self.settings.mesh
+
+    # IPv4.
+
+    @property
+    def network(self) -> IPv4Network:
+        return self.settings.ipv4.network
+
+    @cached_property
+    def has_ipv4_for_all(self) -> bool:
+        """Otherwise only exits and their users have an IPv4 address."""
+        return self.settings.ipv4.for_all or is_ipv4_wanted(self.members, self.annexes)
+
+    @cached_property
+    def numbers(self) -> Ipv4Numbers:
+        """The numbers that nodes have published for their addresses in `network`."""
+        numbers = self._latest.numbers = self._latest.numbers.after(self.members, self.annexes)
+        return numbers
+
+    @property
+    def shown_numbers(self) -> Mapping[NodeKey, int]:
+        """The numbers of the members whose addresses people and the DNS are told."""
+        return self.numbers.kept if self.has_ipv4_for_all else {}
+
+    def shown_ipv4(self, member: NodeKey) -> IPv4Address | None:
+        return self.network[number] if (number := self.shown_numbers.get(member)) else None
+
+    @cached_property
+    def shares(self) -> Mapping[NodeKey, tuple[Share, ...]]:
+        """The IPv4 networks that each member shares, as far as its certificate allows them."""
+        return shares(self.members, self.annexes)
+
+    @cached_property
+    def sites(self) -> Sites:
+        return Sites.of(self.network, self.shares)
+
+    # Devices.
+
+    @cached_property
+    def listings_with_evicted(self) -> Mapping[bytes, list[Listing]]:
+        """For the key of each device that has not expired, the peers that list it, even if an admin has evicted it."""
+        return static_clients.listings(self.members, self.annexes, self.wall)
+
+    @cached_property
+    def evicted_devices(self) -> frozenset[bytes]:
+        """The keys of the devices that are evicted in either form."""
+        return self.settings.evicted_devices | evictions.evicted(self.mesh, self.members, self.annexes, self.wall)
+
+    @cached_property
+    def listings(self) -> Mapping[bytes, list[Listing]]:
+        """For the key of each valid device, the peers that list it."""
+        return {key: each for key, each in self.listings_with_evicted.items() if key not in self.evicted_devices}
+
+    @cached_property
+    def devices(self) -> Mapping[IPv6Address, Listing]:
+        """All valid devices by address, each with the peer that serves it now."""
+        return static_clients.by_address(self.mesh, self.listings, self.members, self.annexes)
+
+    @cached_property
+    def device_ipv4(self) -> Mapping[IPv6Address, IPv4Address]:
+        """The IPv4 addresses of the `devices` that have one."""
+        return device_addresses(self.network, self.devices)
+
+    # Time.
+
+    @cached_property
+    def period(self) -> tuple[float, float]:
+        """These facts hold from the first time until just before the second, in seconds since 1970. Both times are
+        expiries: of a device, of the admin's certificate in an eviction, or of a member's former address."""
+        listed, evicting = (labelled(self.annexes, each.LABEL).items() for each in (static_clients, evictions))
+        former_keys = (self.members[key].certified.former for key in self.members.rekeyed)
+        expiries = [
+            *(client.expires for _, annex in listed for client in static_clients.read_body(annex.body)),
+            *(evictions.read_evictions(self.mesh, annex.body)[1] for node, annex in evicting if node in self.members),
+            *(former.until for former in former_keys if former is not None),
+        ]
+        past = (each for each in expiries if each <= self.wall)
+        coming = (each for each in expiries if self.wall < each < static_clients.NEVER)
+        return max(past, default=-inf), min(coming, default=inf)
+
+    def hold_at(self, wall: int) -> bool:
+        return self.period[0] <= wall < self.period[1]
+
+    def at(self, wall: int) -> MeshFacts:
+        """The facts at this time. Usually that is the same object."""
+        return self if self.hold_at(wall) else replace(self, wall=wall)

@@ -1,0 +1,59 @@
+"""The meaning of the settings that admins have signed for a mesh. It is the part of `MeshFacts` that stays the same
+object when members and annexes change."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cached_property
+
+from msgspec import Struct
+
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.documents.removes import AdminDocument
+from smeg.model import enforced_rules, ipv4, name_merging, tags
+from smeg.model.devices.evictions import evicted_by_settings
+from smeg.model.given_names import GivenNames
+from smeg.model.standing import SettingsClock, Standing, standing_of, standings
+
+
+class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
+    mesh: str
+    documents: Mapping[NodeKey, AdminDocument]
+    """All that admins have signed, not only the settings."""
+    clock: SettingsClock
+
+    @cached_property
+    def standings(self) -> Mapping[str, Standing]:
+        """The settings that were ever signed, by name."""
+        return standings(self.documents.values(), self.clock)
+
+    def standing(self, name: str) -> Standing:
+        """The standing of one setting, also if it was never signed."""
+        return self.standings.get(name) or Standing(name, (), (), self.clock)
+
+    @property
+    def rules(self) -> Standing:
+        return self.standing(enforced_rules.SETTING)
+
+    @cached_property
+    def ipv4(self) -> ipv4.MeshNetwork:
+        """This host's clock has no say, because members with different networks could not reach each other."""
+        return ipv4.read_network(self.mesh, standing_of(ipv4.SETTING, self.documents.values()).setting)
+
+    @cached_property
+    def given_names(self) -> GivenNames:
+        return name_merging.names_in(name_merging.merge(self.standing(name_merging.SETTING).rivals).decisions.values())
+
+    @cached_property
+    def evicted_devices(self) -> frozenset[bytes]:
+        """The WireGuard keys of the devices that settings evict. `MeshFacts.evicted_devices` has all."""
+        return evicted_by_settings(self.documents.values())
+
+    @cached_property
+    def tag_documents(self) -> frozenset[bytes]:
+        """The hashes of the documents on which tags depend."""
+        return tags.tag_documents(self.documents.values())
+
+    def tags_of(self, member: Member) -> frozenset[str]:
+        return tags.merged_tags(member, self.standings).tags if self.tag_documents else tags.NONE

@@ -1,0 +1,25 @@
+"""The facts of a mesh, and their message, for tests that run no Membership core."""
+
+from __future__ import annotations
+
+from smeg import messages as m
+from smeg.model.members import Members
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings_in_force import SettingsInForce
+from smeg.model.standing import NO_CLOCK
+from tests.builders import WALL
+
+
+def facts_of(mesh: str, members: Members, annexes=None, admin_documents=(), wall: int = WALL) -> MeshFacts:
+    settings = SettingsInForce(mesh, {each.node: each for each in admin_documents}, NO_CLOCK)
+    return MeshFacts(settings, members, annexes or {}, wall)
+
+
+def facts_changed(
+    mesh: str, members: Members, annexes=None, admin_documents=(), wall: int = WALL, **of_members
+) -> m.FactsChanged:
+    """`of_members` are further fields of `MembersChanged`."""
+    facts = facts_of(mesh, members, annexes, admin_documents, wall)
+    authority = m.AuthorityChanged(mesh, {}, (), facts.settings.documents)
+    snapshot = m.MembersChanged(mesh, members, **of_members)
+    return m.FactsChanged(mesh, facts, authority, snapshot, snapshot.gone)
