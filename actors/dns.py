@@ -26,7 +26,8 @@ from smeg.edges.serving.dns_server import DnsServer
 from smeg.edges.system.resolved import ResolvedLinks
 from smeg.errors import LocalError, Problem
 from smeg.names.dns_messages import Responder
-from smeg.names.zone import SHORT, Zone, reverse_zone
+from smeg.names.zone import Zone, reverse_zone
+from smeg.names.zone_meshes import SHORT
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0

@@ -14,7 +14,7 @@ from smeg.config.configuration import Config
 from smeg.edges.system.resolved import is_asked
 from smeg.edges.system.underlay import resolve
 from smeg.errors import LocalError
-from smeg.names.zone import SHORT
+from smeg.names.zone_meshes import SHORT
 from smeg.steps.configuring import configured
 from smeg.steps.polling import poll_for
 

@@ -3,8 +3,8 @@
 A member takes the alias `web`, and a program on another one looks it up:
 
 1. The alias is part of the member's signed record. `actors/dns.py` gets it in `FactsChanged`, and updates its `Zone`
-   (`zone.py`).
-2. `dns_messages.py` decodes the query for `web.home.smeg`. The zone finds the mesh, and `index.py` the member.
+   (`zone_meshes.py`).
+2. `dns_messages.py` decodes the query for `web.home.smeg`. `zone.py` finds the mesh, and `index.py` the member.
 3. `web` alone leads there only if it meant nothing else on this host before (`short_names.py`).
 
 Admins give further names (`smeg/model/given_names.py`, `docs/reference/given-names.md`). `outside.py` decides which of

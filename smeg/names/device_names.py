@@ -19,7 +19,8 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
 from smeg.names.dns_messages import Responder, labels_of
-from smeg.names.zone import LookupResult, Name, Zone
+from smeg.names.zone import LookupResult, Zone
+from smeg.names.zone_meshes import Name
 from smeg.replacing import replace
 
 _OF_ZONE = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)

@@ -33,7 +33,8 @@ from dns.rdtypes.IN.AAAA import AAAA
 from dns.rdtypes.IN.SRV import SRV
 
 from smeg.allowance import TokenBucket
-from smeg.names.zone import Data, LookupResult, Name, ServiceLocation, Target, Texts, Zone
+from smeg.names.zone import Data, LookupResult, ServiceLocation, Target, Texts, Zone
+from smeg.names.zone_meshes import Name
 
 CONTACT: Name = ("nobody", "invalid")
 """The contact address of the zone, in its SOA record."""

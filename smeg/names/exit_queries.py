@@ -33,7 +33,8 @@ from msgspec import Struct
 
 from smeg.documents.addresses import overlay_prefix
 from smeg.names.dns_messages import MAX_UDP_SIZE, TTL, empty_response, error_header, labels_of, query_flags
-from smeg.names.zone import SHORT, Zone, dotted, reverse_zone
+from smeg.names.zone import Zone, reverse_zone
+from smeg.names.zone_meshes import SHORT, dotted
 
 LOCALHOST = dns.name.from_text("localhost")
 NO_RESOLVER = dns.edns.EDEOption(dns.edns.EDECode.NETWORK_ERROR, "no DNS server of the exit answers")

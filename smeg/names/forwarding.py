@@ -36,7 +36,8 @@ from smeg.domains import is_within
 from smeg.model.given_names import Machine
 from smeg.names.dns_messages import empty_response, labels_of, max_answer_size
 from smeg.names.named_mesh import NamedMesh
-from smeg.names.zone import Zone, dotted
+from smeg.names.zone import Zone
+from smeg.names.zone_meshes import dotted
 
 _ABOUT_ADDRESSES = (RdataType.A, RdataType.AAAA, RdataType.CNAME, RdataType.HTTPS, RdataType.SVCB, RdataType.ANY)
 """Public records of these types would lead a program past the target of a given name."""

@@ -12,7 +12,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.profile import BLANK, NodeProfile
 from smeg.documents.records import Member, OwnRecord
 from smeg.model.members import Members
-from smeg.names.zone import Name, Zone
+from smeg.names.zone import Zone
+from smeg.names.zone_meshes import Name
 from tests.builders import MadeMesh, NodeLedger
 from tests.mesh_facts import facts_changed
 

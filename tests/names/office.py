@@ -16,7 +16,8 @@ from smeg.model.given_names import GivenName, Machine
 from smeg.model.ipv4 import derived_network
 from smeg.model.members import Members
 from smeg.model.name_merging import SETTING, Decision, pack
-from smeg.names.zone import APEX, Zone
+from smeg.names.zone import Zone
+from smeg.names.zone_meshes import APEX
 from tests.builders import WALL, NodeLedger, annex_of, grant, remove_of
 from tests.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, member

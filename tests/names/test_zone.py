@@ -16,7 +16,8 @@ from smeg.documents.profile import BLANK, NodeProfile, Service
 from smeg.documents.records import Member
 from smeg.model.members import Members
 from smeg.names.index import MAX_MEMBERS, MeshNames
-from smeg.names.zone import Name, ServiceLocation, Target, Texts, Zone, reverse_name
+from smeg.names.zone import ServiceLocation, Target, Texts, Zone
+from smeg.names.zone_meshes import Name, reverse_name
 from tests.builders import QUICK, MadeMesh
 from tests.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, SERVER, alias, id_of, labels, members, show, zone_of

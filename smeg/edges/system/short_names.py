@@ -18,7 +18,7 @@ from threading import Lock, Thread
 from msgspec import Struct, field
 
 from smeg.names.short_names import Lookup
-from smeg.names.zone import SHORT
+from smeg.names.zone_meshes import SHORT
 
 CACHE_TIME = 300.0
 """Seconds for which an answer is valid. With more names it is valid for longer, so that on average at most one name per

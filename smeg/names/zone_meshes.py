@@ -1,0 +1,177 @@
+"""Keeps the meshes of the DNS zone up to date, and lists their names. `zone.py` adds the records of each name."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.model.given_names import full_name
+from smeg.names.named_mesh import NamedMesh
+from smeg.names.outside import OutsideNames
+
+Name = tuple[str, ...]
+"""Labels in lower case, without the root."""
+APEX: Name = ("smeg",)
+"""The default. The configuration may name another zone."""
+SHORT = "_short"
+"""The search domain that completes short names is `_short.smeg`."""
+
+
+class ZoneMeshes:
+    """A mesh is left out until it has started."""
+
+    def __init__(self, apex: Name, for_devices: bool) -> None:
+        self.apex = apex
+        self.outside = OutsideNames()
+        self._for_devices = for_devices
+        self._meshes: dict[str, NamedMesh] = {}
+        self._started: dict[str, NamedMesh] = {}
+        """The meshes that have started, by id, in the order of their start."""
+        self._short_names: Mapping[str, str] = {}
+        self._snapshots = 0
+        self.version = 0
+        """Grows whenever an answer changes."""
+
+    @property
+    def server(self) -> Name:
+        """The name of this server."""
+        return ("ns", *self.apex)
+
+    def update(self, message: Message) -> None:
+        """Update the zone from a snapshot. Other messages are ignored."""
+        if self.outside.update(message):
+            self.version += 1
+        match message:
+            case m.FactsChanged(mesh_id, facts):
+                changed = self._mesh(mesh_id).take(facts)
+            case m.RoutesChanged(mesh_id):
+                mesh = self._mesh(mesh_id)
+                changed, mesh.routes = mesh.routes.shares != message.shares, message
+            case m.LivenessChanged(mesh_id, pruned=pruned):
+                changed = self._mesh(mesh_id).index.set_pruned(pruned)
+            case m.MeshStarted(mesh_id, name):
+                mesh = self._mesh(mesh_id)
+                changed = mesh_id not in self._started or mesh.name != name
+                mesh.name, mesh.interface, mesh.own_address = name, message.interface, message.address
+                self._started[mesh_id] = mesh
+            case m.MeshStopped(mesh_id):
+                changed = self._meshes.pop(mesh_id, None) is not None
+                self._started.pop(mesh_id, None)
+            case _:
+                return
+        self._snapshots += 1
+        if changed:
+            self.version += 1
+
+    @property
+    def revision(self) -> tuple[int, int]:
+        """While this value stays the same, no record of the zone changes."""
+        return self.version, self._snapshots
+
+    def _mesh(self, mesh_id: str) -> NamedMesh:
+        if mesh_id not in self._meshes:
+            self._meshes[mesh_id] = NamedMesh(mesh_id, self._for_devices)
+        return self._meshes[mesh_id]
+
+    def allows_client(self, address: IPv4Address | IPv6Address) -> bool:
+        """Whether a client with this address may send queries. Only this host itself and members may."""
+        networks = (network for mesh in self._started.values() for network in mesh.networks)
+        return address.is_loopback or any(address in network for network in networks)
+
+    def accepting_mesh(self, name: Name) -> str | None:
+        """The id of the mesh for which this host has accepted the name's domain. The zones of meshes come first."""
+        mesh_id = self.outside.mesh_of(dotted(name)) if self.outside.accepted else None
+        if mesh_id is None:
+            return None
+        labels = (SHORT, *self._started, *(mesh.name for mesh in self._started.values()))
+        return None if name[-len(self.apex) - 1 :] in ((label, *self.apex) for label in labels) else mesh_id
+
+    def started_mesh(self, mesh_id: str) -> NamedMesh | None:
+        return self._started.get(mesh_id)
+
+    def names(self) -> list[Name]:
+        """All names with records, except those of the server itself."""
+        found: list[Name] = []
+        for mesh in self._started.values():
+            index, mesh_label = mesh.index, self._mesh_label(mesh)
+            for label in index.labels():
+                found.append((label, mesh_label, *self.apex))
+                services = {service.name_and_protocol for key in index.called(label) for service in index.services(key)}
+                found += [(f"_{name}", f"_{protocol}", *found[-1]) for name, protocol in sorted(services)]
+            for address in index.static_clients:
+                found += [(*index.static_client_labels(address), mesh_label, *self.apex), reverse_name(address)]
+            found += [reverse_name(member.address) for member in index.members.values()]
+        return found
+
+    def started(self) -> tuple[str, ...]:
+        """The ids of the meshes that have started."""
+        return tuple(self._started)
+
+    def set_short_names(self, labels: Mapping[str, str]) -> None:
+        """Set the labels that can be used alone as short names, each with the id of the mesh into which it leads."""
+        if labels != self._short_names:
+            self._short_names = labels
+            self.version += 1
+
+    def mesh_ids(self) -> dict[str, str]:
+        """The ids of the meshes, by their labels in `host_entries`."""
+        return {self._mesh_label(mesh): mesh.id for mesh in self._started.values()}
+
+    def mesh_zones(self, mesh: str) -> tuple[str, ...]:
+        """The zones with the names of a mesh: one with the name of the mesh, such as `home.smeg`, and one with its
+        id."""
+        return tuple(".".join((label, *self.apex)) for label in (self._started[mesh].name, mesh))
+
+    def zones_by_network(self) -> dict[IPv4Network | IPv6Network, tuple[str, ...]]:
+        """The networks of the meshes, and the zones of the names there. Two meshes may have the same IPv4 network."""
+        found: dict[IPv4Network | IPv6Network, tuple[str, ...]] = {}
+        for mesh in self._started.values():
+            for network in mesh.networks:
+                found[network] = (*found.get(network, ()), *self.mesh_zones(mesh.id))
+        return found
+
+    def host_entries(self) -> Iterator[tuple[str, str, tuple[IPv4Address | IPv6Address, ...]]]:
+        """The names that people have chosen, without ids: the label, the label of the mesh, and the addresses."""
+        for mesh in self._started.values():
+            index, mesh_label = mesh.index, self._mesh_label(mesh)
+            for label in index.chosen_labels():
+                if addresses := mesh.addresses_called(label):
+                    yield label, mesh_label, addresses
+            for label in sorted(index.static_clients.labels()):
+                if found := index.static_clients_called(label):
+                    yield label, mesh_label, mesh.with_ipv4(found)
+
+    def long_entries(self) -> Iterator[tuple[str, tuple[IPv4Address | IPv6Address, ...]]]:
+        """The exact given names that have no short form, as full names with their addresses."""
+        for mesh in self._started.values():
+            mesh_zone = dotted((self._mesh_label(mesh), *self.apex))
+            for key, given in mesh.given.by_key.items():
+                is_in_force = not given.is_outside or (
+                    self.accepting_mesh(tuple(given.base.split("."))) == mesh.id and self.outside.find(given.base)
+                )
+                if given.is_exact and "." in key and is_in_force:
+                    yield full_name(key, mesh_zone), mesh.addresses_of(given.target)
+
+    def _mesh_called(self, label: str) -> NamedMesh | None:
+        """The mesh with this id or name. A name that two meshes have leads to neither. So a mesh that is joined later
+        cannot silently take over the names of another one."""
+        if label in self._started:
+            return self._started[label]
+        called = [mesh for mesh in self._started.values() if mesh.name == label]
+        return called[0] if len(called) == 1 else None
+
+    def _mesh_label(self, mesh: NamedMesh) -> str:
+        """A label that leads only to this mesh."""
+        return mesh.name if self._mesh_called(mesh.name) is mesh else mesh.id
+
+
+def dotted(name: Name) -> str:
+    """A name as text. A query may have a dot inside a label, which must not make two labels of it."""
+    return ".".join(label.replace(".", "_") for label in name)
+
+
+def reverse_name(address: IPv6Address) -> Name:
+    """The name of an address in `ip6.arpa` (RFC 3596, 2.5)."""
+    return tuple(address.reverse_pointer.split("."))
