@@ -118,7 +118,7 @@ class Tracer:
 
     def _with_ranges(self, answer: Trace, to: IPv4Address) -> Trace:
         others = (each for each in sharers_of(self._views.values(), to) if each.node != self._own)
-        is_in_mesh = any(to in view.ipv4.network for view in self._views.values())
+        is_in_mesh = any(to in view.facts.network for view in self._views.values())
         notes = [] if is_in_mesh else range_notes(others, to)[:MAX_NOTES]
         return {**answer, "destination": str(to), "addresses": [str(to)], "notes": notes}
 
