@@ -147,7 +147,7 @@ QUOTED_MAIL = "".join(f"> {REAL_TOKEN[at : at + 76]}\n" for at in range(0, len(R
 def test_a_pasted_token_is_not_shown_and_nothing_is_left_for_the_shell(
     daemon: CannedDaemon, pasted: str, token: str
 ) -> None:
-    daemon.answers["join-mesh"] = MADE
+    daemon.answers |= {"list-meshes": {"meshes": []}, "join-mesh": MADE}
     terminal, end = pty.openpty()
     try:
         # In a session of its own, the process has no /dev/tty to read from instead.

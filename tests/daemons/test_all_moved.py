@@ -29,6 +29,7 @@ def test_a_new_invitation_brings_members_together_that_have_lost_each_other() ->
             moved = IPv4Address("192.168.178.1") + node.host.number
             node.host.run(["ip", "-4", "address", "flush", "dev", "eth0"])
             node.host.run(["ip", "address", "add", f"{moved}/24", "dev", "eth0"])
+            node.host.run(["ip", "route", "add", "default", "via", "192.168.178.1"])
         wait_for("each misses the other", lambda: one.states(MESH)["two"] == two.states(MESH)["one"] == "pruned", 60)
         wait_for("it names the remedy", lambda: "`smeg-cli up`" in str(two.call("status")["problems"]), 30)
         wait_for("it knows where it is", lambda: "192.168.178" in one.members(MESH)["one"]["endpoints"][0], 30)
