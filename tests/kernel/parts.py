@@ -37,6 +37,7 @@ PARTS = (
     # Path MTU, relays and TCP.
     Part("tests/daemons/test_bad_links.py"),
     Part("tests/daemons/test_silent_tunnels.py"),
+    Part("tests/daemons/test_server_at_home.py"),
     Part("tests/daemons/test_move_to_direct_path.py"),
     Part("tests/daemons/test_clients.py", real_clock=True),
     Part("tests/edges/test_relay_of_joined_packets.py"),
