@@ -76,9 +76,17 @@ def by_tcp(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
         if state.tcp and (state.agreement.is_udp_too_narrow or is_confirmed(view, key, now, key))
     }
     found = []
-    if small := _names(view, [key for key in reasons if reasons[key] is Reason.UDP_TOO_NARROW]):
+    narrow = [key for key in reasons if reasons[key] is Reason.UDP_TOO_NARROW]
+    measured = [key for key in narrow if view.path_states[key].agreement.is_udp_too_narrow]
+    if small := _names(view, measured):
         message = f"only small UDP packets get through between this host and {small}; TCP is used, which is slower"
         found.append(SMALL_PACKETS.problem(message))
+    if tested := _names(view, [key for key in narrow if key not in measured]):
+        message = (
+            f"large UDP packets from WireGuard's port get no answer from {tested}, although a small packet from "
+            "another port did; TCP is used, which is slower"
+        )
+        found.append(SMALL_PACKETS.problem(message, "other_port"))
     if blocked := [key for key in reasons if reasons[key] is Reason.NO_ANSWER_BY_UDP]:
         names = _names(view, blocked)
         message = f"TCP is used, which is slower, because UDP packets got no answer between this host and {names}"

@@ -52,6 +52,8 @@ FAST_POLL = 0.4
 """Seconds between two polls while a tunnel is being set up."""
 STANDBY_POLL_SECONDS = 2.0
 """Between two polls while a device may switch to this node, if its handshake cannot wake the actor."""
+RECENT_MOVE = 300.0
+"""Seconds after a new address of this host or its router in which a stale mapping of the NAT may show."""
 IDLE_FACTOR = 3
 """Polls are rarer by this factor while no packet passes."""
 
@@ -98,6 +100,7 @@ class TunnelMonitor:
         """The members that were reached by TCP in the last plan."""
         self._served_by_tcp: Mapping[NodeKey, int] = {}
         """The local port of each member that has chosen TCP."""
+        self._moved_at: float | None = None
         self._outdated = OutdatedEvidence()
         self._udp_restored: frozenset[NodeKey] = frozenset()
         """Members that are reached by TCP, although UDP works again."""
@@ -123,6 +126,8 @@ class TunnelMonitor:
             self._udp.forget_failures(outdated, now)
             self._searches.forget_failures(self._planner.wireguard_keys(outdated).values(), now)
             self._meter.restart(outdated)
+            if any(key in outdated for key in self._planner.view.by_tcp):
+                self._update_probes(now)
             self._diagnoser.asking.forget(outdated)
         match message:
             case m.PathsChanged():
@@ -137,6 +142,8 @@ class TunnelMonitor:
                     self._returning_until = now + AFTER_RETURN
                     self._poll_fast_while_connecting(now)
                 self._down = message.down
+            case m.SleptOrMoved(has_moved=True):
+                self._moved_at = now
             case m.LinesMeasured():
                 self._slack.learn(message.tunnels, message.least)
             case m.PeersLate():
@@ -310,8 +317,7 @@ class TunnelMonitor:
         self._try_again(self._searches.due(now), now)
         self._udp_tester.send_due(stats, now)
         for key in self._udp.answering_by_udp - answering:
-            self._diagnoser.asking.begin_again(key)
-            self._update_probes(now)
+            self._begin_large_probes(key, now)
         interface.send_keepalives(answered_through_relay(view, planner.relayed, stats, interface.planned))
         # Only a handshake makes the other end accept packets by TCP again.
         interface.send_keepalives(drawn_from_tcp(view, stats), restart=True)
@@ -381,6 +387,15 @@ class TunnelMonitor:
             self._diagnoser.asking.receive_packet(packet)
         self._udp_tester.evaluate(stats, answers, now)
         self._update_udp_restored(now)
+
+    def _begin_large_probes(self, key: NodeKey, now: float) -> None:
+        """A member that is reached by TCP answers small packets by UDP."""
+        view = self._planner.view
+        self._diagnoser.asking.begin_again(key)
+        self._update_probes(now)
+        has_moved = self._moved_at is not None and now < self._moved_at + RECENT_MOVE
+        if has_moved and key in view.members and not view.state_of(key).agreement.is_udp_too_narrow:
+            self._probes.suspect_stale_mapping(view.members[key].certified.wireguard, now)
 
     def _update_udp_restored(self, now: float) -> None:
         restored = self._planner.wireguard_keys(self._udp.answering_by_udp - self._udp_restored)

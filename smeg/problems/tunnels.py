@@ -85,6 +85,8 @@ SMALL_PACKETS = ProblemKind(
     Gravity.NOTE,
     "Only small UDP packets are answered, so a tunnel uses TCP.",
     "let fragments of UDP packets through in the firewalls between them; smeg-node then uses UDP automatically",
+    other_port="let UDP packets to and from WireGuard's port through in the firewalls between them, also large ones; "
+    "if a router has just got a new address, wait five minutes or restart that router",
 )
 UDP_BLOCKED = ProblemKind(
     "udp-blocked",

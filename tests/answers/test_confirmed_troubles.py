@@ -97,3 +97,10 @@ def test_the_log_blames_no_firewall_for_a_tunnel_that_has_just_fallen_silent() -
     fed.feed(m.LinkFailed(HOME.id, fed.members[relay.key].certified.curve, GOSSIP, "unreachable"))
     fed.change(silent={relay.key: m.Silence(NOW, (ENDPOINT,))})
     assert (relay.label, f"none: neither WireGuard nor gossip got an answer from {relay.label}") in fed.logged()
+
+
+def test_if_only_a_packet_from_another_port_is_answered_the_size_is_not_called_the_cause() -> None:
+    fed = troubled("udp-blocked", Cause.ANSWERED)
+    (note,) = fed.dashboard.status(None, NOW + UNDIAGNOSED_SECONDS)["notes"]
+    assert "although a small packet from another port did" in note["message"]
+    assert "restart that router" in note["hint"]

@@ -107,3 +107,12 @@ def test_a_member_is_answered_by_a_node_that_does_not_probe_it() -> None:
     assert pair.other.receive(packet[:-1] + bytes([packet[-1] ^ 1]), HERE) is None
     pair.one.receive(pair.other.receive(packet, HERE), THERE)
     assert (pair.one.answered, pair.other.answered) == ({x25519_public(OTHER): THERE}, {})
+
+
+def test_probes_rest_once_for_longer_than_a_nat_keeps_a_stale_mapping() -> None:
+    probes = Pair().one
+    probes.suspect_stale_mapping(x25519_public(OTHER), 0.0)
+    times = [now for now in range(1000) if probes.due(now)]
+    (rest,) = [(before, after) for before, after in pairwise(times) if after - before > LONGEST_INTERVAL]
+    assert rest[0] < 60
+    assert rest[1] - rest[0] > 180

@@ -40,6 +40,11 @@ FIRST_INTERVAL = 0.25
 INTERVAL_SHARE = 1 / 8
 """Later the interval is this share of the time since the first probe."""
 LONGEST_INTERVAL = 60.0
+REST_AFTER = 30.0
+REST = 200.0
+"""Seconds without probes, once, if they have had no answer for `REST_AFTER` and a NAT's mapping may be stale. A router
+with a new address may go on translating WireGuard's port to its old address, until the mapping has been unused for up
+to 180 s (nf_conntrack_udp_timeout_stream)."""
 MAX_OBSERVED = 4
 """The most endpoints of one member that are learned from its own probes."""
 MAX_NONCES = 8
@@ -57,6 +62,7 @@ class _ProbedMember(Struct):
     """Endpoints from which the member's own probes came. Some NATs use another port for each destination."""
     nonces: tuple[bytes, ...] = ()
     """The random octets of the latest probes."""
+    rest_at: float | None = None
 
 
 class PathProbes:
@@ -84,6 +90,11 @@ class PathProbes:
                 self._members[member] = _ProbedMember(endpoints, *self._keys(member), now, now)
         self.answered = {member: endpoint for member, endpoint in self.answered.items() if member in self._members}
 
+    def suspect_stale_mapping(self, member: bytes, now: float) -> None:
+        """If the probes to this member get no answer, let the NAT forget their mapping."""
+        if member in self._members:
+            self._members[member].rest_at = now + REST_AFTER
+
     def due(self, now: float) -> list[tuple[bytes, Endpoint]]:
         """The packets to send now, and where."""
         probes = []
@@ -91,6 +102,8 @@ class PathProbes:
             if member in self.answered or now < target.next_at:
                 continue
             target.next_at = now + min(max(FIRST_INTERVAL, (now - target.since) * INTERVAL_SHARE), LONGEST_INTERVAL)
+            if target.rest_at is not None and now >= target.rest_at:
+                target.next_at, target.rest_at = now + REST, None
             target.sent_at = now
             target.nonces = (*target.nonces, self._entropy(_NONCE_BYTES))[-MAX_NONCES:]
             nonce = target.nonces[-1]

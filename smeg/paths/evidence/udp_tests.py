@@ -141,7 +141,7 @@ class UdpTests:
         for key in [key for key in self._retries if key in members]:
             retry = self._retries.pop(key)
             if key in self._by_tcp:
-                self._retries[key] = _UdpRetry(min(retry.next_at, now + FIRST_RETRY), answered_at=retry.answered_at)
+                self._retries[key] = _UdpRetry(min(retry.next_at, now + FIRST_RETRY))
 
     def due(
         self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats], now: float
