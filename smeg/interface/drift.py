@@ -58,7 +58,7 @@ def roamed_relays(
     return roamed
 
 
-def left_on_tcp(
+def at_closed_ports(
     view: View, closed: Mapping[NodeKey, int], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
     """The tunnels that still send to the local port of a tunnel by TCP that has ended, each with the right endpoint.

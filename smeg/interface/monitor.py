@@ -23,7 +23,7 @@ from smeg.documents.keys import Entropy, NodeKey
 from smeg.interface.descriptors import Descriptors
 from smeg.interface.device_tunnels import DeviceTunnels
 from smeg.interface.diagnoser import Diagnoser
-from smeg.interface.drift import answered_through_relay, drawn_from_tcp, left_on_tcp
+from smeg.interface.drift import answered_through_relay, at_closed_ports, drawn_from_tcp
 from smeg.interface.handshakes import (
     HIGHER_KEY_WAIT,
     WAIT_AFTER_START,
@@ -206,7 +206,7 @@ class TunnelMonitor:
         self._served_by_tcp = tcp.served
         if closed:
             view, stats = self._planner.view, interface.read_stats()
-            interface.send_keepalives(left_on_tcp(view, closed, stats, interface.planned))
+            interface.send_keepalives(at_closed_ports(view, closed, stats, interface.planned))
 
     def _restart_dialled_standby(self) -> None:
         """A client restarts the tunnel with its standby relay when the two begin to try a direct path.
