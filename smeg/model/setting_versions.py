@@ -1,7 +1,43 @@
-"""Reads the signed versions of one setting as changes that people have made, and copies of these.
+"""Reads the signed versions of one setting as the changes that people have made. `standing.py` picks the winner.
 
-Release 3 does not say what it has seen, and ends a trial by signing the former rules like new ones. Both are inferred
-here from the numbers, times and values.
+A *version* is a signed value with a number, which is higher than all numbers that its signer knew. Numbers cannot say
+which version replaces which: admins who are cut off from each other count on separately, and daemons also sign old
+values again with new numbers. So each version is read as two things.
+
+- The *change* that it stands for (`Version.change`). A change is an act of a person. Its id is the admin's certificate
+  and the number under which it was signed first. It lists the changes that it has *seen*, as the highest number of each
+  admin, and replaces exactly those.
+- The changes that its signer *knew* (`Version.knew`). This replaces nothing, but it can end a trial.
+
+| The version | stands for |
+|---|---|
+| was signed for a person | a new change |
+| is a *copy*, which a daemon signs to give the winner the highest number for release 3 | the original change |
+| is a copy of a change that the removal of an admin has undone | nothing: it is *void* |
+| is a copy that says "no setting", or has the merged tags of several changes | nothing |
+| is from release 3, and ends a trial | the change whose rules it brings back, like a copy |
+| is any other version from release 3 | a new change, with an estimate of what it has seen |
+
+An example with the admins Ann and Bob, who are cut off from each other after the first line:
+
+| Version | Signed by | Stands for | That change has seen | The signer knew |
+|---|---|---|---|---|
+| 1 | Ann | Ann 1 | nothing | nothing |
+| 2 | Ann | Ann 2 | Ann 1 | Ann 1 |
+| 2 | Bob, later | Bob 2 | Ann 1 | Ann 1 |
+| 3 | Ann's daemon, when Bob's version has reached it | Bob 2 | Ann 1 | Ann 2, Bob 2 |
+| 3 | Bob, who has still heard nothing | Bob 3 | Ann 1, Bob 2 | Ann 1, Bob 2 |
+
+Bob 3 replaces Bob 2, and so also the copy with the same number as itself. No change has seen Ann 2, so Ann 2 stays a
+rival, and is reported as lost. If the copy counted as a change, it would hide that loss and compete with Bob 3.
+
+Since release 4, a version says all this in its `lineage`. Release 3 writes no lineage, so two things are estimated:
+
+1. What its change has seen (`_old_change`): its admin's earlier numbers, and all versions with lower numbers. But if
+   its admin also has the number before, or a later one, the number does not show that it has heard from other admins.
+   Then it has not seen those versions with a lineage that were signed after it.
+2. Whether it ends a trial (`_end_of_trial`): it does if the number before is a trial, and it is no trial itself and has
+   other rules. With the same rules it is a person's confirmation. If no version has a lineage, this is not asked.
 """
 
 from __future__ import annotations
@@ -104,8 +140,7 @@ def _admin_key(certificate: bytes) -> bytes:
 
 
 def _old_change(setting: Setting, lower: Sequence[Version], settings: Sequence[Setting]) -> Version:
-    """Release 3 adds one to the highest number that it knows. If the number before was another admin's, it has heard
-    from the others. Otherwise it may have been cut off, and has seen only what was signed earlier."""
+    """The first estimate in the description of this module. `lower` are the versions with lower numbers."""
     others = (each for each in settings if each.by == setting.by and each is not setting)
     may_be_cut_off = any(each.version >= setting.version - 1 for each in others)
     seen = _seen_by_old(setting.by, setting.version, lower, setting.at if may_be_cut_off else None)
@@ -113,14 +148,15 @@ def _old_change(setting: Setting, lower: Sequence[Version], settings: Sequence[S
 
 
 def _seen_by_old(by: bytes, number: int, lower: Sequence[Version], until: int | None) -> Seen:
+    """`until` leaves out the versions with a lineage that were signed after this time."""
     known = [each for each in lower if until is None or each.setting.lineage is None or each.setting.at <= until]
     return highest([*seen_in(known).items(), (by, max(0, number - 1))])
 
 
 def _end_of_trial(setting: Setting, lower: Sequence[Version]) -> Version | None:
-    """The version as a copy, if it brings former rules back. After a trial, release 3 signs only these or the rules
-    that were tried."""
+    """The second estimate in the description of this module. None if the version is a change of its own."""
     before = [each for each in lower if each.number == setting.version - 1]
+    # Of several versions with that number, its admin has most likely continued from its own.
     before = [each for each in before if each.setting.by == setting.by] or before
     trials = [each for each in before if summary(each.setting).until]
     own = summary(setting)
@@ -132,10 +168,12 @@ def _end_of_trial(setting: Setting, lower: Sequence[Version]) -> Version | None:
         if not former.is_void and former.number <= trial.version and summary(former.setting) == own:
             return Version(setting, former.change, knew)
     if trial.version == 1 and not setting.value:
+        # The mesh had no rules before the trial.
         return Version(setting, None, knew)
     if trial.by != setting.by or trial.version < 2:
         return None
-    # It has replaced its own original, whose time is not known any more.
+    # Replicas keep two versions of each admin, so the trial and this version have displaced the original. Its number
+    # was the one before the trial, and its time is lost.
     number = trial.version - 1
     seen = _seen_by_old(setting.by, number, [each for each in lower if each.number < number], trial.at)
     return Version(setting, replace(_original(setting, seen), number=number, at=0), knew)

@@ -1,0 +1,28 @@
+"""The example in the description of `smeg/model/setting_versions.py`."""
+
+from __future__ import annotations
+
+from smeg.documents.lineage import Lineage
+from smeg.documents.signed_settings import Setting
+from smeg.model.setting_versions import seen_in
+from smeg.model.standing import NO_CLOCK, Standing
+
+ANN, BOB = b"ann", b"bob"
+
+
+def standing(*lowest_first: Setting) -> Standing:
+    return Standing("x", lowest_first[::-1], (), NO_CLOCK)
+
+
+def change(by: bytes, number: int, at: int, seen: dict[bytes, int]) -> Setting:
+    return Setting("x", number, b"%b %d" % (by, number), by, at, bytes([at]), Lineage(seen))
+
+
+def test_a_copy_neither_hides_a_lost_change_nor_competes_with_a_later_change() -> None:
+    apart = change(ANN, 1, 1, {}), change(ANN, 2, 2, {ANN: 1}), change(BOB, 2, 3, {ANN: 1})
+    winner, knew = standing(*apart).winner, seen_in(standing(*apart).versions)
+    assert (winner.change.id, knew) == ((BOB, 2), {ANN: 2, BOB: 2})
+    copy = Setting("x", 3, winner.setting.value, ANN, 9, b"copy", Lineage(knew, is_copy=True, original=winner.change))
+    result = standing(*apart, copy, change(BOB, 3, 4, {ANN: 1, BOB: 2}))
+    assert [each.change.id for each in result.rivals] == [(BOB, 3), (ANN, 2)]
+    assert [each.change.id for each in result.lost] == [(ANN, 2)]
