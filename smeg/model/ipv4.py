@@ -94,7 +94,7 @@ def is_private(network: IPv4Network) -> bool:
 def static_client_network(mesh: str) -> IPv4Network:
     """The addresses in files from `export --static`: the last quarter of the network that follows from the id of the
     mesh. They stay if an admin gives the mesh another network. Their peer translates them, so no other node sees them.
-    `device_numbers.py` has the addresses of other devices."""
+    `devices/numbers.py` has the addresses of other devices."""
     return last_quarter(derived_network(mesh))
 
 

@@ -35,7 +35,7 @@ class HistoryLine(Struct, frozen=True):
     """The time and the number of the change, if it may be older than the version in which it is signed."""
 
 
-def of_rules(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+def by_number(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     return (HistoryLine(each, f"version {each.version}") for each in versions)
 
 

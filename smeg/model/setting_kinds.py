@@ -1,13 +1,20 @@
 """The kinds of settings that admins sign for a whole mesh. Each kind is declared here, and nowhere else is a list.
 
-A new kind needs a `SettingKind` in `KINDS`, a command that signs it (`smeg/local/setting_signer.py`), and a function
-that reads it from its `Standing`. Older releases store a setting that they do not know, and pass it on.
+A new kind takes three things. `ipv4.py` and `smeg/local/ipv4_setting.py` are the smallest example.
+
+1. A module with the name of the setting, and a function that reads its value. Each actor that gets `FactsChanged` finds
+   the version that counts in `facts.settings.standing(NAME).setting`.
+2. A row in `KINDS`. It gives the setting its merge, its lines in the history, and its message about a lost change.
+3. A command that signs it with `context.settings.change`.
+
+Older releases store a setting that they do not know, and pass it on.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import Enum, auto
+from functools import partial
 
 from msgspec import Struct
 
@@ -19,6 +26,7 @@ from smeg.model import enforced_rules, ipv4, name_merging, setting_history, tags
 from smeg.model.devices import evictions
 from smeg.model.setting_history import HistoryLine, MemberName
 from smeg.model.standing import Rival, Standing
+from smeg.problems.kind import ProblemKind
 from smeg.problems.members import IPV4_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
 from smeg.problems.names import NAMES_CONFLICT
 
@@ -64,31 +72,25 @@ class SettingKind(Struct, frozen=True, kw_only=True):
     """Tells admins in `status` that a change has lost. None if no change can lose."""
     event: str
     """The field `what` of its lines in the history."""
-    history: Callable[[Sequence[Setting], MemberName], Iterable[HistoryLine]]
+    history: Callable[[Sequence[Setting], MemberName], Iterable[HistoryLine]] = setting_history.by_number
     """Gets the versions of one setting, the highest number first."""
     importance: Importance
 
 
-def _rules_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None:
-    message = _about_lost_version(standings.get(enforced_rules.SETTING), "the rules", mesh)
-    return RULES_CONFLICT.problem(message, mesh=mesh.name) if message else None
-
-
-def _ipv4_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None:
-    message = _about_lost_version(standings.get(ipv4.SETTING), "the IPv4 network", mesh)
-    return IPV4_CONFLICT.problem(message) if message else None
-
-
-def _about_lost_version(standing: Standing | None, subject: str, mesh: MeshAndSigners) -> str:
-    """Empty if no version has lost."""
+def _lost_version(
+    name: str, subject: str, kind: ProblemKind, standings: Standings, mesh: MeshAndSigners
+) -> Problem | None:
+    """The conflict of any setting with `Merge.LATEST_WINS`. `subject` is what people call the setting."""
+    standing = standings.get(name)
     if standing is None or not standing.lost:
-        return ""
+        return None
     winner, *losers = mesh.signers([standing.rivals[0], *standing.lost])
     lost = " and ".join(losers)
-    return (
+    message = (
         f"{winner} and {lost} changed {subject} of {mesh.name} without knowing of each other; "
         f"the version of {lost} is not in force"
     )
+    return kind.problem(message, mesh=mesh.name)
 
 
 def _tags_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None:
@@ -127,15 +129,14 @@ KINDS = (
     SettingKind(
         name=enforced_rules.SETTING,
         merge=Merge.LATEST_WINS,
-        conflict=_rules_conflict,
+        conflict=partial(_lost_version, enforced_rules.SETTING, "the rules", RULES_CONFLICT),
         event="rules-changed",
-        history=setting_history.of_rules,
         importance=Importance.WHOLE_MESH,
     ),
     SettingKind(
         name=ipv4.SETTING,
         merge=Merge.LATEST_WINS,
-        conflict=_ipv4_conflict,
+        conflict=partial(_lost_version, ipv4.SETTING, "the IPv4 network", IPV4_CONFLICT),
         event="ipv4-changed",
         history=setting_history.of_ipv4,
         importance=Importance.WHOLE_MESH,

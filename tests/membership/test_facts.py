@@ -105,3 +105,10 @@ def test_facts_continue_from_their_predecessor_without_keeping_it_alive() -> Non
     assert node.facts.settings is before.settings
     assert node.facts.numbers.kept.keys_touched_since(before.numbers.kept) == {OWN.key}
     assert not [each for each in gc.get_referrers(before) if not isinstance(each, FrameType)]
+
+
+def test_a_setting_is_among_the_facts_without_any_code_of_its_own() -> None:
+    node = Node()
+    assert node.facts.settings.standing("greeting").setting is None
+    node.learn(*seal_setting(MESH.id, "greeting", 1, b"hello", MESH.admin, MESH.admin_seed, WALL))
+    assert node.facts.settings.standing("greeting").setting.value == b"hello"

@@ -8,7 +8,7 @@ the address of a member. A static client stops counting when
 - the peer is no longer a member, even if the static client has a spare,
 - the peer removes it from the annex,
 - it expires, or
-- an admin evicts it (`device_evictions`).
+- an admin evicts it (`evictions.py`).
 """
 
 from __future__ import annotations
