@@ -17,7 +17,8 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 POLL_SECONDS = 60.0
-"""The wall clock may jump, so it is read at least this often while a device has an expiry."""
+"""The wall clock may jump, so it is read at least this often while a device has an expiry. The timer of `MeshFacts`
+would not do: it goes by this host's clock alone, and does not know the devices that are only in this node's files."""
 MAX_REMEMBERED = 1024
 """Expired devices of other peers. Beyond this number, those that expired first are forgotten."""
 
@@ -35,10 +36,14 @@ class EndedDevices(Behaviour):
         self._context = context
         self._announce = announce
         self._check_at: float | None = 0.0
+        self._annexes = context.directory.facts.annexes
 
     def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.FactsChanged):
-            self._check_at = now
+        # Facts that differ only in their time cause no check. They may follow a jump of the clock, and it takes some
+        # seconds until other members have shown whether the clock is right.
+        annexes = self._context.directory.facts.annexes
+        if isinstance(message, m.MembersChanged | m.AuthorityChanged) or annexes is not self._annexes:
+            self._annexes, self._check_at = annexes, now
 
     def act(self, schedule: Schedule) -> list[Message]:
         context, stored = self._context, self._context.saving.stored
