@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from smeg.answers.exits import names_of_used_exits
 from smeg.answers.mesh_view import SHORT_ID_LENGTH, MeshView
-from smeg.answers.wording import MAX_NAMED, first_few
+from smeg.answers.wording import MAX_NAMED, first_few, with_and
 from smeg.config.keys import DEFAULT_WIREGUARD_PORT, WEB_PORTS
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint, is_host_name, is_private
@@ -48,7 +48,7 @@ def cut_off(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> 
     peers = [key for key in table.rings.peers if key != own]
     is_client = member.role is Role.CLIENT or bool(member.record.client)
     is_diallable = member.record.diallable and not is_client
-    lost = _lost_endpoints(view, member) if is_diallable else ()
+    lost = _lost_addresses(view, member) if is_diallable else []
     others = peers if is_client else [key for key in view.table if key != own]
     if not others or (is_diallable and not lost):
         return []
@@ -56,7 +56,7 @@ def cut_off(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> 
         return []
     if all(each.record.client for each in table.values()):
         return [ONLY_CLIENTS.problem(f"all members of {view.name} are clients, so none can connect to another")]
-    moved = f"they know this node only at {' and '.join(map(str, lost))}, where it no longer is"
+    moved = f"they know this node at {with_and(lost)}, where it no longer is"
     if not peers:
         message = f"no member of {view.name} answers, and {moved if lost else 'this node cannot be dialled'}"
         return [NO_PEER.problem(message, "moved" if lost else "not_dialled")]
@@ -79,15 +79,19 @@ def with_dialled_endpoints(found: Sequence[Problem]) -> list[Problem]:
     ]
 
 
-def _lost_endpoints(view: MeshView, own: Member) -> tuple[Endpoint, ...]:
-    """The endpoints that this node had when it last heard a member, and no longer has. IPv6 addresses often change, and
-    count only if it had no others."""
+def _lost_addresses(view: MeshView, own: Member) -> list[str]:
+    """The addresses that this node published when it last heard a member, and no longer has. IPv6 addresses often
+    change, and count only if it had no others."""
     if view.last_contact is not None:
-        known = view.last_contact.endpoints
+        known_at = view.last_contact.endpoints
     else:
-        known = view.started.known_at if view.started is not None else ()
-    relied_on = [each for each in known if ":" not in each.host] or known
-    return tuple(each for each in relied_on if each not in own.record.gossip)
+        known_at = view.started.known_at if view.started is not None else ()
+    known, present = {each.host for each in known_at}, {each.host for each in own.record.gossip}
+    if any(map(is_host_name, known ^ present)):
+        # The user has changed `publicEndpoint`, and the name may stand for the same address.
+        return []
+    relied_on = {host for host in known if ":" not in host} or known
+    return sorted(relied_on - present)
 
 
 def _most_telling(dialled: DialledEndpoint) -> int:

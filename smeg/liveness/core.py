@@ -324,7 +324,7 @@ class Heartbeat(Scheduled):
             return Others.PRUNED
         if self._isolation.is_active if is_peer else 0 < len(probes.watched) == len(probes.timed_out):
             return Others.SILENT
-        return Others.WATCHED if self._fast else Others.UNWATCHED
+        return Others.ALIVE
 
     def _is_judging_due(self, schedule: Schedule) -> bool:
         times = (self._pruning.due_at, self._states.next_expiry, self._dissemination.crowd_due_at)

@@ -23,9 +23,7 @@ class Others(Enum):
 
     NONE = auto()
     """There is no other member."""
-    UNWATCHED = auto()
-    """The failure detector is off, so a silence means nothing."""
-    WATCHED = auto()
+    ALIVE = auto()
     SILENT = auto()
     """The watched members do not answer pings."""
     PRUNED = auto()
@@ -58,10 +56,10 @@ class LivenessReports:
         """Report when this node stops hearing any member, and when it hears a member again."""
         self._heard_at = inf if others is Others.NONE else min(self._heard_at, schedule.now)
         ends_at = self._heard_at + SILENCE_SECONDS
-        is_missed = others is Others.SILENT or (others is Others.WATCHED and self._contact is None)
+        are_silent = others is Others.SILENT
         # A node that turns to other peers has not heard anybody yet.
-        hears_nobody = others is Others.PRUNED or bool((is_missed or self._hears_nobody) and schedule.now >= ends_at)
-        if is_missed and schedule.now < ends_at:
+        hears_nobody = others is Others.PRUNED or bool((are_silent or self._hears_nobody) and schedule.now >= ends_at)
+        if are_silent and schedule.now < ends_at:
             schedule.wake_at(ends_at)
         before, self._hears_nobody = self._hears_nobody, hears_nobody
         return [m.HearingChanged(self._mesh, hears_nobody)] if hears_nobody != before else []

@@ -76,6 +76,8 @@ def test_every_endpoint_is_named_and_the_most_telling_result_gives_the_remedy(re
     [
         ({}, (HERE,), False),
         ({}, (HERE, FORMER_IPV6), False),
+        ({}, (Endpoint(HERE.host, 443),), False),
+        ({}, (NAME,), False),
         ({}, (FORMER,), True),
         ({}, (FORMER_IPV6,), True),
         ({"diallable": False}, (HERE,), True),

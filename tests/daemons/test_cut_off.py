@@ -129,6 +129,7 @@ def test_in_a_network_with_only_web_ports_the_guide_leads_to_port_443(home: Home
         assert home.status("server")["healthy"], "its laptop may just be off"
         on_server, on_admin, on_laptop = blocks("docs/guides/web-ports.md", "sh")
         home.machines.paste("server", on_server + "\n" + on_admin)
+        assert home.status("server")["healthy"], "its former port is still open"
         home.laptop.run(["tee", "home.token"], input=home.server.run(["cat", "home.token"]).stdout)
         home.machines.paste("laptop", on_laptop)
         home.works()
@@ -189,9 +190,9 @@ def test_a_server_with_a_new_address_is_found_by_a_new_code_once_its_port_is_ope
     home.join()
     sh(home.server, f"ip address flush dev eth0; ip address add {NEW_ADDRESS}/24 dev eth0")
     sh(home.server, f"ip route add default via {ROUTER}")
-    home.hint_for(f"know this node only at {SERVER}:51800", "server")
+    home.hint_for(f"know this node at {SERVER}, where it no longer is", "server")
     sh(home.server, "smeg-cli service restart")
-    assert "`smeg-cli up`" in home.hint_for(f"know this node only at {SERVER}:51800", "server")
+    assert "`smeg-cli up`" in home.hint_for(f"know this node at {SERVER}, where it no longer is", "server")
     command = home.invitation()
     with firewall(home.server, "input", "tcp dport 51820 drop"):
         mistaken = command.replace(NEW_ADDRESS, SERVER)
