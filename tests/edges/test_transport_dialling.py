@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import select
 import subprocess
 import sys
 import time
@@ -176,6 +177,20 @@ def test_after_a_change_of_the_port_the_former_port_stays_open_with_its_connecti
     assert not client.events_of(Disconnected)
     server.transport.listen("*", third)
     assert until(lambda: Endpoint(HOST, first) in client.refusals(), server, client)
+
+
+def test_the_end_of_an_abandoned_attempt_is_not_taken_for_a_refusal_of_the_next_attempt(outside: Outside) -> None:
+    client, now = outside.node(), time.monotonic()
+    key, endpoints = x25519_public(new_secret(os.urandom)), (Endpoint(HOST, outside.black_hole()),)
+    for _ in range(50):
+        client.transport.redial(key, endpoints, None, now)
+        # This gives libzmq's own thread time to report. If the thread is late, this round shows nothing.
+        for _ in range(3):
+            select.select([client.transport.descriptor()], [], [], 0.002)
+            client.step(now)
+        now += 10
+        client.step(now)
+    assert client.reasons() == {Reason.UNREACHABLE}
 
 
 def test_one_endpoint_for_two_keys_serves_the_first_and_fails_the_second(outside: Outside) -> None:

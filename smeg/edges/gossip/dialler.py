@@ -69,6 +69,8 @@ class Dialler:
         self._targets: dict[bytes, Target] = {}
         self._by_routing_id: dict[bytes, Target] = {}
         self._by_address: dict[str, Target] = {}
+        self._connecting: dict[str, int] = {}
+        """By address: the attempts, also abandoned ones, that libzmq has reported as neither connected nor closed."""
         self._numbers = count(1)
         self._events = events
         self.may_dial: Callable[[bytes], bool] = lambda curve: True
@@ -232,6 +234,8 @@ class Dialler:
         target = self._by_routing_id.get(routing_id)
         if target and target.attempt and target.attempt.answered_at is None:
             target.mark_answered(target.attempt, now)
+            # libzmq reports no outcome of an attempt for which it could not open a socket.
+            self._connecting.pop(target.attempt.address, None)
             if target.attempt.descriptor is not None:
                 # By now the kernel has measured several round trips.
                 target.line = round_trip(target.attempt.descriptor)
@@ -245,6 +249,12 @@ class Dialler:
     def read_monitor(self, now: float) -> None:
         """Read the monitor's events about the attempts."""
         for event in monitor_events(self.monitor, self._limits.batch * 4):
+            is_outcome = event.kind in (zmq.EVENT_CLOSED, zmq.EVENT_CONNECTED)
+            if is_outcome and (later := self._connecting.pop(event.endpoint, 1) - 1):
+                self._connecting[event.endpoint] = later
+                if event.kind == zmq.EVENT_CLOSED:
+                    # The end of an abandoned attempt would be taken for a refusal of the present attempt.
+                    continue
             target = self._by_address.get(event.endpoint)
             if target and target.attempt:
                 self._handle_event(target, target.attempt, event, now)
@@ -331,6 +341,7 @@ class Dialler:
             self._fail(target, attempt, Reason.BAD_ENDPOINT, now)
             return
         target.attempt = attempt
+        self._connecting[attempt.address] = self._connecting.get(attempt.address, 0) + 1
         self._by_routing_id[attempt.routing_id] = self._by_address[attempt.address] = target
         with contextlib.suppress(zmq.ZMQError):
             self.socket.send_multipart([attempt.routing_id, *HELLO_FRAMES], zmq.NOBLOCK)
