@@ -109,9 +109,8 @@ class DeviceFiles:
         return merged([prefix for prefix in used if prefix.subnet_of(_ALL_MESHES)])
 
     def _ipv4_shared_by(self, peer: NodeKey) -> list[Network]:
-        return apart_from(
-            (share.network for share in self._view.facts.shares.get(peer, ())), [self._view.facts.network]
-        )
+        facts = self._view.facts
+        return apart_from((share.network for share in facts.shares.get(peer, ())), [facts.network])
 
     @cached_property
     def _without_range(self) -> list[Network]:

@@ -10,6 +10,7 @@ from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import wireguard_text
 from smeg.host.rules_filter import open_filter
+from smeg.membership.announcements import CLOCK_CHECK_SECONDS
 from tests.builders import MadeMesh
 from tests.local.admins_world import MESH, AdminsWorld
 
@@ -28,7 +29,7 @@ def test_a_new_interface_is_closed_until_the_node_knows_whether_the_mesh_has_rul
     assert filters_after(m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home")) == [open_filter("smeg-home", "")]
 
 
-def test_the_table_of_a_peer_protects_a_device_from_its_addition_until_its_removal() -> None:
+def test_the_table_of_a_peer_protects_a_device_while_the_device_is_valid() -> None:
     world = AdminsWorld(1, hosts=2, admins=1)
     admin, peer = world.hosts
     admin.apply(22)
@@ -38,7 +39,12 @@ def test_the_table_of_a_peer_protects_a_device_from_its_addition_until_its_remov
         return any(phone in target.networks for target in peer.table._targets or ())
 
     world.run(2.0)
-    peer.do("add-device", name="phone", wireguard=wireguard_text(PHONE_KEY))
+    peer.do("add-device", name="phone", wireguard=wireguard_text(PHONE_KEY), expires=600)
     assert world.run(5.0, is_protected)
+    world.run(5.0)
+    peer.runtime.wall_error += 1000
+    assert world.run(CLOCK_CHECK_SECONDS + 0.1, lambda: not is_protected())
+    peer.runtime.wall_error -= 1000
+    assert world.run(CLOCK_CHECK_SECONDS + 0.1, is_protected)
     peer.do("delete-static", name="phone")
     assert world.run(5.0, lambda: not is_protected())
