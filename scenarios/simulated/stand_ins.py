@@ -209,6 +209,9 @@ class LiteralUnderlay:
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         pass
 
+    def refresh(self, now: float) -> None:
+        pass
+
     def may_be_overlay(self, endpoint: Endpoint, now: float) -> bool:
         return False
 

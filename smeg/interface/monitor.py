@@ -142,8 +142,9 @@ class TunnelMonitor:
                     self._returning_until = now + AFTER_RETURN
                     self._poll_fast_while_connecting(now)
                 self._down = message.down
-            case m.SleptOrMoved(has_moved=True):
-                self._moved_at = now
+            case m.SleptOrMoved():
+                self._underlay.refresh(now)
+                self._moved_at = now if message.has_moved else self._moved_at
             case m.LinesMeasured():
                 self._slack.learn(message.tunnels, message.least)
             case m.PeersLate():

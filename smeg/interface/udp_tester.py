@@ -47,7 +47,10 @@ class UdpTester:
         The member takes the source of this packet for this node's endpoint. If that is another port than WireGuard's, a
         relay drops this node's packets for a moment. But from WireGuard's port, it would move a tunnel from TCP to UDP
         too early."""
-        endpoints = self._planner.endpoints.published(self._planner.view.members[key], now)
+        member = self._planner.view.members[key]
+        # A tunnel by TCP has no search that would notice when the member's name leads elsewhere.
+        self._underlay.resolve_again(member.record.wireguard, now)
+        endpoints = self._planner.endpoints.published(member, now)
         if used is not None and used not in endpoints and not is_by_tcp(used):
             endpoints = (*endpoints, used)
         if key in self._planner.view.by_tcp or not self._port.is_usable:

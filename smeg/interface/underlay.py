@@ -17,6 +17,9 @@ class Underlay(Resolver, Protocol):
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         """The endpoints of this UDP port at this host's own addresses."""
 
+    def refresh(self, now: float) -> None:
+        """This host may be in another network. Forget its routes and links, and look all names up again."""
+
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         """Some of the addresses in packets that have passed the interface since the last call."""
 

@@ -41,3 +41,25 @@ def test_a_peer_whose_name_leads_elsewhere_is_found_there_soon() -> None:
             lead(node.host, moved)
         wait_for("it is found by its name", lambda: client.pings(address), 60)
         wait_for("gossip finds it, too", lambda: set(client.states(MESH).values()) == {"alive"}, 60)
+
+
+@pytest.mark.long
+def test_a_tunnel_by_tcp_returns_to_udp_at_the_new_address_of_a_name() -> None:
+    with make_world() as world:
+        peer = Node(world.host("peer"), world.wireguard(), publicEndpoint=NAME)
+        nat = Nat(world, 1)
+        client = Node(nat.host, world.wireguard(), role="client")
+        before = peer.host.address(4)
+        peer.host.run(["ip", "address", "add", f"{before + 256}/16", "dev", "eth0"])
+        drop = f"ip daddr {before} udp dport 51820 drop"
+        client.host.run(["nft", f"table ip old {{ chain out {{ type filter hook output priority 0; {drop}; }}; }}"])
+        for node in (peer, client):
+            lead(node.host, before)
+            node.host.run(["mount", "--bind", "/run/hosts", "/etc/hosts"])
+            node.start()
+        form_mesh([peer, client], MESH)
+        address = peer.address(MESH)
+        wait_for("it uses TCP", lambda: client.pings(address) and client.members(MESH)["peer"]["path"] == "tcp", 30)
+        peer.host.run(["ip", "route", "add", nat.outside, "dev", "eth0", "src", str(before + 256)])
+        lead(client.host, before + 256)
+        wait_for("it uses UDP", lambda: client.members(MESH)["peer"]["path"] == "direct", 60)

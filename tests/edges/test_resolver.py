@@ -35,3 +35,27 @@ def test_behind_a_nat_for_ipv4_a_public_ipv6_address_comes_first() -> None:
         host.run(["ip", "address", "add", "2002:c000:202::2/64", "dev", "eth0", "nodad"])
         after = host.run([sys.executable, "-c", ASK, four, six]).stdout
     assert (before.split(), after.split()) == ([four, six], [six, four])
+
+
+REFRESH = """
+import pathlib, queue, time
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.system.resolver import Resolver
+resolver, news, name = Resolver(), queue.SimpleQueue(), (Endpoint("home.test", 1),)
+resolver.listen(lambda: news.put(None))
+hosts = pathlib.Path("/etc/hosts")
+hosts.write_text("10.77.0.8 home.test")
+resolver.endpoints(name, time.monotonic())
+news.get(timeout=30)
+hosts.write_text("10.77.0.9 home.test")
+resolver.refresh(time.monotonic())
+news.get(timeout=30)
+print(*resolver.endpoints(name, time.monotonic()))
+"""
+
+
+def test_after_a_move_names_are_looked_up_before_they_are_needed() -> None:
+    with make_world() as world:
+        host = world.host("laptop")
+        host.run(["sh", "-ec", "touch /run/hosts; mount --bind /run/hosts /etc/hosts"])
+        assert host.run([sys.executable, "-c", REFRESH]).stdout.split() == ["10.77.0.9:1"]

@@ -86,6 +86,14 @@ class Resolver:
         with self._lock:
             self._names.update({host: (-CACHE_TIME, addresses) for host, (_, addresses) in self._names.items()})
 
+    def refresh(self, now: float) -> None:
+        """Like `network_changed`, but the lookups begin at once."""
+        self.network_changed()
+        with self._lock:
+            names = list(self._names)
+        for host in names:
+            self._cached_addresses(host, now)
+
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Look these names up again, because a member does not respond at their addresses. They may have new ones."""
         with self._lock:
