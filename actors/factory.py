@@ -8,8 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from actors.address import ActorKind
-from actors.base import Actor, CoreActor
+from actors.base import Actor
 from actors.environment import ActorEnvironment
+from actors.heartbeat import HeartbeatActor
+from actors.membership import MembershipActor
+from actors.mesh import MeshActor
 from actors.paths import PathsActor
 from actors.routing_table import RoutingTableActor
 from actors.runtime import Runtime
@@ -84,9 +87,9 @@ class ActorFactory:
         """All actors of a mesh but its WireGuard device actor."""
         runtime, mesh = self._runtime, stored.id
         yield self._paths(mesh)
-        yield CoreActor(runtime, mesh, self._membership(stored, origin), ActorKind.MEMBERSHIP)
-        yield CoreActor(runtime, mesh, self._heartbeat(stored), ActorKind.HEARTBEAT)
-        yield CoreActor(runtime, mesh, self._mesh(stored, origin, token), ActorKind.MESH)
+        yield MembershipActor(runtime, mesh, self._membership(stored, origin))
+        yield HeartbeatActor(runtime, mesh, self._heartbeat(stored))
+        yield MeshActor(runtime, mesh, self._mesh(stored, origin, token))
 
     def make_device(
         self, stored: StoredMesh, ports: tuple[int, ...], origin: Origin = Origin.RESUMED
