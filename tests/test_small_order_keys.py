@@ -20,9 +20,9 @@ from smeg.paths.view import View
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.builders import WALL, grant, secret
-from tests.local.test_via import GONE, KEYS, TOKEN
-from tests.paths.test_relays import MESH, NOBODY, everybody
-from tests.paths.test_udp_tests import OTHERS, OWN, Node
+from tests.local.via_token import GONE, KEYS, TOKEN
+from tests.paths.sample_members import MESH, NOBODY, everybody
+from tests.paths.udp_bench import OTHERS, OWN, Node
 
 _P = 2**255 - 19
 _OF_ORDER_8 = bytes.fromhex("e0eb7a7c3b41b8ae1656e3faf19fc46ada098deb9c32b1fd866205165f49b800")

@@ -18,8 +18,8 @@ from smeg.edges.gossip.frames import MAX_FRAME
 from smeg.edges.gossip.proven_endpoints import ProvenEndpoints
 from smeg.edges.gossip.routers import open_monitor
 from smeg.edges.system.sockets import is_readable
-from tests.actors.test_watched_links import HOME, OBSERVER, PEER, Observer, Processes, at, members
-from tests.actors.test_watched_links import processes as processes
+from tests.actors.watched_peers import HOME, OBSERVER, PEER, Observer, Processes, at, members
+from tests.actors.watched_peers import processes as processes
 from tests.builders import MadeMesh, Node, grant, secret
 from tests.edges.transports import HOST, free_port
 from tests.nodes import GENEROUS

@@ -10,7 +10,7 @@ import pytest
 from smeg import messages as m
 from smeg.documents.keys import x25519_public
 from smeg.replacing import replace
-from tests.actors.test_watched_links import HOME, LIMITS, OBSERVER, PEER, Processes, at
+from tests.actors.watched_peers import HOME, LIMITS, OBSERVER, PEER, Processes, at
 from tests.edges.transports import Outside
 
 

@@ -15,7 +15,7 @@ from actors.threads import ThreadedRuntime
 from smeg import messages as m
 from smeg.edges.system.hosts_file import HostsFile
 from smeg.names.short_names import FORGET_AFTER, Meanings
-from tests.actors.test_watched_links import HOME, OBSERVER, PEER, members
+from tests.actors.watched_peers import HOME, OBSERVER, PEER, members
 from tests.mesh_facts import facts_changed
 from tests.nodes import GENEROUS, wait_for
 

@@ -14,7 +14,7 @@ from smeg.core import Message
 from smeg.errors import Problem
 from smeg.model.members import Members
 from tests.actors.failing import actor_of, codes, fail, is_working, two_meshes
-from tests.actors.test_virtual_runtime import Probe, started
+from tests.actors.virtual_probe import Probe, started
 from tests.mesh_facts import facts_changed
 from tests.variations import long_cases
 

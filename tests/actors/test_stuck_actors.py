@@ -14,7 +14,7 @@ from actors.wiring import Directory
 from smeg import messages as m
 from smeg.edges.system import nftables
 from smeg.schedule import Schedule
-from tests.actors.test_threads import Probe
+from tests.actors.thread_probe import Probe
 from tests.nodes import wait_for
 
 SLOT = ActorKind.WIREGUARD_DEVICE, "0123456789abcdef"

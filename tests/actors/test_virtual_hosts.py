@@ -10,7 +10,7 @@ from actors.address import Address
 from actors.virtual import VirtualHost, VirtualRuntime
 from smeg import messages as m
 from smeg.core import Message
-from tests.actors.test_virtual_runtime import Probe, started
+from tests.actors.virtual_probe import Probe, started
 
 
 def ticking(probe: Probe, every: float) -> Callable[[Message, float], Iterable[Message]]:

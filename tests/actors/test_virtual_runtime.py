@@ -8,18 +8,17 @@ import sys
 from collections.abc import Callable, Iterable
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from actors.address import ActorKind, Address
-from actors.base import Actor
-from actors.runtime import MAX_INBOX_MESSAGES, Runtime
-from actors.virtual import VirtualHost, VirtualRuntime, describe
+from actors.address import ActorKind
+from actors.runtime import MAX_INBOX_MESSAGES
+from actors.virtual import VirtualRuntime, describe
 from actors.wiring import Directory
 from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.core import Message
+from tests.actors.virtual_probe import Probe, started
 
 SCRIPT = """
 import sys
@@ -31,45 +30,6 @@ world.run(5.0)
 print(world.runtime.trace, world.runtime.delivered)
 """
 ROOT = Path(__file__).parents[2]
-
-
-class Probe(Actor):
-    """An actor that handles messages as the test says, and records them."""
-
-    kind = ActorKind.ROUTING
-
-    def __init__(
-        self, runtime: Runtime, does: Callable[[Message, float], Iterable[Message]] | None = None, mesh: str = ""
-    ) -> None:
-        super().__init__(runtime, mesh)
-        self.does = does
-        self.got: list[Message] = []
-        self.at: list[float] = []
-        self.deadline: float | None = None
-        self.settled = 0
-        self.closed = 0
-
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
-        self.got.append(message)
-        self.at.append(now)
-        return self.does(message, now) if self.does is not None else []
-
-    def settle(self, now: float) -> Iterable[Message]:
-        self.settled += 1
-        return []
-
-    def next_deadline(self) -> float | None:
-        return self.deadline
-
-    def close(self) -> None:
-        self.closed += 1
-
-
-def started(host: VirtualHost, **keywords: Any) -> tuple[Probe, Address]:
-    probe = Probe(host, **keywords)
-    address = host.start(probe)
-    address.tell(Directory(1, {}))
-    return probe, address
 
 
 def disarm(probe: Probe, at: float = 0.0) -> Callable[[Message, float], Iterable[Message]]:

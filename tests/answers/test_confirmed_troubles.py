@@ -8,7 +8,7 @@ from smeg import messages as m
 from smeg.answers.silences import DIAGNOSED_SECONDS, UNDIAGNOSED_SECONDS
 from smeg.model.path_state import Cause, Diagnosis, PathState
 from smeg.replacing import replace
-from tests.answers.test_path_reports import ENDPOINT, GOSSIP, HOME, LOCAL, NOW, OTHERS, OWN, FedDashboard
+from tests.answers.fed_dashboard import ENDPOINT, GOSSIP, HOME, LOCAL, NOW, OTHERS, OWN, FedDashboard
 
 PEER, CLIENT = OTHERS[:2]
 LONG_SILENT = m.Silence(0.0, (ENDPOINT,))

@@ -13,8 +13,8 @@ from smeg.errors import Problem
 from smeg.model.enforced_rules import Instead, not_enforced
 from smeg.relaying.port import OffloadResult
 from smeg.relaying.table import Flow
-from tests.relaying.test_relaying import ALICE, BOB, KEYS, ONE, B, data
-from tests.relaying.test_shared_port import Bench
+from tests.relaying.packets import ALICE, BOB, KEYS, ONE, B, data
+from tests.relaying.port_bench import Bench
 
 SLOW = Problem("slow-relay", "this host relays slowly")
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from smeg.cli.network_parameters import mesh_range
@@ -11,27 +9,7 @@ from smeg.errors import Problem
 from smeg.steps import sharing
 from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import run
-
-OFFICE = "192.168.1.0/24"
-
-
-def answer(daemon: CannedDaemon, may: bool, *shares: dict[str, Any]) -> None:
-    daemon.answers["status"] = {"node": "a" * 52, "name": "paris"}
-    daemon.answers["shares"] = {
-        "shares": list(shares),
-        "meshes": [{"name": "home", "id": "home-id", "may_share": may, "may_ask_for_ipv4": may}],
-    }
-    daemon.answers["share"] = {}
-    daemon.answers["set-ipv4"] = Problem("not-an-admin", "this node is not an admin")
-    daemon.answers["list-meshes"] = {"meshes": [{"name": "home", "id": "home-id"}]}
-
-
-def row(node: str, site: str) -> dict[str, Any]:
-    return {"network": OFFICE, "node": node * 52, "name": "x", "mesh": "home", "site": site, "range": "10.9.130.0/24"}
-
-
-def asked(daemon: CannedDaemon, name: str) -> list[dict[str, Any]]:
-    return [dict(command.arguments) for command in daemon.asked if command.name == name]
+from tests.cli.share_answers import OFFICE, answer, asked, row
 
 
 @pytest.mark.parametrize("written", [OFFICE, "192.168.1.7/24", " 192.168.1.0/24 "])

@@ -16,7 +16,7 @@ from smeg.cli.main import main
 from smeg.errors import Problem
 from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import LONG, MADE, TOKEN, process, read_terminal, run
-from tests.documents.test_addresses import vectors
+from tests.documents.vectors import vectors
 
 
 def test_an_invitation_is_by_default_for_one_peer_and_one_day(daemon: CannedDaemon) -> None:

@@ -15,7 +15,7 @@ from smeg.commands.catalogue import COMMANDS, find
 from smeg.commands.checking import fields_of
 from smeg.errors import Problem
 from smeg.requests import decode_reply
-from tests.commands.test_answers import requests
+from tests.commands.sample_requests import requests
 from tests.loopback import TRACEBACK, Daemon, daemon_factory, form_mesh
 from tests.nodes import GENEROUS, wait_for
 from tests.odd_values import DEEP, variants

@@ -33,7 +33,7 @@ from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RouteP
 from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
 from tests.builders import QUICK
-from tests.config.test_config import ALL
+from tests.config.samples import ALL
 from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
 from tests.routing.routed_meshes import BRIDGE, PLAIN, Meshes

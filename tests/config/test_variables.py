@@ -12,7 +12,7 @@ from smeg.config.keys import KEYS
 from smeg.config.variables import TOKEN_VARIABLE, misspelt_variables, with_variables
 from smeg.config.writing import value_text
 from smeg.errors import LocalError
-from tests.config.test_config import ALL, WRONG
+from tests.config.samples import ALL, WRONG
 
 EMPTY = parse("", "node.yaml")
 

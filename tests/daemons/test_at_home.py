@@ -13,6 +13,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from scenarios.real.nat import INSIDE
+from tests.daemons.firewall_rules import FORWARD
 from tests.daemons.natted import Nat
 from tests.daemons.pings import Pings
 from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
@@ -23,17 +24,6 @@ MESH = "home"
 MOVING = 80
 """Pings that may be lost while the hosts become clients, of ten a second. They do not change all at once, so one of
 them may use another as its relay for a moment. WireGuard repeats a lost handshake after five seconds."""
-FORWARD = """
-table ip nat {{
-  chain in {{
-    type nat hook prerouting priority -100
-    iifname "eth0" tcp dport 51800 dnat to {0}
-    iifname "eth0" udp dport 51820 dnat to {0}
-  }}
-}}
-flush chain ip filter through
-"""
-"""The rules of a router that forwards both ports to one host."""
 
 
 class Home:

@@ -13,10 +13,10 @@ from scenarios.simulated.simulation import Host, World
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.membership.core import Membership
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from tests.actors.failing import actor_of, fail
-from tests.daemons.simulated import HB, core
+from tests.daemons.saved_annexes import annexes
+from tests.daemons.simulated import HB
 
 pytestmark = pytest.mark.slow
 
@@ -70,13 +70,6 @@ def routes(host: Host, mesh: str) -> dict[IPv6Network, NodeKey]:
     table = host.dashboard.find(mesh).routes
     chosen: tuple[Route, ...] = table.routes if table is not None else ()
     return {route.prefix: route.via for route in chosen}
-
-
-def annexes(host: Host, author: Host) -> dict[str, int]:
-    """The counters of the author's annexes that a host has for its first mesh, by label. Withdrawn ones are left
-    out."""
-    replica = core(host, "membership@", Membership).ledger.replica
-    return {annex.label: annex.counter for annex in replica.sorted_annexes(author.key) if annex.body}
 
 
 def test_a_member_that_joins_later_gets_the_routes() -> None:

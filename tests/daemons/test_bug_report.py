@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.daemons.test_no_secrets import of_token
+from tests.daemons.token_secrets import of_token
 from tests.loopback import secrets_of
 from tests.nodes import Node, wait_for
 

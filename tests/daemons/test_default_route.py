@@ -21,10 +21,10 @@ from scenarios.real.hosts import Host, World
 from smeg.documents.keys import Secret, x25519_public
 from smeg.model.interface import DIRECT_MARK
 from tests.daemons.interface_on_host import GOSSIP_PORT
+from tests.daemons.internet_routes import FAR, SITE, WEB, interface_to, ip, pings
 from tests.nodes import make_world, wait_for
 
 ROOT = Path(__file__).parents[2]
-FAR, WEB, SITE = "2001:db8:7::7", "2001:db8:99::99", "2001:db8:7::/48"
 OVERLAY, NEAR_INSIDE, FAR_INSIDE = "fd00:1::/64", "fd00:1::1", "fd00:1::2"
 SOON = 10.0
 REVERSE_PATH_FILTER = """
@@ -85,23 +85,9 @@ class Hosts:
         return int(lines[2])
 
 
-def ip(host: Host, *argv: str) -> str:
-    return host.run(["ip", "-6", *argv]).stdout
-
-
-def pings(host: Host, address: str) -> bool:
-    return host.run(["ping", "-c1", "-i0.2", "-w1", address], check=False).returncode == 0
-
-
 def ping_once(host: Host, address: str) -> None:
     """Send exactly one ping, which has to be answered."""
     host.run(["ping", "-c1", "-W20", address])
-
-
-def interface_to(host: Host, *to: str) -> str:
-    """The interface through which packets to this destination leave the host."""
-    words = ip(host, "route", "get", *to).split()
-    return words[words.index("dev") + 1]
 
 
 @pytest.fixture(scope="module")

@@ -6,8 +6,8 @@ import pytest
 
 from scenarios.real.hosts import Host, World
 from scenarios.real.nat import INSIDE
+from tests.daemons.firewall_rules import FORWARD
 from tests.daemons.natted import Nat
-from tests.daemons.test_at_home import FORWARD
 from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
 
 pytestmark = pytest.mark.slow

@@ -19,8 +19,8 @@ import pytest
 from scenarios.real.hosts import Host, World
 from smeg.edges.wireguard.routes import PROTOCOL
 from tests.daemons import busy_user
+from tests.daemons.internet_routes import WEB, ip, pings
 from tests.daemons.lans import plug
-from tests.daemons.test_default_route import WEB, ip, pings
 from tests.left_out import need
 from tests.nodes import Node, left_over, start_mesh, wait_for, wait_for_value
 

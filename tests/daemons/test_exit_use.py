@@ -12,6 +12,7 @@ import pytest
 
 from scenarios.real.hosts import Host, World
 from smeg.model.exits import ANY_DNS_SERVER, DNS_PORT
+from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, set_resolvers, sh
 from tests.left_out import need
 from tests.nodes import Node, start_mesh, wait_for
 
@@ -29,7 +30,6 @@ table inet watch {{
   }}
 }}
 """
-DNSMASQ = "dnsmasq --no-daemon --conf-file=/dev/null --user=root --pid-file= --no-resolv --no-hosts"
 
 
 @dataclass
@@ -50,20 +50,6 @@ class Hosts:
         found: dict[str, str] = {}
         wait_for(code, lambda: found.update(self.check().get("problem", {})) or found.get("code") == code, 20)
         return found["message"]
-
-
-def sh(host: Host, script: str) -> None:
-    host.run(["sh", "-ec", script])
-
-
-def set_resolvers(host: Host, *servers: str) -> None:
-    (host.folder / "resolv.conf").write_text("".join(f"nameserver {server}\n" for server in servers))
-
-
-def own_resolvers(host: Host, *servers: str) -> None:
-    """Give a host a resolv.conf of its own."""
-    set_resolvers(host, *servers)
-    sh(host, "mount --bind resolv.conf /etc/resolv.conf")
 
 
 @pytest.fixture(scope="module")

@@ -8,8 +8,8 @@ import pytest
 
 from scenarios.real import hosts
 from smeg.errors import LocalError
+from tests.daemons.refusals import refuse
 from tests.daemons.simulated import world as simulated_world
-from tests.daemons.test_joining import refuse
 from tests.nodes import Node, start_mesh, wait_for
 
 pytestmark = pytest.mark.slow

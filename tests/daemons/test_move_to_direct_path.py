@@ -12,10 +12,9 @@ import pytest
 
 from tests.daemons.captures import Captures
 from tests.daemons.clients import MESH, Clients
+from tests.daemons.firewall_rules import NOTHING_FROM
 from tests.daemons.pings import Pings
 from tests.nodes import Node, make_world, wait_for, wait_for_value
-
-NOTHING_FROM = "table ip apart {{ chain in {{ type filter hook prerouting priority raw; ip saddr {} drop; }}; }}"
 
 
 @pytest.fixture

@@ -5,19 +5,9 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.documents.tokens import HEAD, read_token
-from tests.loopback import Daemon, arguments_and_environment, daemon_factory, form_mesh, secrets_of, spellings
+from tests.daemons.token_secrets import of_token
+from tests.loopback import Daemon, arguments_and_environment, daemon_factory, form_mesh, secrets_of
 from tests.nodes import wait_for
-
-PIECE = 16
-"""So many characters of a token never appear elsewhere by chance."""
-
-
-def of_token(token: str) -> set[bytes]:
-    """The secret seed of the token in every encoding, and pieces of the token's text that cover all of it."""
-    body = token.removeprefix(HEAD)
-    pieces = {body[at : at + PIECE].encode() for at in range(0, len(body) - PIECE, PIECE // 2)}
-    return pieces | spellings(read_token(token).seed.reveal())
 
 
 @pytest.fixture(scope="module")

@@ -10,7 +10,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
 from smeg.replacing import replace
-from tests.daemons.test_bridged_daemons import annexes
+from tests.daemons.saved_annexes import annexes
 from tests.local.worlds import UntracedWorld
 
 OFFICE = IPv4Network("192.168.1.0/24")

@@ -10,9 +10,9 @@ from types import SimpleNamespace
 import pytest
 
 from scenarios.real.nat import GATEWAY
+from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, sh
 from tests.daemons.lans import plug
 from tests.daemons.phones import Phone
-from tests.daemons.test_exit_use import DNSMASQ, own_resolvers, sh
 from tests.left_out import need
 from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for, wait_for_value
 

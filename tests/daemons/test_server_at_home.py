@@ -10,7 +10,7 @@ import pytest
 from scenarios.real.nat import INSIDE
 from tests.daemons.fresh import fresh
 from tests.daemons.natted import Nat
-from tests.daemons.test_up import cli
+from tests.daemons.typing_up import cli
 from tests.nodes import ask_daemon, make_world, wait_for, wait_for_value
 
 pytestmark = pytest.mark.slow

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import json
 import sys
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
 
-from scenarios.real.hosts import Host, World
+from scenarios.real.hosts import World
 from tests.daemons.fresh import fresh
-from tests.nodes import PATIENCE, ask_daemon, make_world, wait_for
+from tests.daemons.typing_up import cli
+from tests.nodes import ask_daemon, make_world, wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -46,12 +45,6 @@ def world() -> Iterator[World]:
     with make_world() as made:
         made.wireguard()
         yield made
-
-
-def cli(host: Host, *argv: str, status: int = 0) -> Any:
-    done = host.run(["smeg-cli", "--json", *argv], check=False, timeout=90 * PATIENCE)
-    assert done.returncode == status, done.stdout + done.stderr
-    return json.loads(done.stdout)
 
 
 def test_one_command_makes_a_mesh_the_next_one_joins_it_and_after_an_eviction_none_is_made_by_accident(

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
 import pickle
 import re
 from ipaddress import IPv6Address, IPv6Network
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -27,16 +25,9 @@ from smeg.documents.keys import NodeKey, Secret, check_ed25519, from_wireguard_t
 from smeg.errors import RemoteError
 from smeg.interface.interface_names import interface_name
 from tests.builders import QUICK, secret
+from tests.documents.vectors import NOT_CANONICAL, SMALL_ORDER, vectors
 
-DOCS = Path(__file__).parents[2] / "docs"
 KEYS = st.binary(min_size=32, max_size=32)
-
-
-def vectors(page: str, name: str) -> Any:
-    """The JSON of one fenced block of a page."""
-    found = re.search(rf"```json {name}\n(.*?)```", (DOCS / page).read_text(), re.DOTALL)
-    assert found is not None
-    return json.loads(found[1])
 
 
 @QUICK
@@ -87,25 +78,6 @@ def test_a_collision_count_changes_the_address_each_time() -> None:
 
 def test_a_node_id_reads_like_a_label() -> None:
     assert re.fullmatch(r"[a-z2-7]{52}", node_id(node_key(secret("any"))))
-
-
-SMALL_ORDER = [
-    "0100000000000000000000000000000000000000000000000000000000000000",
-    "0100000000000000000000000000000000000000000000000000000000000080",
-    "ecffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",
-    "ecffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff",
-    "0000000000000000000000000000000000000000000000000000000000000000",
-    "0000000000000000000000000000000000000000000000000000000000000080",
-    "26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05",
-    "26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc85",
-    "c7176a703d4dd84fba3c0b760d10670f2a2053fa2c39ccc64ec7fd7792ac037a",
-    "c7176a703d4dd84fba3c0b760d10670f2a2053fa2c39ccc64ec7fd7792ac03fa",
-]
-NOT_CANONICAL = [
-    "edffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",
-    "eeffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",
-    "ffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff",
-]
 
 
 @pytest.mark.parametrize("key", [*SMALL_ORDER, *NOT_CANONICAL])

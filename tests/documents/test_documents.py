@@ -27,6 +27,7 @@ from smeg.documents.signing import MAX_DOCUMENT, MAX_REMOVE, Kind, encode, read,
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
 from tests.builders import QUICK, VERIFIER, MadeMesh, Node, NodeLedger, secret
+from tests.documents.json_values import JSON
 
 MESH = MadeMesh("documents")
 FOUNDER = MESH.founder()
@@ -42,11 +43,6 @@ SPECIMENS = [
     JOINED.leave(3),
     MESH.evict(JOINED, [FOUNDER]),
 ]
-JSON = st.recursive(
-    st.none() | st.booleans() | st.integers(-(2**63), 2**64 - 1) | st.floats() | st.text(max_size=20),
-    lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(max_size=8), inner, max_size=4),
-    max_leaves=8,
-)
 FIELDS = sorted({name for document in SPECIMENS for name in orjson.loads(document.raw[SIGNATURE_BYTES:])})
 
 

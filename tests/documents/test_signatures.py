@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.keys import Secret, node_key, sign, verify
 from tests.builders import QUICK, secret
-from tests.documents.test_addresses import NOT_CANONICAL, SMALL_ORDER
+from tests.documents.vectors import NOT_CANONICAL, SMALL_ORDER
 
 SEED = secret("signer")
 KEY = node_key(SEED)

@@ -19,8 +19,8 @@ from smeg.documents.signing import Document
 from smeg.documents.tokens import HEAD, MAX_CONTACTS, Contact, _checksum, read_token, write_token
 from smeg.errors import LocalError
 from tests.builders import QUICK, MadeMesh
-from tests.documents.test_addresses import vectors
-from tests.documents.test_documents import JSON
+from tests.documents.json_values import JSON
+from tests.documents.vectors import vectors
 
 VECTOR = vectors("internals/tokens.md", "token")
 TEXT: str = VECTOR["text"]

@@ -11,9 +11,9 @@ import pytest
 
 from scenarios.real.hosts import HOME, World
 from smeg.edges.wireguard.background_offload import BackgroundOffload
-from tests.edges.test_every_table import PATIENT
+from tests.edges.nft_runs import PATIENT
 from tests.nodes import GENEROUS
-from tests.relaying.test_relaying import ALICE, BOB, KEYS, ONE, RELAY, TWO, answer, data, initiate
+from tests.relaying.packets import ALICE, BOB, KEYS, ONE, RELAY, TWO, answer, data, initiate
 
 WAITING_NFT = """#!/bin/sh
 [ "$1" = -f ] || exit 1

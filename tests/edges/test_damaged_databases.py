@@ -17,8 +17,8 @@ from hypothesis import strategies as st
 from smeg.edges.disk.document_table import MAX_DAMAGED
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError
+from tests.edges.state_programs import MEMORY
 from tests.edges.stores import ID, OTHER, codes, digest, everything, keep, load, mesh, opened, refused, seed
-from tests.edges.test_keyfiles import MEMORY
 
 
 def garble(path: Path, how: str) -> None:

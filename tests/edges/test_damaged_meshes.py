@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 
 from smeg.documents.keys import wireguard_text
 from smeg.replacing import replace
+from tests.edges.state_programs import MEMORY
 from tests.edges.stores import ID, OTHER, codes, everything, keep, load, mesh, seed
-from tests.edges.test_keyfiles import MEMORY
 
 
 def test_an_unfinished_join_is_removed_and_its_documents_with_it(tmp_path: Path) -> None:

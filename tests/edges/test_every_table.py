@@ -6,13 +6,12 @@
 from __future__ import annotations
 
 import sys
-from pathlib import Path
 
 from scenarios.real.hosts import HOME, Host, World
+from tests.edges.nft_runs import PATIENT, TOP
 from tests.left_out import need
 from tests.nodes import need_rewriting
 
-TOP = Path(__file__).parents[2]
 MINIMAL = """
 for file in /etc/protocols /etc/services /etc/iproute2/* /usr/share/iproute2/*; do
   [ ! -f "$file" ] || mount --bind /dev/null "$file"
@@ -20,12 +19,6 @@ done
 exec "$@"
 """
 """Runs a command on a system that has no names for protocols, ports and routing tables."""
-PATIENT = """
-from smeg.edges.system import commands, nftables
-nftables.TIMEOUT_SECONDS = 200.0
-commands.run.__defaults__ = "", 200.0
-"""
-"""Gives programs more time. On a busy or emulated machine, `nft` may need long for the kernel to load its modules."""
 TABLES = """
 import json, sys
 from pathlib import Path

@@ -13,8 +13,8 @@ import pytest
 
 from smeg.documents.keys import Secret
 from smeg.replacing import replace
+from tests.edges.state_programs import NO_FSYNC, ROOT, run
 from tests.edges.stores import keep, load, mesh, seed
-from tests.edges.test_keyfiles import NO_FSYNC, ROOT, run
 
 WRITER = """
 import os, signal, sys

@@ -8,8 +8,8 @@ import pytest
 
 from scenarios.real.hosts import HOME, World
 from tests.edges.keeper_checks import CHECKS, whatever_another_program_removes_comes_back
+from tests.edges.nft_runs import PATIENT, TOP
 from tests.edges.routing_checks import ROUTING_CHECKS
-from tests.edges.test_every_table import PATIENT, TOP
 from tests.left_out import need
 
 ALL_CHECKS = (*CHECKS, *ROUTING_CHECKS)

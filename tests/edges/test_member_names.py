@@ -10,7 +10,7 @@ import pytest
 
 from scenarios.real.hosts import Host, World
 from smeg.model.interface import DIRECT_MARK, EXIT_MARK
-from tests.daemons.test_exit_use import DNSMASQ, own_resolvers, set_resolvers, sh
+from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, set_resolvers, sh
 from tests.left_out import need
 from tests.nodes import wait_for
 

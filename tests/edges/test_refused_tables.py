@@ -9,7 +9,7 @@ import pytest
 
 from scenarios.real.hosts import HOME, Host, World
 from smeg.edges.system.commands import find_program
-from tests.edges.test_every_table import PATIENT
+from tests.edges.nft_runs import PATIENT
 from tests.left_out import need
 from tests.nodes import need_rewriting
 

@@ -12,7 +12,7 @@ from collections import Counter
 
 import pytest
 
-from tests.edges.test_every_table import PATIENT, TOP
+from tests.edges.nft_runs import PATIENT, TOP
 from tests.left_out import need
 from tests.nodes import make_world, need_rewriting, wait_for
 

@@ -17,7 +17,7 @@ from smeg.rules.access import targets
 from tests.left_out import need
 from tests.nodes import make_world, wait_for
 from tests.rules.entities import ADA, BO, CY, ENTITIES, MESH, WEB, key
-from tests.rules.test_access import GROUPS, MEANT, SERVICES, allows, signed
+from tests.rules.sample_rules import GROUPS, MEANT, SERVICES, allows, signed
 
 SERVER = """
 import socket, threading

@@ -3,10 +3,8 @@ it."""
 
 from __future__ import annotations
 
-import sqlite3
 import subprocess
 import tempfile
-from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -14,29 +12,14 @@ import pytest
 from smeg.edges.disk.document_table import DocumentTable
 from smeg.edges.disk.schema import STEPS
 from smeg.errors import LocalError
-from tests.edges.test_keyfiles import MEMORY, run
-
-LATER = (
-    *STEPS,
-    "ALTER TABLE documents RENAME TO old; CREATE TABLE documents (mesh TEXT, hash BLOB, bytes BLOB);"
-    " INSERT INTO documents SELECT mesh, hash, bytes FROM old ORDER BY rowid; DROP TABLE old;"
-    " CREATE UNIQUE INDEX by_hash ON documents (mesh, hash)",
-    "CREATE TABLE notes (text TEXT)",
-)
-"""Upgrade steps that two later releases might have."""
-DOCUMENTS = tuple(b"%d" % number * 1000 for number in range(50))
+from tests.edges.state_programs import MEMORY, run
+from tests.edges.stored_documents import DOCUMENTS, LATER, content
 
 
 def keep(path: Path) -> None:
     table = DocumentTable(path)
     table.replace("a", (), DOCUMENTS)
     table.close()
-
-
-def content(path: Path) -> tuple[int, tuple[bytes, ...]]:
-    with closing(sqlite3.connect(path)) as database:
-        rows = database.execute("SELECT bytes FROM documents ORDER BY rowid").fetchall()
-        return database.execute("PRAGMA user_version").fetchone()[0], tuple(row[0] for row in rows)
 
 
 def refused(path: Path) -> LocalError:
@@ -97,7 +80,7 @@ import os, shutil, signal, sqlite3, sys
 from itertools import count
 from pathlib import Path
 from smeg.edges.disk.document_table import DocumentTable
-from tests.edges.test_schema import DOCUMENTS, LATER, content
+from tests.edges.stored_documents import DOCUMENTS, LATER, content
 
 folder = Path(sys.argv[1])
 

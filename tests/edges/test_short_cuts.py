@@ -17,7 +17,7 @@ from smeg.edges.gossip.descriptors import is_backing_off
 from smeg.edges.gossip.events import Connected, Disconnected, InboundClosed
 from smeg.edges.gossip.routers import Limits
 from smeg.replacing import replace
-from tests.actors.test_watched_links import HOME, LIMITS, OBSERVER, PEER, Processes
+from tests.actors.watched_peers import HOME, LIMITS, OBSERVER, PEER, Processes
 from tests.edges.transports import HOST, MESH, QUICK, Node, Outside, until
 
 CHANNEL = m.Channel.HEARTBEAT.value

@@ -22,7 +22,7 @@ from smeg.paths.evidence.path_probes import PathProbes
 from tests.edges import played_router as played
 from tests.fuzzing.target import Target, choose, choosing
 from tests.local.worlds import quick_mesh
-from tests.relaying import test_relaying as relaying
+from tests.relaying import packets as relaying
 
 
 class Routers(Target):

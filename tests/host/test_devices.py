@@ -11,7 +11,7 @@ from smeg.model.forwarding import Mode
 from smeg.model.load_sharing import DEFAULT
 from smeg.replacing import replace
 from tests.host.hosts import DEVICE, HOME, WORK, Case, sysctls
-from tests.host.test_outcome import NO_NFT, judged, outcome
+from tests.host.outcomes import NO_NFT, judged, outcome
 
 SERVING = replace(HOME, devices=DEVICE, exit_devices=DEVICE, forwards_between_members=True)
 

@@ -8,7 +8,6 @@ from random import Random
 import pytest
 
 from smeg.errors import Problem
-from smeg.host.outcome import Applied, Outcome
 from smeg.model.exits import ExitSwitch
 from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
@@ -16,24 +15,10 @@ from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 from smeg.replacing import replace
 from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, SEED_RANGES, UPLINK, Case, random_case
+from tests.host.outcomes import NO_NFT, judged, outcome
 
 OFFERING = Case(ExitSwitch(offer=True), SharedHere((Share(LAN, "oslo"),), {LAN_6: True}))
 ALL = {DEFAULT, mapped(LAN), LAN_6}
-NO_NFT = "nft is not installed"
-
-
-def outcome(case: Case, refused: str = "nothing", dns: Problem | None = None, **errors: object) -> Outcome:
-    """`refused`: the kernel does not accept the settings whose names begin with this."""
-    layout, plan = case.planned()
-    wanted = (case.plan(is_filtered=False) if "table_error" in errors else plan).sysctls
-    kernel = {**case.facts.sysctls, **{name: value for name, value in wanted.items() if not name.startswith(refused)}}
-    return Outcome(layout, plan, Applied(sysctls=kernel, **errors), dns)
-
-
-def judged(found: Outcome) -> tuple[set, set, set[str]]:
-    """The offers that work, those that have failed, and the codes of the problems."""
-    ((checked, _),) = found.offers
-    return set(checked.checked - checked.failed), set(checked.failed), {each.code for each in found.problems}
 
 
 def test_offers_that_are_set_up_have_no_problem() -> None:

@@ -24,7 +24,7 @@ from smeg.paths.relays import relays_of
 from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeLedger, grant, older, secret
-from tests.paths.test_relays import first_endpoint, no_endpoints
+from tests.paths.sample_members import first_endpoint, no_endpoints
 
 MESH = MadeMesh("wanted")
 OVERLAY = overlay_prefix(MESH.id)

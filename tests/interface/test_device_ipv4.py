@@ -13,7 +13,7 @@ from smeg.model.devices.static_clients import NEVER, StaticClient
 from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.builders import MadeMesh, NodeLedger
-from tests.paths.test_relays import no_endpoints
+from tests.paths.sample_members import no_endpoints
 
 MESH = MadeMesh("device ipv4")
 OWN, PEER, SHARER = map(MESH.founder, ("own", "peer", "sharer"))

@@ -10,7 +10,7 @@ from smeg.interface.drift import answered_through_relay
 from smeg.interface.handshakes import unknown_to_relays
 from smeg.model.interface import PeerStats, WgPeer
 from smeg.paths.view import View
-from tests.paths.test_relays import MESH, NOBODY, clients, everybody, peers
+from tests.paths.sample_members import MESH, NOBODY, clients, everybody, peers
 
 CLIENT = clients()[0]
 FORMER, NEW, PEER = peers()[:3]

@@ -17,8 +17,7 @@ from smeg.model.interface import Table
 from smeg.paths.evidence.traffic import members_at, next_hops_to
 from smeg.replacing import replace
 from tests.builders import QUICK
-from tests.paths.test_inherited_paths import view_of
-from tests.paths.test_relays import everybody, no_endpoints, peers
+from tests.paths.sample_members import everybody, no_endpoints, peers, view_of
 
 OWN, *OTHERS = peers()
 PARTS = st.builds(

@@ -19,7 +19,7 @@ from smeg.membership.switchboard import Switchboard
 from smeg.model.members import Members
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.actors.test_watched_links import HOME, OBSERVER, PEER, REFUSED, SILENT, members
+from tests.actors.watched_peers import HOME, OBSERVER, PEER, REFUSED, SILENT, members
 from tests.builders import MadeMesh, Node, grant
 
 CLIENT = HOME.joined("client", HOME.invite("clients"), OBSERVER, given=grant(Role.CLIENT))

@@ -2,26 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
-from scenarios.simulation import Host, World
-
-from smeg.documents.keys import wireguard_text
+from tests.local.added_devices import KEY, add, seen
 from tests.local.worlds import formed_mesh, refusal
-
-KEY = wireguard_text(b"p" * 32)
-
-
-def seen(world: World, field: str) -> list[Any]:
-    """A field of each device, as all hosts show it after a while."""
-    world.run(5.0)
-    first, *others = ([row[field] for row in host.dashboard.members("demo")["statics"]] for host in world.hosts)
-    assert all(each == first for each in others)
-    return first
-
-
-def add(host: Host, **more: object) -> Any:
-    return host.ask("add-device", mesh="demo", name="phone", wireguard=KEY, **more)
 
 
 def test_a_device_has_its_address_and_its_tags_on_all_members() -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from smeg.documents.keys import wireguard_text
-from tests.local.test_device_identity import KEY, add, seen
+from tests.local.added_devices import KEY, add, seen
 from tests.local.worlds import DAY, formed_mesh, refusal
 
 NEW = {"name": "phone", "wireguard": wireguard_text(b"n" * 32)}

@@ -2,7 +2,7 @@
 
 from smeg.documents.keys import wireguard_text
 from smeg.edges.disk.mesh_description import encode, parse
-from tests.local.test_ended_devices import MeshWithPhone, has_tunnel
+from tests.local.mesh_with_phone import MeshWithPhone, has_tunnel
 from tests.local.worlds import refusal
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.tokens import read_token
-from tests.local.test_namesakes import led_to
+from tests.local.name_targets import led_to
 from tests.local.worlds import DAY, codes, days_pass, only_via, refusal, started_world
 
 

@@ -4,23 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from scenarios.simulated.simulation import Host
 from smeg.answers.mesh_view import find_memberships
-from smeg.names.index import MeshNames
+from tests.local.name_targets import led_to
 from tests.local.worlds import UntracedWorld
 from tests.variations import long_cases
 
 SEEDS = [0, 1, *long_cases(2, 3)]
-
-
-def led_to(seen_by: Host, name: str) -> set[str]:
-    """The hosts to which a name leads, as seen by one host."""
-    view = seen_by.dashboard.find("demo")
-    names = MeshNames()
-    names.set_members(view.table)
-    names.set_pruned(view.pruned)
-    hosts = {host.key: host.name for host in seen_by.world.hosts}
-    return {hosts[key] for key in names.called(name)}
 
 
 @pytest.mark.slow_variations

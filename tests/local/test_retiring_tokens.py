@@ -6,44 +6,14 @@ from copy import deepcopy
 
 import pytest
 
-from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.simulation import Host
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.removes import ExpiredTokens, InviteEnd, SettingPart
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
-from smeg.membership.core import Membership
-from smeg.membership.ledger import Ledger
-from tests.daemons.simulated import core
+from tests.local.token_steps import days_later, invite, ledger, newcomer, run_job
 from tests.local.worlds import DAY, codes, days_pass, formed_mesh, only_via
-
-
-def ledger(host: Host) -> Ledger:
-    return core(host, "membership@", Membership).ledger
-
-
-def invite(admin: Host, **arguments: object) -> str:
-    usual = {"ephemeral": True, "role": "client", "tags": ["ci"]}
-    return admin.ask("invite", mesh="demo", **usual | arguments)["token"]
-
-
-def newcomer(world: World) -> Host:
-    host = world.make_host(len(world.hosts) + 1)
-    host.runtime.wall_error = world.hosts[0].runtime.wall_error
-    world.hosts.append(host)
-    host.start()
-    world.run(0.3)
-    return host
-
-
-def run_job(world: World, token: str, leaves: bool = True) -> None:
-    job = newcomer(world)
-    job.ask("join-mesh", token=token)
-    world.run(1.0)
-    if leaves:
-        job.ask("leave-mesh", mesh="demo")
-        world.run(1.0)
-    job.crash()
 
 
 def stored(host: Host, token: str) -> list[type]:
@@ -53,11 +23,6 @@ def stored(host: Host, token: str) -> list[type]:
     tagged = (each for each in documents if isinstance(each, SettingPart | InviteEnd) and each.token is not None)
     about = [each for each in tagged if invitation.document.hash.startswith(each.token.invite)]
     return [type(each) for each in (*about, *(each for each in documents if each == invitation))]
-
-
-def days_later(world: World, days: float = 3) -> None:
-    days_pass(world, days)
-    world.run(480.0)
 
 
 def agree(*hosts: Host) -> bool:

@@ -6,28 +6,21 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.certificates import Role
-from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import node_key, x25519_public
+from smeg.documents.keys import x25519_public
 from smeg.documents.tokens import Contact, Token, read_token, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
-from smeg.local.joining import JOIN_GIVE_UP_AFTER, Joining, JoinKeys
+from smeg.local.joining import JOIN_GIVE_UP_AFTER, Joining
 from smeg.membership.switchboard import Switchboard
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
-from tests.builders import WALL, MadeMesh, Node, NodeLedger, grant, secret
+from tests.builders import WALL, Node, NodeLedger, grant, secret
+from tests.local.via_token import ADDRESS, FOUNDER, GONE, INVITE, KEYS, MESH, OTHER, PLACE, TOKEN
 
-MESH, OTHER = MadeMesh("via"), MadeMesh("elsewhere")
-INVITE = MESH.invite("fleet", uses=1000)
-FOUNDER = MESH.founder()
 PEER = MESH.joined("peer", INVITE, FOUNDER)
 CLIENT = MESH.joined("client", INVITE, FOUNDER, given=grant(Role.CLIENT))
-KEYS = JoinKeys(node_key(secret("joiner")), secret("joiner wireguard"), secret("joiner curve"))
 OWN_CURVE = x25519_public(KEYS.curve)
-PLACE, ADDRESS = Endpoint("mesh.example.org", 51800), Endpoint("192.0.2.9", 51800)
-GONE = Contact(x25519_public(FOUNDER.curve), (Endpoint("192.0.2.1", 51800),))
-TOKEN = read_token(write_token("home", MESH.admin, INVITE.document, INVITE.seed, (GONE,), (PLACE,)).reveal().decode())
 
 
 def found(curve: bytes, token: Token = TOKEN) -> Joining:

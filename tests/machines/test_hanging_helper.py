@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.machines.machine import Machine
-from tests.machines.test_own_user import DAEMON, HELPER
+from tests.machines.processes import DAEMON, HELPER
 from tests.machines.watching import no_ping_lost
 
 

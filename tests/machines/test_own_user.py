@@ -6,6 +6,7 @@ import json
 
 from tests.machines.bed import Bed
 from tests.machines.machine import Machine
+from tests.machines.processes import DAEMON, HELPER
 from tests.machines.user import form_mesh, install, ping, wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost, traces_in_the_running_system
 from tests.nodes import wait_for_value
@@ -13,8 +14,6 @@ from tests.released.programs import commit_of
 
 CONFIG = "/etc/smegmesh/node.yaml"
 DROP_IN = "/etc/systemd/system/smeg-node.service.d/test.conf"
-DAEMON = "$(systemctl show --property=MainPID --value smeg-node)"
-HELPER = "$(grep -lsx smeg-root /proc/[0-9]*/comm | cut -d / -f 3)"
 
 
 def root_processes(machine: Machine) -> list[str]:

@@ -10,7 +10,7 @@ from smeg.paths.agreements.negotiation import Event, State
 from smeg.paths.choice import Reason, Way, choose_path
 from smeg.paths.relays import Relays
 from smeg.paths.view import View
-from tests.paths.test_relays import MESH, NOBODY, clients, everybody, peers
+from tests.paths.sample_members import MESH, NOBODY, clients, everybody, peers
 
 CLIENT = clients()[0]
 RELAYS = Relays(everybody(), NOBODY).of(everybody()[CLIENT])

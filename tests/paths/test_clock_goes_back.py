@@ -3,7 +3,7 @@
 import pytest
 
 from tests.paths.random_networks import started_stage
-from tests.paths.test_simulated_paths import talk
+from tests.paths.talking import talk
 
 HOUR, YEAR = 3600.0, 365 * 86400.0
 

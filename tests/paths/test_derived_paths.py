@@ -7,7 +7,7 @@ import pytest
 from smeg.documents.keys import NodeKey
 from smeg.paths.derived_paths import DerivedPaths
 from smeg.paths.relays import Relays
-from tests.paths.test_relays import NOBODY, clients, everybody, peers
+from tests.paths.sample_members import NOBODY, clients, everybody, peers
 
 
 def relays_of(client: NodeKey) -> tuple[NodeKey, NodeKey]:

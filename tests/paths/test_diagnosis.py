@@ -18,8 +18,8 @@ from smeg.paths.diagnosis.causes import CLOCK_TOLERANCE, Observation, diagnose
 from smeg.replacing import replace
 from tests.builders import QUICK, WALL
 from tests.paths.random_networks import started_stage
-from tests.paths.test_relays import everybody, peers
-from tests.paths.test_simulated_paths import talk
+from tests.paths.sample_members import everybody, peers
+from tests.paths.talking import talk
 
 ASKER, OTHER = (everybody()[key] for key in peers()[:2])
 KEY, INDEX = ASKER.certified.wireguard, b"idx1"

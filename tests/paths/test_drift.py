@@ -7,7 +7,7 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.model.path_state import LOCALHOST, is_by_tcp
 from tests.paths.random_networks import started_stage
-from tests.paths.test_simulated_paths import talk
+from tests.paths.talking import talk
 
 
 def tunnel(stage, host, to):

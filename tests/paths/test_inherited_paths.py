@@ -13,11 +13,7 @@ from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.builders import QUICK
 from tests.paths.agreements import states
-from tests.paths.test_relays import ANY_AGE, MESH, NOBODY, clients, everybody, first_endpoint, peers
-
-
-def view_of(own: NodeKey) -> View:
-    return View(MESH.id, own, everybody(), NOBODY, (), 51820, 1420, 25)
+from tests.paths.sample_members import ANY_AGE, NOBODY, clients, first_endpoint, peers, view_of
 
 
 @st.composite

@@ -10,7 +10,7 @@ import pytest
 
 from tests.paths.mishaps import TroubledNetwork
 from tests.paths.random_networks import started_stage
-from tests.paths.test_simulated_paths import talk
+from tests.paths.talking import talk
 from tests.variations import long_cases
 
 SEQUENCES = int(os.environ.get("SMEG_MISHAPS", "120"))

@@ -4,8 +4,7 @@ prefixes of destination and source."""
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Container, Mapping, Sequence
-from functools import cache
+from collections.abc import Container, Mapping
 from ipaddress import IPv6Address, IPv6Network
 from itertools import permutations
 
@@ -13,9 +12,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.certificates import Role
-from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import MAX_VIA, Member, OwnRecord, Route
+from smeg.documents.records import MAX_VIA, Member, Route
 from smeg.interface.desired_state import desired_state
 from smeg.model.interface import InterfaceState
 from smeg.model.members import Members
@@ -24,46 +22,23 @@ from smeg.paths.relays import RELAY_TIMEOUT, RETURN_AFTER, RelayChoice, Relays, 
 from smeg.paths.view import View
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.builders import QUICK, MadeMesh, NodeLedger, grant, older, secret
+from tests.builders import QUICK, secret
 from tests.interface.fabric import Fabric
+from tests.paths.sample_members import (
+    ANY_AGE,
+    CLIENTS,
+    MESH,
+    NOBODY,
+    OLD,
+    PEERS,
+    clients,
+    everybody,
+    first_endpoint,
+    keys,
+    peers,
+)
 
-MESH = MadeMesh("carriers")
-PEERS = 6
-CLIENTS = 5
-NOBODY: frozenset[NodeKey] = frozenset()
 BEYOND = IPv6Network("2001:db8::/32")
-
-
-@cache
-def everybody() -> Members:
-    """Some peers, and some clients behind NAT. No client has chosen a relay."""
-    invite = MESH.invite("clients", uses=CLIENTS, given=grant(Role.CLIENT))
-    founders = [MESH.founder(f"peer {number}") for number in range(PEERS)]
-    clients = [
-        MESH.joined(f"client {number}", invite, founders[0], given=grant(Role.CLIENT)) for number in range(CLIENTS)
-    ]
-    ledger = NodeLedger(MESH.id)
-    for number, node in enumerate((*founders, *clients)):
-        places = (Endpoint("192.0.2.1", 51820 + number),) if node in founders else ()
-        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), places)).raw])
-    assert len(ledger.members) == PEERS + CLIENTS
-    return ledger.members
-
-
-def peers() -> list[NodeKey]:
-    return list(everybody().rings.peers)
-
-
-def clients() -> list[NodeKey]:
-    return list(everybody().rings.clients)
-
-
-def no_endpoints(members: Sequence[Member]) -> list[None]:
-    return [None for _ in members]
-
-
-def first_endpoint(members: Sequence[Member]) -> list[Endpoint | None]:
-    return [next(iter(member.record.wireguard), None) for member in members]
 
 
 def with_vias(vias: Mapping[int, list[int]], members: Members | None = None) -> Members:
@@ -96,24 +71,9 @@ VIAS = st.dictionaries(
     st.integers(0, CLIENTS - 1), st.lists(st.integers(0, PEERS - 1), max_size=PEERS, unique=True), max_size=CLIENTS
 )
 DEAD = st.frozensets(st.integers(0, PEERS + CLIENTS - 1), max_size=8)
-OLD = older(everybody(), everybody())
-"""A mesh in which all relays decrypt."""
 
 
-def in_groups(old: frozenset[int], unable: frozenset[int]) -> Members:
-    """The members. Some run an older version, and some can relay only what they decrypt."""
-    members = older(everybody(), keys(old))
-    changed = {key: replace(members[key], record=replace(members[key].record, relays=False)) for key in keys(unable)}
-    return members.change(changed)
-
-
-SOME = st.frozensets(st.integers(0, PEERS + CLIENTS - 1))
-ANY_AGE = st.one_of(st.just(everybody()), st.just(OLD), st.builds(in_groups, SOME, SOME))
 ABSENT = st.frozensets(st.integers(0, PEERS + CLIENTS - 1), max_size=4)
-
-
-def keys(numbers: frozenset[int]) -> frozenset[NodeKey]:
-    return frozenset([*peers(), *clients()][number] for number in numbers)
 
 
 @QUICK

@@ -21,18 +21,8 @@ from smeg.model.record_settings import MeshSettings
 from smeg.paths.relays import Relays
 from smeg.replacing import replace
 from tests.paths.random_networks import started_stage
+from tests.paths.talking import STEP, talk
 from tests.variations import long_cases
-
-STEP = 0.2
-"""Seconds between two pings."""
-
-
-def talk(stage, pairs: list[tuple[str, str]], seconds: float) -> list[tuple[str, str]]:
-    """Ping for so many seconds. Returns the pairs whose last ping was lost."""
-    for _ in range(round(seconds / STEP)):
-        stage.ping_pairs(pairs)
-        stage.run(STEP)
-    return [pair for pair, path in zip(pairs, stage.ping_pairs(pairs), strict=True) if not path.arrived]
 
 
 @pytest.mark.slow_variations

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -12,11 +10,9 @@ from scenarios.playing.stage import PlannedAct
 from scenarios.script.actions import PowerOff, Start
 from scenarios.script.selectors import Everyone
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import NodeKey, Secret
 from smeg.model.interface import INITIATION_BYTES, PeerStats, WgPeer
 from smeg.model.members import Members
 from smeg.model.path_state import LOCALHOST
-from smeg.model.slack import Slack
 from smeg.paths.evidence.udp_tests import (
     ANSWER_TIMEOUT,
     FIRST_RETRY,
@@ -26,15 +22,13 @@ from smeg.paths.evidence.udp_tests import (
     RETRY_INTERVAL,
     STABLE_AFTER,
     TEST_ALL_ENDPOINTS_AFTER,
-    UdpTests,
 )
-from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.builders import QUICK, WALL
+from tests.builders import QUICK
 from tests.paths.random_networks import started_stage
-from tests.paths.test_relays import MESH, NOBODY, everybody, peers
+from tests.paths.sample_members import everybody
+from tests.paths.udp_bench import OTHERS, OWN, Node
 
-OWN, *OTHERS = peers()
 SILENT, ANOTHER = (everybody()[key].certified.wireguard for key in OTHERS[:2])
 TIMES = st.floats(0.0, 100.0)
 LISTENS, TEST_PORT = Endpoint("192.0.2.1", 51820), Endpoint("192.0.2.1", 40000)
@@ -45,26 +39,6 @@ def response(packet: bytes) -> bytes:
     """The response of WireGuard to a handshake initiation, with only the fields that show which initiation it
     answers."""
     return (b"\x02".ljust(8, b"\0") + packet[4:8]).ljust(92, b"\0")
-
-
-class Node:
-    """The tests of one node. All peers are on its interface."""
-
-    def __init__(self) -> None:
-        drawn = iter(range(1, 1000))
-        self.view = View(MESH.id, OWN, everybody(), NOBODY, (), 51820, 1420, 25)
-        self.udp = UdpTests(Secret(b"o" * 32), lambda size: next(drawn).to_bytes(size, "big"), lambda: WALL, Slack())
-
-    def poll(self, silent: Iterable[bytes], now: float) -> dict[NodeKey, bytes]:
-        used = {everybody()[key].certified.wireguard: PeerStats(None, 200.0, 0, 0) for key in OTHERS}
-        packets = self.udp.due(self.view, {*silent}, used, now)
-        for key in packets:
-            self.udp.sent_to(key, now)
-        return packets
-
-    def is_blocked(self, now: float) -> bool:
-        self.udp.update(now)
-        return self.udp.udp_blocked
 
 
 # A node that has just started.

@@ -11,7 +11,7 @@ from scenarios.simulated.stage import SimulatedStage
 from smeg.model.record_settings import MeshSettings
 from smeg.replacing import replace
 from tests.paths.random_networks import BY_PATH, Nobody
-from tests.paths.test_simulated_paths import talk
+from tests.paths.talking import talk
 from tests.variations import long_cases
 
 pytestmark = pytest.mark.slow

@@ -2,81 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from random import Random
-
 from smeg.documents.endpoints import Endpoint
-from smeg.model.interface import PeerStats
-from smeg.paths.evidence.path_probes import PathProbes
 from smeg.relaying.port import OffloadResult
-from smeg.relaying.shared_port import PAUSE_FACTOR, REFRESH_FOR_STRANGER, SharedPort
+from smeg.relaying.shared_port import PAUSE_FACTOR, REFRESH_FOR_STRANGER
 from smeg.relaying.table import TRANSFER_PACKETS, Flow
-from smeg.schedule import Schedule
-from tests.relaying.test_relaying import ALICE, BOB, ENDPOINTS, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
+from tests.relaying.packets import ALICE, BOB, KEYS, ONE, TWO, A, B, answer, data, initiate
+from tests.relaying.port_bench import Bench, Port
 
 MOVED = Endpoint("198.51.100.9", 1024)
-
-
-class Port:
-    """WireGuard's port. A test puts packets into `arriving`, and finds in `sent` what has left."""
-
-    descriptors = (7,)
-    opened = True
-    last_offload = OffloadResult()
-
-    def __init__(self) -> None:
-        self.arriving: list[tuple[Endpoint, bytes]] = []
-        self.sent: list[tuple[Endpoint, bytes]] = []
-        self.sessions: set[int] = set()
-        self.flows: set[Flow] = set()
-
-    def receive_sessions(self, sessions: Collection[int]) -> None:
-        self.sessions = set(sessions)
-
-    def offload(self, flows: Collection[Flow]) -> None:
-        self.flows = set(flows)
-
-    def offloaded_flows(self) -> set[Flow]:
-        return self.flows
-
-    def forget(self) -> None:
-        self.flows = set()
-
-    def received(self) -> Iterator[tuple[Endpoint, bytes]]:
-        arrived, self.arriving = self.arriving, []
-        return iter(arrived)
-
-    def send(self, payload: bytes, to: Endpoint) -> None:
-        self.sent.append((to, payload))
-
-    def close(self) -> None:
-        pass
-
-
-class Bench:
-    """A relay through which Alice and Bob have a session."""
-
-    def __init__(self) -> None:
-        self.endpoints = {KEYS[each]: ENDPOINTS[each] for each in (ALICE, BOB)}
-        self.port = Port()
-        self.start_daemon()
-        assert self.passed(0.0, (A, initiate(BOB)), (B, answer(TWO, ONE))) == [B, A]
-        assert self.port.sessions == {ONE, TWO}
-
-    def start_daemon(self) -> None:
-        probes = PathProbes(RELAY, Random(1).randbytes, lambda key, source: False)
-        self.relay = SharedPort(KEYS[RELAY], probes, lambda _: None, self._tunnels, lambda: 0.0)
-        self.relay.opened(self.port)
-
-    def _tunnels(self) -> dict[bytes, PeerStats]:
-        return {key: PeerStats(endpoint, 1.0, 0, 0) for key, endpoint in self.endpoints.items()}
-
-    def passed(self, now: float, *packets: tuple[Endpoint, bytes]) -> list[Endpoint]:
-        """The endpoints to which these packets were sent on."""
-        self.port.arriving, self.port.sent = list(packets), []
-        self.relay.receive(now)
-        self.relay.act(Schedule(now))
-        return [to for to, _ in self.port.sent]
 
 
 def test_a_session_goes_on_when_a_nat_changes_the_port_of_one_end() -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from smeg.documents.removes import ExpiredTokens, InviteEnd
-from tests.local.test_retiring_tokens import days_later, invite, ledger, newcomer, run_job
+from tests.local.token_steps import days_later, invite, ledger, newcomer, run_job
 from tests.local.worlds import formed_mesh
 from tests.released import programs
 from tests.released.kept import since

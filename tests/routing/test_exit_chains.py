@@ -21,7 +21,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import RoutePolicy
 from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
-from tests.answers.test_route_reports import views
+from tests.answers.route_views import views
 from tests.builders import WALL, grant, secret
 from tests.routing.routed_meshes import Daemon, Meshes, annex
 

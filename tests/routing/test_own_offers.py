@@ -24,7 +24,7 @@ from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
 from smeg.routing.own_offers import NO_ROUTE, NO_UPLINK
 from smeg.routing.problems import exit_gone
-from tests.answers.test_route_reports import views, why
+from tests.answers.route_views import views, why
 from tests.builders import WALL, grant, secret
 from tests.routing.routed_meshes import Daemon, Meshes, mute
 

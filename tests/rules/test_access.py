@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from ipaddress import ip_network
 from itertools import product
 
@@ -18,17 +17,8 @@ from smeg.rules.services import EVERYTHING, Service
 from smeg.rules.signed_rules import SignedRules, check, pack, unpack
 from tests.builders import QUICK
 from tests.rules.entities import ADA, BO, CY, ENTITIES, MESH, OFFICE, PHONE, SHARED, WEB, key
+from tests.rules.sample_rules import MEANT, SERVICES, allows, signed
 
-GROUPS = {"team": ["ada", "bo"], "both": ["team", "cy"]}
-MEANT = {
-    "ada": [ADA], "bo": [BO], "cy": [CY], "web": [WEB], "phone": [PHONE], "tag:server": [WEB], "team": [ADA, BO],
-    "both": [ADA, BO, CY], "site:office": [SHARED], str(OFFICE): [SHARED], "all": [*ENTITIES[:-1]],
-    "internet": [ENTITIES[-1]],
-}  # fmt: skip
-SERVICES = {
-    "22/tcp": ("tcp", 22, 22), "20-30": ("", 20, 30), "25-90/tcp": ("tcp", 25, 90), "udp": ("udp", 1, 65535),
-    "53/udp": ("udp", 53, 53), "icmp": ("icmp", 0, 0),
-}  # fmt: skip
 ENDS = st.lists(st.sampled_from([name for name in MEANT if name != "internet"]), min_size=1, max_size=2)
 RULES = st.lists(
     st.fixed_dictionaries(
@@ -38,27 +28,6 @@ RULES = st.lists(
     max_size=4,
 )
 PACKETS = [("tcp", 22), ("tcp", 25), ("tcp", 80), ("udp", 25), ("udp", 53), ("icmp", 0)]
-
-
-def signed(rules: object) -> SignedRules:
-    found = check(json.dumps({"groups": GROUPS, "allow": rules}), ENTITIES, {})
-    assert not found.mistakes
-    return found.signed
-
-
-def allows(rules: list[dict[str, list[str]]], source: Entity, to: Entity, protocol: str, port: int) -> bool:
-    """The simple model: whether a rule names both ends and the port."""
-    return any(
-        any(source in MEANT[name] for name in rule["from"])
-        and any(to in MEANT[name] for name in rule["to"])
-        and ("ports" not in rule or any(is_among(SERVICES[name], protocol, port) for name in rule["ports"]))
-        for rule in rules
-    )
-
-
-def is_among(service: tuple[str, int, int], protocol: str, port: int) -> bool:
-    kind, first, last = service
-    return kind in (protocol, "" if port else protocol) and first <= port <= last
 
 
 def lets_in(target: Target, source: Entity, protocol: str, port: int) -> bool:

@@ -15,10 +15,10 @@ from smeg.errors import LocalError
 from smeg.model.ipv4 import derived_network
 from smeg.model.shares import range_of
 from smeg.replacing import replace
-from tests.answers.test_route_reports import views
+from tests.answers.route_views import views
 from tests.builders import WALL, older, secret
 from tests.local.worlds import UntracedWorld
-from tests.rules.test_both_ways import offices
+from tests.rules.offices import offices
 
 RULES = """allow:
   - {from: host2}

@@ -6,34 +6,18 @@ from ipaddress import IPv4Network
 
 import pytest
 
-from smeg.config.configuration import parse
 from smeg.documents.addresses import overlay_prefix
 from smeg.model import ipv4
-from smeg.model.shared_here import SharedHere
 from smeg.model.shares import range_of
-from smeg.replacing import replace
 from smeg.rules.access import targets
 from smeg.rules.entities import known_entities
 from smeg.rules.services import Service
 from smeg.rules.signed_rules import check
-from tests.builders import grant
 from tests.mesh_facts import facts_of
 from tests.routing.routed_meshes import Meshes
+from tests.rules.offices import OFFICE, offices
 
-OFFICE = IPv4Network("192.168.1.0/24")
 SSH = Service("tcp", 22, 22)
-
-
-def offices(**both_ways: bool) -> Meshes:
-    """A server, and for each site a member that shares `OFFICE` there."""
-    world = Meshes("a")
-    world.add("server", "a")
-    for site, goes_both_ways in both_ways.items():
-        request = {"network": str(OFFICE), "site": site, "translated": True, "both_ways": goes_both_ways}
-        config = replace(parse("backend: dry-run", "node.yaml"), shared=SharedHere().shared(request))
-        world.add(site, "a", config.routes, grant(prefixes=(str(ipv4.mapped(OFFICE)),)))
-    world.settle()
-    return world
 
 
 def let_in(world: Meshes, sources: str) -> set[str]:

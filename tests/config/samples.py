@@ -1,0 +1,107 @@
+"""A configuration with all keys, and values that are wrong."""
+
+from __future__ import annotations
+
+ALL = """
+stateDir: /srv/state
+runtimeDir: /srv/run
+name: paris-1
+role: client
+publicEndpoint: ["2001:db8::1", "[2001:db8::2]:51801", 192.0.2.1, "Host.Example:51802"]
+ipDiscovery: peers
+portMapping: true
+gossipPort: 0
+gossipAddress: "*"
+backend: dry-run
+wireguardProgram: /usr/bin/wireguard-go
+wireguardPort: 1
+mtu: 9000
+keepAliveWg: 0
+heartBeatInterval: 0.2
+repairInterval: 3600
+advertiseRoutes: true
+advertiseDefaults: on
+acceptDefaults: true
+advertise: [2001:db8:1::/48, 2001:db8:2::/48]
+importRoutes: ["2001:db8::/32"]
+exportRoutes: "!2001:db8:2::/48"
+weight: 255
+shards: 8
+exitProbe: "[2001:db8::99]:443"
+dnsAddress: ["::1", 127.0.0.53, "fd00::53"]
+dnsPort: 53
+dnsResolved: false
+dnsZone: .Mesh.Internal.
+deviceDns: 127.0.0.1
+hostsFile: /etc/hosts
+meshes:
+  office:
+    advertiseRoutes: false
+    importRoutes: ["!2001:db8:3::/48"]
+preUp: /bin/true
+postUp: ["/usr/sbin/ip link show %i", "/bin/sh -c 'echo $SMEG_MESH | logger'"]
+preDown: "/bin/true 'two words'"
+postDown: [/bin/true]
+hookTimeout: 3
+metricsListen: "[::1]:9478"
+logLevel: debug
+logFormat: json
+"""
+WRONG = {
+    "stateDir": "relative",
+    "runtimeDir": "/" + "r" * 100,
+    "controlGroup": "no group",
+    "name": "-no-",
+    "role": "boss",
+    "metered": "maybe",
+    "tokenFile": "token",
+    "publicEndpoint": "10.0.0.300",
+    "ipDiscovery": "public",
+    "portMapping": "upnp",
+    "gossipPort": "65536",
+    "gossipAddress": "localhost",
+    "backend": "magic",
+    "wireguardProgram": "./here",
+    "wireguardPort": "0",
+    "mtu": "1279",
+    "forwarding": "true",
+    "packetFilter": "open",
+    "presharedKeys": "ml-kem",
+    "keepAliveWg": "-1",
+    "heartBeatInterval": "0.1",
+    "suspectAfter": "0.9",
+    "restartGrace": "3601",
+    "hideAfter": "0",
+    "repairInterval": ".inf",
+    "advertiseRoutes": "1",
+    "advertiseDefaults": "perhaps",
+    "acceptDefaults": "maybe",
+    "advertise": "2001:db8::1/48",
+    "importRoutes": "everything",
+    "exportRoutes": "!2001:db8::",
+    "weight": "0",
+    "shards": "6",
+    "exitProbe": "192.0.2.1:80",
+    "share": "0.0.0.0/0",
+    "exitOffer": "maybe",
+    "exitUse": "-no-",
+    "exitOrDirect": "2",
+    "exitLocalNames": "2",
+    "alias": "-no-",
+    "services": "http",
+    "dnsAddress": "2001:db8::1",
+    "dnsPort": "65536",
+    "dnsResolved": "1",
+    "dnsZone": "home.local",
+    "deviceDns": "pi.hole",
+    "acceptNames": "work.smeg",
+    "hostsFile": "hosts",
+    "preUp": "true",
+    "postUp": "/bin/true | /bin/cat",
+    "preDown": '"/bin/true \'open"',
+    "postDown": "[/bin/true, /bin/true]",
+    "hookTimeout": "0",
+    "metricsListen": "localhost:9478",
+    "logLevel": "loud",
+    "logFormat": "xml",
+}

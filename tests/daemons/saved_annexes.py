@@ -1,0 +1,14 @@
+"""Reads the annexes that a daemon has."""
+
+from __future__ import annotations
+
+from scenarios.simulated.simulation import Host
+from smeg.membership.core import Membership
+from tests.daemons.simulated import core
+
+
+def annexes(host: Host, author: Host) -> dict[str, int]:
+    """The counters of the author's annexes that a host has for its first mesh, by label. Withdrawn ones are left
+    out."""
+    replica = core(host, "membership@", Membership).ledger.replica
+    return {annex.label: annex.counter for annex in replica.sorted_annexes(author.key) if annex.body}

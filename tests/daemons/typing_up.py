@@ -1,0 +1,15 @@
+"""Runs `smeg-cli` on a host, as a person who sets the host up would."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from scenarios.real.hosts import Host
+from tests.nodes import PATIENCE
+
+
+def cli(host: Host, *argv: str, status: int = 0) -> Any:
+    done = host.run(["smeg-cli", "--json", *argv], check=False, timeout=90 * PATIENCE)
+    assert done.returncode == status, done.stdout + done.stderr
+    return json.loads(done.stdout)

@@ -1,0 +1,23 @@
+"""Adds devices to a simulated peer, and reads how others see them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from scenarios.simulation import Host, World
+
+from smeg.documents.keys import wireguard_text
+
+KEY = wireguard_text(b"p" * 32)
+
+
+def seen(world: World, field: str) -> list[Any]:
+    """A field of each device, as all hosts show it after a while."""
+    world.run(5.0)
+    first, *others = ([row[field] for row in host.dashboard.members("demo")["statics"]] for host in world.hosts)
+    assert all(each == first for each in others)
+    return first
+
+
+def add(host: Host, **more: object) -> Any:
+    return host.ask("add-device", mesh="demo", name="phone", wireguard=KEY, **more)

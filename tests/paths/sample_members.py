@@ -1,0 +1,77 @@
+"""The peers and clients of a small mesh, for tests of the paths between them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cache
+
+from hypothesis import strategies as st
+
+from smeg.documents.certificates import Role
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member, OwnRecord
+from smeg.model.members import Members
+from smeg.paths.view import View
+from smeg.replacing import replace
+from tests.builders import MadeMesh, NodeLedger, grant, older
+
+MESH = MadeMesh("carriers")
+PEERS = 6
+CLIENTS = 5
+NOBODY: frozenset[NodeKey] = frozenset()
+
+
+@cache
+def everybody() -> Members:
+    """Some peers, and some clients behind NAT. No client has chosen a relay."""
+    invite = MESH.invite("clients", uses=CLIENTS, given=grant(Role.CLIENT))
+    founders = [MESH.founder(f"peer {number}") for number in range(PEERS)]
+    clients = [
+        MESH.joined(f"client {number}", invite, founders[0], given=grant(Role.CLIENT)) for number in range(CLIENTS)
+    ]
+    ledger = NodeLedger(MESH.id)
+    for number, node in enumerate((*founders, *clients)):
+        places = (Endpoint("192.0.2.1", 51820 + number),) if node in founders else ()
+        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), places)).raw])
+    assert len(ledger.members) == PEERS + CLIENTS
+    return ledger.members
+
+
+def peers() -> list[NodeKey]:
+    return list(everybody().rings.peers)
+
+
+def clients() -> list[NodeKey]:
+    return list(everybody().rings.clients)
+
+
+def no_endpoints(members: Sequence[Member]) -> list[None]:
+    return [None for _ in members]
+
+
+def first_endpoint(members: Sequence[Member]) -> list[Endpoint | None]:
+    return [next(iter(member.record.wireguard), None) for member in members]
+
+
+OLD = older(everybody(), everybody())
+"""A mesh in which all relays decrypt."""
+
+
+def in_groups(old: frozenset[int], unable: frozenset[int]) -> Members:
+    """The members. Some run an older version, and some can relay only what they decrypt."""
+    members = older(everybody(), keys(old))
+    changed = {key: replace(members[key], record=replace(members[key].record, relays=False)) for key in keys(unable)}
+    return members.change(changed)
+
+
+SOME = st.frozensets(st.integers(0, PEERS + CLIENTS - 1))
+ANY_AGE = st.one_of(st.just(everybody()), st.just(OLD), st.builds(in_groups, SOME, SOME))
+
+
+def keys(numbers: frozenset[int]) -> frozenset[NodeKey]:
+    return frozenset([*peers(), *clients()][number] for number in numbers)
+
+
+def view_of(own: NodeKey) -> View:
+    return View(MESH.id, own, everybody(), NOBODY, (), 51820, 1420, 25)

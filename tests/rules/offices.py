@@ -1,0 +1,26 @@
+"""A mesh in which members share offices."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Network
+
+from smeg.config.configuration import parse
+from smeg.model import ipv4
+from smeg.model.shared_here import SharedHere
+from smeg.replacing import replace
+from tests.builders import grant
+from tests.routing.routed_meshes import Meshes
+
+OFFICE = IPv4Network("192.168.1.0/24")
+
+
+def offices(**both_ways: bool) -> Meshes:
+    """A server, and for each site a member that shares `OFFICE` there."""
+    world = Meshes("a")
+    world.add("server", "a")
+    for site, goes_both_ways in both_ways.items():
+        request = {"network": str(OFFICE), "site": site, "translated": True, "both_ways": goes_both_ways}
+        config = replace(parse("backend: dry-run", "node.yaml"), shared=SharedHere().shared(request))
+        world.add(site, "a", config.routes, grant(prefixes=(str(ipv4.mapped(OFFICE)),)))
+    world.settle()
+    return world
