@@ -51,7 +51,7 @@ from smeg.edges.system.timer import suspended_seconds
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.liveness.line_times import LineTimes
 from smeg.liveness.watched_links import Outcome, WatchedLinks
-from smeg.local.interruptions import Interruptions
+from smeg.local.own.interruptions import Interruptions
 from smeg.local.settings import Keys
 from smeg.membership.switchboard import Switchboard
 from smeg.replacing import replace

@@ -9,7 +9,7 @@ from smeg.core import Message
 from smeg.edges.system.host_watch import AddressWatch
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.underlay import local_addresses
-from smeg.local.discovery import Discovery
+from smeg.local.own.discovery import Discovery
 from smeg.membership.switchboard import Switchboard
 
 REFRESH_EVERY = 30.0

@@ -8,16 +8,16 @@ Some code serves older members without asking for their version:
 
 | For | What is done | Where |
 |---|---|---|
-| release 1 | An eviction is signed a second time, in the form that release 1 reads. | `smeg/local/evicting.py` |
+| release 1 | An eviction is signed a second time, in the form that release 1 reads. | `smeg/local/admin/evicting.py` |
 | release 1 | New documents of admins have the format of a removal. | `smeg/documents/removes.py` |
 | releases 1, 2 | A record may lack a report of presence. | `smeg/membership/presence.py` |
-| release 2 | A dial-back that has given up too early does not count. | `smeg/local/dial_backs.py` |
-| release 3 | The setting that counts is signed again with the highest number. | `smeg/local/setting_copies.py` |
+| release 2 | A dial-back that has given up too early does not count. | `smeg/local/own/dial_backs.py` |
+| release 3 | The setting that counts is signed again with the highest number. | `smeg/local/admin/setting_copies.py` |
 | release 3 | Merged tags are signed again. | `smeg/model/tags.py` |
 | release 3 | It is inferred which settings an admin had seen. | `smeg/model/setting_versions.py` |
 | release 3 | An exit answers DNS queries to any address. | `smeg/host/packet_path.py` |
 | release 3 | The test of an exit accepts answers from the exit's DNS server. | `smeg/edges/system/exit_probe.py` |
-| release 4 | The eviction of a device is also published in an annex. | `smeg/local/evicting_devices.py` |
+| release 4 | The eviction of a device is also published in an annex. | `smeg/local/admin/evicting_devices.py` |
 """
 
 from __future__ import annotations
@@ -42,9 +42,10 @@ class Since:
     CLOCK: Final = 2
     """Older members are not sent the time: `smeg/membership/repair_rounds.py`."""
     RENEWALS: Final = 2
-    """Older members get no renewed or changed certificate: `smeg/local/renewing.py`, `smeg/local/granting.py`."""
+    """Older members get no renewed or changed certificate: `smeg/local/admin/renewing.py`,
+    `smeg/local/admin/granting.py`."""
     DIAL_BACKS: Final = 2
-    """Older members are not asked to dial this node: `smeg/local/reachability.py`."""
+    """Older members are not asked to dial this node: `smeg/local/own/reachability.py`."""
     ROLES_AND_OBSERVERS: Final = 2
     """While a member is older, the roles in the certificates count for everybody (`smeg/model/members.py`), and all
     observers of a member get and judge its heartbeats (`with_release_1` in `smeg/liveness/`)."""
@@ -62,7 +63,7 @@ class Since:
     """Tunnels with older members have no preshared key: `smeg/paths/agreements/preshared_keys.py`."""
     NEW_KEYS: Final = 5
     """Older admins cannot sign for a new WireGuard key, and older members do not reach the address of the former key.
-    `smeg/local/rekeying.py` says so."""
+    `smeg/local/own/rekeying.py` says so."""
 
     # Release 3 speaks version 6.
 
@@ -75,7 +76,7 @@ class Since:
     IPV4: Final = 6
     """Older members have no IPv4 address, so they have no say in who keeps one: `smeg/model/seniority.py`."""
     PINGS: Final = 6
-    """A dial-back to an older member includes no ping through the mesh: `smeg/local/dial_backs.py`."""
+    """A dial-back to an older member includes no ping through the mesh: `smeg/local/own/dial_backs.py`."""
 
     # Release 4 speaks version 7.
 
@@ -86,15 +87,16 @@ class Since:
     """While a member with IPv4 is older, the lower key keeps an address that two members have published:
     `smeg/model/seniority.py`, `smeg/routing/claims.py`."""
     FORGETTING: Final = 7
-    """Older members keep the members that an admin has forgotten. `smeg/local/forgetting.py` says so, and the forgotten
-    stay in the lists on which liveness agrees: `smeg/liveness/core.py`, `smeg/liveness/member_states.py`."""
+    """Older members keep the members that an admin has forgotten. `smeg/local/admin/forgetting.py` says so, and the
+    forgotten stay in the lists on which liveness agrees: `smeg/liveness/core.py`, `smeg/liveness/member_states.py`."""
     DEVICE_NUMBERS: Final = 7
     """Older members know neither the IPv4 addresses nor the tags of devices. A device's peer translates its packets to
     them: all of `smeg/routing/older_destinations.py`, and `smeg/host/meshes.py`, `smeg/host/packet_path.py`."""
     EXIT_DNS: Final = 7
     """Older exits pass DNS queries on without their daemon, and need no stand-in: `smeg/routing/faulty_exits.py`."""
     SPARES: Final = 7
-    """Older members cannot be the spare peer of a device, and know only its first peer: `smeg/local/spares.py`."""
+    """Older members cannot be the spare peer of a device, and know only its first peer:
+    `smeg/local/devices/spares.py`."""
     EPHEMERAL: Final = 7
     """Older members are not asked for `LONG_DEAD` (`smeg/liveness/hiding.py`). While a member is older, nobody drops
     the documents of ephemeral members: `smeg/membership/past.py`, `smeg/membership/upkeep.py`."""
@@ -103,7 +105,7 @@ class Since:
 
     RETIRED_TOKENS: Final = 8
     """While a member is older, admins retire no tokens, and nobody drops the documents of retired ones, because that
-    member would send them back: `smeg/local/retiring_tokens.py`, `smeg/membership/ledger.py`."""
+    member would send them back: `smeg/local/admin/retiring_tokens.py`, `smeg/membership/ledger.py`."""
     TUNNEL_TESTS: Final = 8
     """Older members are not asked why their tunnel is silent, and cannot be asked to forget a peer whose clock went
     back: `smeg/interface/diagnoser.py`. They are not told that their requests have old numbers, either:
@@ -112,7 +114,7 @@ class Since:
     """Older peers do not mend their tunnels when they are asked to, so they count as diallable:
     `smeg/documents/records.py`."""
     TWINS: Final = 8
-    """Older members are not asked to pass greetings between two daemons with one key: `smeg/local/witnesses.py`. An
+    """Older members are not asked to pass greetings between two daemons with one key: `smeg/local/own/witnesses.py`. An
     older daemon answers no greeting, so only its documents show that it is a twin: `smeg/local/publishing.py`."""
     GIVEN_NAMES: Final = 8
     """Older members pass on the names that admins give, but do not use them. `smeg/answers/given_names.py` says so."""

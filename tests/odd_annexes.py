@@ -32,7 +32,7 @@ from smeg.documents.signed_settings import seal_setting
 from smeg.documents.signing import parse
 from smeg.errors import LocalError
 from smeg.host.dry_run import DryRunRulesTable
-from smeg.local import renewing
+from smeg.local.admin import renewing
 from smeg.model import enforced_rules, exit_chains, ipv4, new_keys, restored, seniority, shares, withheld_offers
 from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.devices import details as device_details

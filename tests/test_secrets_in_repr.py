@@ -8,7 +8,7 @@ from actors.mesh_entry import MeshEntry
 from smeg import messages as m
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret
-from smeg.local.codes import ActiveCode, Code
+from smeg.local.codes.short_codes import ActiveCode, Code
 from smeg.local.settings import Keys, Origin
 from smeg.model.interface import InterfaceSpec
 from smeg.model.new_keys import KeptKey, PlannedKey

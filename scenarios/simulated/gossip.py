@@ -17,7 +17,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.line_times import LineTimes
-from smeg.local.interruptions import Interruptions
+from smeg.local.own.interruptions import Interruptions
 from smeg.membership.switchboard import Switchboard
 from smeg.model.round_trip import RoundTrip
 from smeg.wire import PayloadKind, pack

@@ -11,7 +11,7 @@ from smeg.api.operations import operation
 from smeg.commands.declaration import Http
 from smeg.commands.meshes import JOIN_MESH, Losses, MadeMesh, Parting
 from smeg.commands.values import Value
-from smeg.local.codes import is_code, parse_code
+from smeg.local.codes.short_codes import is_code, parse_code
 from smeg.steps.joining import join_arguments
 from smeg.steps.losses import losses_of
 from smeg.steps.new_mesh import create_mesh

@@ -25,7 +25,7 @@ from smeg.dns_labels import LABEL_RULE
 from smeg.documents.pasted_tokens import bare_token
 from smeg.documents.profile import MAX_DESCRIPTION_BYTES, MAX_TEXT, MAX_TEXTS
 from smeg.errors import LocalError
-from smeg.local.codes import is_code
+from smeg.local.codes.short_codes import is_code
 from smeg.model.ipv4 import read_range
 from smeg.model.shared_here import read_network
 from smeg.model.tags import MAX_TAGS

@@ -23,7 +23,7 @@ from smeg.commands.values import InMesh
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError, SmegError
-from smeg.local.codes import Code
+from smeg.local.codes.short_codes import Code
 from smeg.problems.members import NOT_JOINED, STAYS_OUT
 from smeg.replacing import replace
 from smeg.steps.inviting import may_belong_to_code

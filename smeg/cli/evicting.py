@@ -1,6 +1,6 @@
 """`smeg-cli evict` removes a member that is not trusted, and `smeg-cli forget` members that are dead.
 
-The daemon signs this in `smeg/local/evicting.py` and `smeg/local/forgetting.py`, and gossip spreads it.
+The daemon signs this in `smeg/local/admin/evicting.py` and `smeg/local/admin/forgetting.py`, and gossip spreads it.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ from smeg.decoding import decode
 from smeg.documents.pasted_tokens import bare_token, token_length
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
-from smeg.local.codes import Code, is_code, parse_code
+from smeg.local.codes.short_codes import Code, is_code, parse_code
 from smeg.steps.joining import MAX_TOKEN
 
 MAX_PASTED = 4 * MAX_TOKEN

@@ -2,32 +2,32 @@
 
 from __future__ import annotations
 
-from smeg.local.confirming import Confirming
+from smeg.local.admin.confirming import Confirming
+from smeg.local.admin.evicting_devices import LastingDeviceEvictions
+from smeg.local.admin.forgetting import Returning
+from smeg.local.admin.giving_names import NameGiver
+from smeg.local.admin.granting import Granting
+from smeg.local.admin.history_lists import HistoryLists
+from smeg.local.admin.invitations import TokenExpiry
+from smeg.local.admin.mesh_rules import MeshRules
+from smeg.local.admin.renewing import Renewing
+from smeg.local.admin.retiring_tokens import RetiringTokens
+from smeg.local.admin.setting_copies import SettingCopies
 from smeg.local.contacts import StoredContacts
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.dead_since import DeadSince
-from smeg.local.ended_devices import EndedDevices
-from smeg.local.evicting_devices import LastingDeviceEvictions
-from smeg.local.forgetting import Returning
-from smeg.local.giving_names import NameGiver
-from smeg.local.granting import Granting
-from smeg.local.history_lists import HistoryLists
-from smeg.local.invitations import TokenExpiry
-from smeg.local.known_endpoints import KnownEndpoints
+from smeg.local.devices.ended_devices import EndedDevices
+from smeg.local.devices.served_devices import ServedDevices
+from smeg.local.devices.static_client_host import StaticClientHost
 from smeg.local.leaving import Leaving
-from smeg.local.membership_alarms import MembershipAlarms
-from smeg.local.mesh_rules import MeshRules
-from smeg.local.own_certificate import OwnCertificate
-from smeg.local.own_role import OwnRole
-from smeg.local.presence_reports import PresenceReporter
-from smeg.local.profile_commands import OwnProfile
-from smeg.local.rekeying import Rekeying
-from smeg.local.renewing import Renewing
-from smeg.local.retiring_tokens import RetiringTokens
-from smeg.local.served_devices import ServedDevices
-from smeg.local.setting_copies import SettingCopies
-from smeg.local.static_client_host import StaticClientHost
-from smeg.local.witnesses import WitnessChoice
+from smeg.local.own.known_endpoints import KnownEndpoints
+from smeg.local.own.membership_alarms import MembershipAlarms
+from smeg.local.own.own_certificate import OwnCertificate
+from smeg.local.own.own_role import OwnRole
+from smeg.local.own.presence_reports import PresenceReporter
+from smeg.local.own.profile_commands import OwnProfile
+from smeg.local.own.rekeying import Rekeying
+from smeg.local.own.witnesses import WitnessChoice
 from smeg.model.record_settings import MeshSettings
 
 

@@ -48,7 +48,7 @@ class MeshContext:
         self.saving = Saving(stored)
         self.publishing = Publishing(self.directory, keys.identity, self.saving)
         self.as_spare: tuple[StaticClient, ...] = ()
-        """The devices of other peers for which this node is the spare. `served_devices.py` sets it."""
+        """The devices of other peers for which this node is the spare. `devices/served_devices.py` sets it."""
         self.waiting_requests: deque[m.Request] = deque()
         """The commands that wait for their turn (`requests.py`)."""
 

@@ -21,12 +21,12 @@ from smeg.local.behaviours import Behaviours
 from smeg.local.contacts import Introduction
 from smeg.local.context import MeshContext
 from smeg.local.joining import Joining, JoinKeys, JoinResult
+from smeg.local.own.relay import OwnRelay
+from smeg.local.own.restored import Restored
 from smeg.local.progress import State
 from smeg.local.record import OwnRecordWriter
-from smeg.local.relay import OwnRelay
 from smeg.local.remembered import about, remember
 from smeg.local.requests import Requests
-from smeg.local.restored import Restored
 from smeg.local.saving import Change
 from smeg.local.settings import Keys, Origin
 from smeg.local.unasked_work import UnaskedWork

@@ -40,8 +40,8 @@ from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.local.contacts import StoredContacts, introduce
 from smeg.local.context import MeshContext
-from smeg.local.membership_alarms import MembershipAlarms
-from smeg.local.own_role import OwnRole
+from smeg.local.own.membership_alarms import MembershipAlarms
+from smeg.local.own.own_role import OwnRole
 from smeg.local.via import ViaSearch, readable
 from smeg.membership.chain import Chain, MissingDocuments
 from smeg.model.ipv4 import plain

@@ -18,7 +18,7 @@ from smeg.commands.catalogue import find
 from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, TEST_PORTS
 from smeg.core import Message
 from smeg.errors import LocalError
-from smeg.local import admins, evicting, invitations, ipv4_setting
+from smeg.local.admin import admins, evicting, invitations, ipv4_setting
 from smeg.local.behaviours import Behaviours
 from smeg.local.carrying_out import function_for
 from smeg.local.joining import join_again

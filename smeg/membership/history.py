@@ -2,7 +2,8 @@
 
 It follows from the signed documents that every member keeps. For each node only the latest admission, change, eviction
 and leave are known, so the history cannot grow beyond the replica. Admins sign lists of the entries that they know
-(`smeg.local.history_lists`). So nobody can leave out an entry unnoticed, and the documents alone prove the history.
+(`smeg.local.admin.history_lists`). So nobody can leave out an entry unnoticed, and the documents alone prove the
+history.
 """
 
 from __future__ import annotations

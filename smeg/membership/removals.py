@@ -2,7 +2,7 @@
 
 A node is *orphaned* if its admission is void, or if the peer that countersigned its certificate is orphaned.
 `_is_admission_void` has the four reasons. An admin lists in each eviction the nodes that stay
-(`smeg/local/evicting.py`), so orphans are mostly nodes that the admin did not know.
+(`smeg/local/admin/evicting.py`), so orphans are mostly nodes that the admin did not know.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The expired tokens that admins have retired, so that nothing else has to be kept about them.
 
 An admin signs in an `ExpiredTokens`: of my tokens that expired before this time, only the listed ones still have users
-(`smeg/local/retiring_tokens.py`). All its other tokens with such a deadline are *retired*:
+(`smeg/local/admin/retiring_tokens.py`). All its other tokens with such a deadline are *retired*:
 
 - Peers admit nobody with a retired token, and a node that turns up with one is orphaned (`removals.py`).
 - Each node drops the token's invitation, its tags and its `InviteEnd`, and refuses them afterwards (`ledger.py`).

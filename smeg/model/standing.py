@@ -6,7 +6,7 @@
 4. Of several rivals the one that was signed last wins, but a time in the future loses.
 
 The result depends only on the documents and on a `SettingsClock`. Admins sign what their clocks say about rivals and
-trials (`smeg.local.setting_copies`), and from then on the clocks of the members do not matter.
+trials (`smeg.local.admin.setting_copies`), and from then on the clocks of the members do not matter.
 """
 
 from __future__ import annotations

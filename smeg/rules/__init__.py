@@ -3,7 +3,7 @@
 On the admin's machine, after `smeg-cli rules apply` has sent the text to the daemon:
 
 1. `signed_rules.check` parses the YAML, looks up the id of each name, and runs the file's tests.
-2. `smeg/local/mesh_rules.py` calls it, and signs the text and these ids as the mesh's setting `rules`.
+2. `smeg/local/admin/mesh_rules.py` calls it, and signs the text and these ids as the mesh's setting `rules`.
 
 Gossip takes the setting to all members, like any signed document. On each of them:
 

@@ -13,7 +13,7 @@ from smeg.edges.serving.code_offering import offer_token, open_at_router
 from smeg.edges.serving.control_client import default_socket
 from smeg.edges.serving.control_group import group_of
 from smeg.errors import LocalError, RemoteError
-from smeg.local.codes import Code, easiest_endpoint, lan_endpoint
+from smeg.local.codes.short_codes import Code, easiest_endpoint, lan_endpoint
 
 CODE_SECONDS = 600
 """Seconds for which a code is valid."""

@@ -6,7 +6,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.meshes import JoiningMesh
 from smeg.commands.node import STATUS
 from smeg.edges.serving.code_client import fetch_token
-from smeg.local.codes import Code
+from smeg.local.codes.short_codes import Code
 
 MAX_TOKEN = 32 * 1024
 """The most characters of a token. A request to the daemon has room for them."""

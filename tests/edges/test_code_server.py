@@ -18,8 +18,8 @@ from smeg.edges.serving.code_client import fetch_token
 from smeg.edges.serving.code_offering import local_address, offer_token
 from smeg.edges.serving.code_server import MAX_SILENT
 from smeg.errors import LocalError
-from smeg.local.code_words import FIRST
-from smeg.local.codes import ATTEMPTS, Code
+from smeg.local.codes.code_words import FIRST
+from smeg.local.codes.short_codes import ATTEMPTS, Code
 from tests.edges.transports import free_port
 from tests.nodes import wait_for
 from tests.odd_values import DEEP, OTHERS, TEXTS, variants

@@ -16,7 +16,7 @@ from smeg.edges.system.nat64 import read_prefixes
 from smeg.edges.wireguard.port import split_joined
 from smeg.errors import LocalError, RemoteError, SmegError
 from smeg.liveness.beat import Beat
-from smeg.local.code_exchange import Inviter, Joiner, read_opening
+from smeg.local.codes.code_exchange import Inviter, Joiner, read_opening
 from smeg.paths.evidence.initiation import ENTROPY, answered
 from smeg.paths.evidence.path_probes import PathProbes
 from tests.edges import played_router as played

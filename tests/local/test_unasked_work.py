@@ -6,9 +6,9 @@ import pytest
 
 from smeg.core import Message
 from smeg.errors import LocalError
-from smeg.local import invitations
-from smeg.local.confirming import Confirming
-from smeg.local.invitations import TokenExpiry
+from smeg.local.admin import invitations
+from smeg.local.admin.confirming import Confirming
+from smeg.local.admin.invitations import TokenExpiry
 from smeg.local.publishing import Publishing
 from smeg.local.unasked_work import RETRY_AFTER_SECONDS, UnaskedWork
 from smeg.schedule import Schedule

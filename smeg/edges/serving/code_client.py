@@ -11,8 +11,8 @@ from smeg.edges.serving.code_server import ANSWERED, LENGTH, UNKNOWN
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.underlay import connect
 from smeg.errors import LocalError, RemoteError
-from smeg.local.code_exchange import MESSAGE_BYTES, Joiner
-from smeg.local.codes import Code
+from smeg.local.codes.code_exchange import MESSAGE_BYTES, Joiner
+from smeg.local.codes.short_codes import Code
 
 _TIMEOUT = 10.0
 _FIRST_ROUND_TIMEOUT = 3.0

@@ -34,8 +34,8 @@ from smeg.edges.serving.code_offering import local_address
 from smeg.edges.system.port_mapping import PortMappings
 from smeg.errors import LocalError, RemoteError
 from smeg.foreign_json import parse_json
-from smeg.local.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening
-from smeg.local.codes import ActiveCodes
+from smeg.local.codes.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening
+from smeg.local.codes.short_codes import ActiveCodes
 from smeg.schedule import Schedule
 
 LENGTH = struct.Struct(">H")

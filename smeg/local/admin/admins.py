@@ -1,0 +1,208 @@
+"""The commands about admins and the root key: listing, adding and removing admins, and saving or deleting the root key.
+
+Only the root key can add an admin, or renew an admin's certificate. `smeg-cli root export` takes the root key from a
+backup, so that it does not pass the control socket. `smeg.membership.admins` decides on every node which changes count.
+"""
+
+from __future__ import annotations
+
+from binascii import a2b_base64
+from math import inf
+
+from smeg.commands.admins import (
+    ADMIN_ADD,
+    ADMIN_LIST,
+    ADMIN_REMOVE,
+    ROOT_FORGET,
+    ROOT_USE,
+    AdminList,
+    AdminRow,
+    MadeAdmin,
+    OneMember,
+    RemovedAdmin,
+    RemovingAdmin,
+    RootKeyMoved,
+    UsingRoot,
+)
+from smeg.commands.values import InMesh
+from smeg.core import Message
+from smeg.documents.addresses import node_id
+from smeg.documents.admin_documents import seal_admin_change, seal_admin_removal
+from smeg.documents.certificates import EVERYWHERE, AdminCertificate, Grant, Role, new_admin
+from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
+from smeg.documents.records import PREFIX_BYTES, Member
+from smeg.documents.removes import AdminChange
+from smeg.errors import LocalError
+from smeg.limits import LIFETIME
+from smeg.local.admin.still_valid import MAX_STILL_VALID, documents_in_use
+from smeg.local.authority import Authority
+from smeg.local.carrying_out import carries_out
+from smeg.local.context import MeshContext
+from smeg.local.directory import MemberDirectory
+from smeg.local.lookup import as_member, find_member, find_node
+from smeg.local.saving import Change
+from smeg.replacing import replace
+
+
+@carries_out(ADMIN_LIST)
+def list_admins(context: MeshContext, arguments: InMesh) -> Change[AdminList]:
+    directory = context.directory
+    rows: list[AdminRow] = []
+    for admin in _newest_certificates(directory):
+        holder = directory.holder(admin)
+        rows.append(
+            {
+                "name": holder.record.name if holder is not None else "",
+                "node": node_id(holder.key) if holder is not None else "",
+                "key": node_id(admin.key),
+                "since": admin.serial,
+                "expires": admin.grant.expires,
+                "self": holder is not None and holder.key == directory.own,
+            }
+        )
+    return Change(answer={"mesh": context.mesh, "admins": rows, "root": context.authority.has_root()})
+
+
+def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
+    return list({admin.key: admin for admin in directory.admins}.values())
+
+
+# Adding.
+
+
+@carries_out(ADMIN_ADD)
+def add_admin(context: MeshContext, arguments: OneMember) -> Change[MadeAdmin]:
+    context.authority.root()  # Raises if the root key is not here.
+    target = find_member(context.directory, arguments["node"])
+    answer: MadeAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
+    if target.key in context.directory.admin_nodes():
+        return Change(answer={**answer, "already": True, "changed": False})
+    # If the member was an admin before, admin changes have ended its earlier certificates. The new one needs a higher
+    # serial.
+    changes = ((change, context.verifier.read(change.admin)) for change in context.directory.documents(AdminChange))
+    ended = [each.serial for each, about in changes if isinstance(about, AdminCertificate) and about.key == target.key]
+    serial = max(context.wall(), max(ended, default=0) + 1)
+    grant = Grant(Role.PEER, EVERYWHERE, True, context.wall() + LIFETIME)
+    return Change(documents=_appoint(context, target.key, serial, grant, at=0), answer=answer)
+
+
+def renew_admins(context: MeshContext) -> None:
+    """Renew the certificates of admins after half of their time, if the root key is here."""
+    if not context.authority.has_root():
+        return
+    wall = context.wall()
+    for admin in _newest_certificates(context.directory):
+        if 2 * (admin.grant.expires - wall) < LIFETIME:
+            # The serial says since when a node has been an admin, so it stays the same.
+            grant = replace(admin.grant, expires=wall + LIFETIME)
+            context.saving.commit(Change(documents=_appoint(context, admin.key, admin.serial, grant, at=wall)))
+
+
+def _appoint(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: int) -> tuple[bytes, ...]:
+    by, root = context.authority.root()
+    certificate = context.verifier.read(new_admin(root, key, serial, grant).raw)
+    assert isinstance(certificate, AdminCertificate)
+    return by.document.raw, seal_admin_change(context.mesh, certificate, by.document, root, at, appoints=True).raw
+
+
+# Removing.
+
+
+@carries_out(ADMIN_REMOVE)
+def remove_admin(context: MeshContext, arguments: RemovingAdmin) -> Change[RemovedAdmin]:
+    """Remove an admin, and void what it has signed in the last `undo` seconds."""
+    directory, text = context.directory, arguments["node"]
+    admin = _find(directory, text)
+    if all(other.key == admin.key for other in directory.admins):
+        hint = "make another member an admin first: `smeg-cli admin add`"
+        raise LocalError("last-admin", f"{text} is the only admin", hint)
+    holder = directory.holder(admin)
+    name, node = (holder.record.name, node_id(holder.key)) if holder else ("", "")
+    answer: RemovedAdmin = {"removed": name, "node": node, "key": node_id(admin.key), "changed": True}
+    documents, left_out = _sign_removal(context, admin, arguments.get("undo") or 0)
+    return Change(documents=documents, answer={**answer, "left_out": left_out} if left_out else answer)
+
+
+def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
+    """The documents that remove the admin on a node that is being evicted. Empty if the node is no admin, or if its
+    admin key is the one that signs here."""
+    found = [admin for admin in context.directory.admins if context.directory.holder(admin) == member]
+    by, _ = _signer(context.authority)
+    return tuple(raw for admin in found if admin.key != by.key for raw in _sign_removal(context, admin, 0)[0])
+
+
+def _find(directory: MemberDirectory, text: str) -> AdminCertificate:
+    """The newest certificate of an admin, found by its node or by the beginning of its key's id."""
+    admins, key = directory.admins[::-1], find_node(directory, text)
+    named = [admin for admin in admins if admin.key == key]
+    if not named:
+        target = as_member(directory, text, key)
+        named = [admin for admin in admins if directory.holder(admin) == target]
+    if not named:
+        raise LocalError("not-an-admin", f"{text} is not an admin", "`smeg-cli admin list` shows who is")
+    return named[0]
+
+
+def _signer(authority: Authority) -> tuple[AdminCertificate, Secret]:
+    """The root key if it is on this node, because no admin can contest what it signs. Otherwise this node's admin
+    key."""
+    return authority.root() if authority.has_root() else authority.admin()
+
+
+def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> tuple[tuple[bytes, ...], int]:
+    """The documents that remove an admin, which list those of the admin's own documents that stay valid. Also returns
+    the number of documents for which they had no room."""
+    by, seed = _signer(context.authority)
+    directory, wall = context.directory, context.wall()
+    certificates = directory.certificates_of(admin)
+    in_use = documents_in_use(directory, certificates, wall - undo if undo else inf)
+    still_valid = frozenset(in_use[:MAX_STILL_VALID])
+    own = directory.everybody().get(directory.own)
+    if own is not None and any(
+        certified.admin in certificates and certified.signed_by_admin[:PREFIX_BYTES] not in still_valid
+        for certified in own.certified.with_ancestors()
+    ):
+        hint = "undo less, and evict the other nodes"
+        raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
+    changes = seal_admin_removal(context.mesh, admin, by.document, seed, wall, still_valid)
+    return (by.document.raw, *(change.raw for change in changes)), len(in_use) - len(still_valid)
+
+
+# The root key.
+
+
+@carries_out(ROOT_USE)
+def use_root_key(context: MeshContext, arguments: UsingRoot) -> Change[RootKeyMoved]:
+    root, stored = _parse_key(arguments["root"]), context.saving.stored
+    if node_key(root) != stored.root:
+        raise LocalError("wrong-root", f"this is not the root key of {stored.name}", "give the file of that mesh")
+    return set_root_key(context, root)
+
+
+@carries_out(ROOT_FORGET)
+def forget_root_key(context: MeshContext, arguments: InMesh) -> Change[RootKeyMoved]:
+    return set_root_key(context, None)
+
+
+def set_root_key(context: MeshContext, root: Secret | None) -> Change[RootKeyMoved]:
+    """Save the root key on this node. None deletes it."""
+    stored = context.saving.stored
+    if root == stored.root_seed:
+        return Change(answer={"mesh": stored.name, "already": True, "changed": False})
+
+    def saved(now: float) -> list[Message]:
+        context.authority.set_root_key(root)
+        return []
+
+    return Change(files=replace(stored, root_seed=root), answer={"mesh": stored.name, "changed": True}, on_saved=saved)
+
+
+def _parse_key(text: str) -> Secret:
+    try:
+        # The argument is the base64 text from the key's file.
+        seed = a2b_base64(text, strict_mode=True)
+    except ValueError:
+        seed = b""
+    if len(seed) != KEY_BYTES:
+        raise LocalError("wrong-root", "this is not a root key", "give a file from `smeg-cli root export`")
+    return Secret(seed)

@@ -1,0 +1,157 @@
+"""The commands by which an admin gives names and forwards domains. Each signs a new version of the setting."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TypedDict, cast
+
+from smeg.commands.names import (
+    ADD_NAME,
+    FORWARD_DOMAIN,
+    REMOVE_NAME,
+    ChangedName,
+    NameTarget,
+    NewForward,
+    NewName,
+    OneName,
+)
+from smeg.documents.addresses import node_id
+from smeg.documents.certificates import MAX_TIME
+from smeg.documents.signed_settings import LONGEST
+from smeg.domains import MAX_DOMAINS, closest
+from smeg.errors import LocalError
+from smeg.local.admin.name_targets import find_target, refused_askers
+from smeg.local.carrying_out import method_carries_out
+from smeg.local.context import MeshContext
+from smeg.local.saving import Change
+from smeg.model.given_names import MAX_NAMES, WILDCARD, GivenName, GivenNames, full_name, key_of
+from smeg.model.name_merging import SETTING, Decision, merge, names_in, pack
+from smeg.model.naming import names_of
+from smeg.names.outside import endpoint_names
+
+_MAKE_ROOM = "remove some with `smeg-cli name remove`; a wildcard can replace many names"
+
+
+class HostZones(TypedDict):
+    """Node adds these to the arguments, because the actors of one mesh do not know them."""
+
+    zone: str
+    """This host's `dnsZone`."""
+    mesh_zones: list[str]
+    """The zones of all meshes of this node."""
+
+
+class NameGiver:
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._directory = context.directory
+
+    @method_carries_out(ADD_NAME)
+    def add(self, arguments: NewName) -> Change[ChangedName]:
+        name = GivenName(self._key(arguments["name"], arguments), find_target(self._context, arguments))
+        if name.is_outside and name.is_exact and "." not in name.base:
+            raise LocalError("bad-argument", f"{name.key} is a top-level domain", "leave out the dot")
+        if name.is_outside and name.is_exact and name.base in endpoint_names([self._directory.members]):
+            message = f"{name.base} is the endpoint of a member, which has to be found without the mesh"
+            raise LocalError("name-taken", message, "choose another name")
+        return self._give(name, arguments, [])
+
+    @method_carries_out(FORWARD_DOMAIN)
+    def forward(self, arguments: NewForward) -> Change[ChangedName]:
+        key = self._key(arguments["domain"].strip().removesuffix(".") + ".", arguments)
+        if key.startswith(WILDCARD) or not key.endswith("."):
+            message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
+            raise LocalError("bad-argument", message, "give a domain such as office.lan")
+        server = find_target(self._context, arguments)
+        return self._give(GivenName(key, server, is_forwarded=True), arguments, refused_askers(self._context, server))
+
+    @method_carries_out(REMOVE_NAME)
+    def remove(self, arguments: OneName) -> Change[ChangedName]:
+        key, decisions = self._key(arguments["name"], arguments), self._decisions()
+        # A forwarded domain may have a single label, such as `lan`.
+        known = [decisions[each] for each in (key, f"{key}.") if each in decisions and (each == key or "." not in key)]
+        if not known:
+            message = f"no admin has given the name {self._full_name(key, arguments)}"
+            raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
+        return self._decide(min(known, key=lambda each: each.name is None).key, None, arguments, [])
+
+    def _key(self, text: str, arguments: Mapping[str, object]) -> str:
+        """Raises `LocalError`, also if this node is no admin."""
+        self._context.authority.admin()
+        try:
+            return key_of(text, (self._directory.mesh_name, self._context.mesh), _zones(arguments)["zone"])
+        except ValueError as error:
+            hint = "give a label such as wiki, or a full name such as wiki.example.org or '*.lab.example.org'"
+            raise LocalError("bad-argument", f"the name {error}", hint) from None
+
+    def _full_name(self, key: str, arguments: Mapping[str, object]) -> str:
+        return full_name(key, f"{self._directory.mesh_name}.{_zones(arguments)['zone']}")
+
+    def _give(self, name: GivenName, arguments: NameTarget, refused: list[str]) -> Change[ChangedName]:
+        zones, present = _zones(arguments), names_in(self._decisions().values()).by_key
+        if name.is_outside and (name.base == zones["zone"] or closest(name.base, zones["mesh_zones"])):
+            raise LocalError("bad-argument", f"{name.base} is reserved for the zones of meshes", "use another domain")
+        if name.key not in present:
+            self._check_is_unused(name.key)
+            _check_limits(GivenNames([*present.values(), name]))
+        elif present[name.key] != name and not arguments.get("replace"):
+            message = f"{self._full_name(name.key, arguments)} already leads elsewhere"
+            raise LocalError("name-taken", message, "to change its target, add --replace")
+        return self._decide(name.key, name, arguments, refused)
+
+    def _check_is_unused(self, key: str) -> None:
+        members = self._directory.everybody()
+        # After `rename`, the record with the new name may not be signed yet.
+        if key == self._context.publishing.writer.wanted.name:
+            raise LocalError("name-taken", f"{key} already leads to the member {key}", "choose another name")
+        for node, member in members.items():
+            if key in (node_id(node), *names_of(member)):
+                message = f"{key} already leads to the member {member.record.name}"
+                raise LocalError("name-taken", message, "choose another name")
+        label, _, peer = key.partition(".")
+        for serving, device in self._context.facts.devices.values():
+            if device.name == label and (key == label or peer in names_of(members[device.first_peer or serving])):
+                raise LocalError("name-taken", f"{key} already leads to a device", "choose another name")
+
+    def _decisions(self) -> dict[str, Decision]:
+        return dict(merge(self._directory.setting(SETTING).rivals).decisions)
+
+    def _decide(
+        self, key: str, name: GivenName | None, arguments: Mapping[str, object], refused: list[str]
+    ) -> Change[ChangedName]:
+        """A decision that counts already is signed again only to settle a conflict."""
+        signer, standing, decisions = self._context.settings, self._directory.setting(SETTING), self._decisions()
+        before = decisions.get(key)
+        answer = ChangedName(
+            name=self._full_name(key, arguments),
+            domain=name.base if name is not None and name.is_outside else None,
+            refused=refused,
+            changed=before is None or before.name != name or key in merge(standing.rivals).lost,
+        )
+        if not answer["changed"]:
+            return Change(answer=answer)
+        admin = self._context.authority.admin()[0].document.hash
+        # Whatever the clocks say, a decision is later than the decision that it replaces.
+        at = min(max(signer.time(), before.at + 1 if before is not None else 0), MAX_TIME)
+
+        def value(number: int) -> bytes:
+            decisions[key] = Decision(key, name, (admin, number), at)
+            packed = pack(decisions)
+            if len(packed) > LONGEST:
+                packed = pack({its_key: each for its_key, each in decisions.items() if each.name is not None})
+            if len(packed) > LONGEST:
+                raise LocalError("too-many-names", f"the names would take more than {LONGEST} bytes", _MAKE_ROOM)
+            return packed
+
+        return Change(documents=signer.change(standing, value).documents, answer=answer)
+
+
+def _zones(arguments: Mapping[str, object]) -> HostZones:
+    return cast("HostZones", arguments)
+
+
+def _check_limits(names: GivenNames) -> None:
+    if len(names.by_key) > MAX_NAMES:
+        raise LocalError("too-many-names", f"a mesh can have at most {MAX_NAMES} given names", _MAKE_ROOM)
+    if len(names.outside_domains()) > MAX_DOMAINS:
+        raise LocalError("too-many-names", f"a mesh can use at most {MAX_DOMAINS} outside domains", _MAKE_ROOM)

@@ -1,0 +1,109 @@
+"""The commands `grant` and `revoke`: an admin changes the role, the rights and the tags of a member.
+
+The role and the rights are in the member's certificate. So `renewing` offers the member a new certificate in an annex,
+and the member adopts it (`own_certificate`). Tags, by which rules name members, are a setting of the mesh.
+A device can have only tags (`device_identity`).
+"""
+
+from __future__ import annotations
+
+from smeg.commands.admins import GRANT, ChangingRights, RightsOfNode
+from smeg.commands.members import MemberRights
+from smeg.documents.addresses import node_id
+from smeg.documents.certificates import TERM, Grant, Role
+from smeg.documents.records import Member
+from smeg.documents.signing import MAX_PREFIXES
+from smeg.errors import LocalError
+from smeg.gossip_versions import Since
+from smeg.local.admin.renewing import Renewing
+from smeg.local.carrying_out import method_carries_out
+from smeg.local.context import MeshContext
+from smeg.local.devices.device_identity import grant_to_device
+from smeg.local.lookup import as_member, find_node_or_device
+from smeg.local.saving import Change
+from smeg.model import tags
+from smeg.model.ipv4 import plain, read
+from smeg.replacing import replace
+
+
+class Granting:
+    def __init__(self, context: MeshContext, renewing: Renewing) -> None:
+        self._context = context
+        self._renewing = renewing
+
+    @method_carries_out(GRANT)
+    def grant(self, arguments: ChangingRights) -> Change[RightsOfNode]:
+        context = self._context
+        admin, _ = context.authority.admin()
+        found = find_node_or_device(context, arguments["node"])
+        if isinstance(found, tuple):
+            return grant_to_device(context, *found, arguments)
+        member = as_member(context.directory, arguments["node"], found)
+        if member.record.protocol < Since.RENEWALS:
+            hint = "upgrade smeg-node there, or let it join again with a new token"
+            raise LocalError("old-version", f"{member.record.name} runs release 1, which cannot change this", hint)
+        before = self._renewing.newest_grant(member)
+        after = changed_grant(before, arguments)
+        documents, all_tags = _change_tags(context, member, arguments)
+        answer: RightsOfNode = {
+            "name": member.record.name,
+            "node": node_id(member.key),
+            **grant_as_json(after),
+            "tags": all_tags,
+            "device": False,
+            "already": after == before and not documents,
+            "changed": after != before or bool(documents),
+        }
+        # The offer takes effect by itself, so it comes after everything that may refuse the command.
+        if after != before:
+            # The certificate lasts for a whole term, unless that of the admin ends before.
+            until = min(max(after.expires, context.wall() + TERM), admin.grant.expires)
+            self._renewing.offer(member, replace(after, expires=until))
+        elif not documents:
+            context.saving.check_written()
+        return Change(documents=documents, answer=answer, waits_for_annexes=after != before)
+
+
+def _change_tags(
+    context: MeshContext, member: Member, arguments: ChangingRights
+) -> tuple[tuple[bytes, ...], list[str]]:
+    """The documents that give tags to a member, or take them away, and all tags that it has then."""
+    before, named = (
+        tags.merged_tags(member, context.directory.facts.settings.standings),
+        tags.checked(arguments.get("tags", ())),
+    )
+    after = tags.changed(before.tags, named, arguments.get("revoke") is True)
+    if not named or (after == before.tags and not before.overruled):
+        return (), sorted(after)
+    value = before.next_value(after, member.certified.joined_with)
+    standing = context.directory.setting(tags.of_member(member.key))
+    return context.settings.change(standing, lambda _: value).documents, sorted(after)
+
+
+def changed_grant(before: Grant, arguments: ChangingRights) -> Grant:
+    """Add the `prefixes` and the `exit` that are asked for, or take them away with `revoke`. Also set the `role`, if
+    one is given. Raises `LocalError`."""
+    hint = "see `smeg-cli grant --help`"
+    try:
+        named = [read(prefix) for prefix in arguments.get("prefixes", ())]
+    except ValueError as error:
+        raise LocalError("bad-argument", str(error), hint) from error
+    role = Role(arguments.get("role") or before.role)
+    names_exit = arguments.get("exit") is True
+    if arguments.get("revoke") is True:
+        # Prefixes within a revoked one are revoked, too.
+        remaining = tuple(prefix for prefix in before.prefixes if not any(map(prefix.subnet_of, named)))
+        part = next((prefix for prefix in named if any(map(prefix.subnet_of, remaining))), None)
+        if part is not None:
+            message = f"{plain(part)} is only a part of a prefix that the node may advertise"
+            raise LocalError("bad-argument", message, "revoke the whole prefix, then grant what may stay")
+        return replace(before, prefixes=remaining, exit=before.exit and not names_exit, role=role)
+    added = [prefix for prefix in named if not any(map(prefix.subnet_of, before.prefixes))]
+    prefixes = tuple(dict.fromkeys((*before.prefixes, *added)))
+    if len(prefixes) > MAX_PREFIXES:
+        raise LocalError("bad-argument", f"a node may advertise at most {MAX_PREFIXES} prefixes", hint)
+    return replace(before, prefixes=prefixes, exit=before.exit or names_exit, role=role)
+
+
+def grant_as_json(grant: Grant) -> MemberRights:
+    return {"role": grant.role.value, "prefixes": [str(plain(prefix)) for prefix in grant.prefixes], "exit": grant.exit}

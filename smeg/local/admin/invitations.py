@@ -1,0 +1,245 @@
+"""The tokens of a mesh: making, listing and cancelling them, and ending those that have expired.
+
+Every node knows the invitations that were used. An admin's node also knows those that it has made. No node keeps the
+secret of a token.
+
+When a token expires, the daemon of its admin signs a list of the nodes that have joined with it, as if the token were
+cancelled. So nobody can join with it later, whatever date a peer writes on its countersignature.
+`retiring_tokens.py` replaces that list when the token's last user is gone.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection
+
+from smeg import messages as m
+from smeg.commands.invitations import (
+    CANCEL_TOKEN,
+    INVITE,
+    LIST_TOKENS,
+    CancelledToken,
+    Cancelling,
+    Inviting,
+    NewToken,
+    TokenRow,
+    Tokens,
+    TokenState,
+)
+from smeg.commands.values import InMesh
+from smeg.core import Message
+from smeg.documents.addresses import node_id
+from smeg.documents.admin_documents import is_expiry, seal_invite_end
+from smeg.documents.certificates import AdminCertificate, InviteCertificate
+from smeg.documents.keys import NodeKey, x25519_public
+from smeg.documents.records import MAX_ADMITTED, Member
+from smeg.documents.removes import Revocation
+from smeg.documents.token_facts import TokenFacts
+from smeg.documents.tokens import MAX_CONTACTS, Contact
+from smeg.errors import LocalError
+from smeg.local.admin.granting import grant_as_json
+from smeg.local.admin.retiring_tokens import exempt_new_token
+from smeg.local.carrying_out import carries_out
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.directory import MemberDirectory
+from smeg.local.saving import Change
+from smeg.model import tags
+from smeg.schedule import Schedule
+
+ID_LENGTH = 12
+"""Characters of a token's id."""
+EXPIRY_GRACE = 10
+"""Seconds to wait after the end of a token, until the nodes are known that joined at the last moment."""
+STARTUP_GRACE = 600.0
+"""Seconds after a start in which an admin may not know yet which nodes have joined with its earlier tokens."""
+
+
+@carries_out(INVITE)
+def invite(context: MeshContext, arguments: Inviting) -> Change[NewToken]:
+    own = Contact(x25519_public(context.keys.curve), context.publishing.record.gossip)
+    token, documents = context.authority.invite(arguments, (own, *context.directory.living_contacts(MAX_CONTACTS - 1)))
+    invitation = context.verifier.read(documents[-1])
+    assert isinstance(invitation, InviteCertificate)
+    facts = TokenFacts.of(invitation)
+    documents += exempt_new_token(context, facts)
+    if named := tags.checked(arguments.get("tags") or ()):
+        documents += context.settings.for_token(tags.of_invitation(invitation.document.hash), tags.value(named), facts)
+    answer = NewToken(token=token.reveal().decode(), id=_token_id(invitation.document.hash), changed=True)
+    return Change(documents=documents, answer=answer)
+
+
+@carries_out(LIST_TOKENS)
+def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
+    """Answer with all known tokens, the oldest first."""
+    directory = context.directory
+    users, uses, invites = _current_users(directory), directory.uses(), _invites(directory)
+    cancelled = _cancelled(directory)
+    rows: list[TokenRow] = []
+    for key, invitation in invites.items():
+        used = uses[key]
+        if key in cancelled or not _is_by_current_admin(directory, invitation):
+            state: TokenState = "cancelled"
+        elif used >= invitation.uses:
+            state = "used up"
+        else:
+            state = "expired" if invitation.deadline < context.wall() else "valid"
+        rows.append(
+            {
+                "id": _token_id(key),
+                "state": state,
+                "made": invitation.serial,
+                "expires": invitation.deadline,
+                "uses": invitation.uses,
+                "used": used,
+                "used_by": sorted(each.record.name for each in users.get(key, ()) if not directory.is_hidden(each.key)),
+                "ephemeral": invitation.grant.ephemeral,
+                **grant_as_json(invitation.grant),
+            }
+        )
+    return Change(answer={"tokens": sorted(rows, key=lambda row: (row["made"], row["id"]))})
+
+
+def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> list[TokenRow]:
+    """The tokens with these hashes with which nodes can still join."""
+    ids = {_token_id(key) for key in invites if key is not None}
+    listed = list_tokens(context, {"mesh": context.mesh}).answer
+    assert listed is not None
+    return [row for row in listed["tokens"] if row["id"] in ids and row["state"] == "valid"]
+
+
+@carries_out(CANCEL_TOKEN)
+def cancel_token(context: MeshContext, arguments: Cancelling) -> Change[CancelledToken]:
+    directory = context.directory
+    key = _find(directory, arguments["token"])
+    users = _current_users(directory).get(key, [])
+    answer: CancelledToken = {
+        "id": _token_id(key),
+        "used_by": sorted(each.record.name for each in users),
+        "changed": True,
+    }
+    if key in _cancelled(directory) or TokenFacts.of(_invites(directory)[key]) in directory.retired_tokens():
+        context.authority.admin()  # Raises if this node is no admin.
+        return Change(answer={**answer, "changed": False})
+    return Change(documents=_sign_end(context, key, _needed_users(directory, key)), answer=answer)
+
+
+class TokenExpiry(Behaviour):
+    """Ends the expired tokens of this admin. Other nodes know a token only after it was used."""
+
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._check_at: float | None = None
+        self._no_check_before = 0.0
+        self._started_wall: int | None = None
+        """When this daemon first learned of the tokens, in seconds since 1970."""
+        self._grace_ends_at = 0.0
+
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.AuthorityChanged | m.DateChanged):
+            if self._started_wall is None:
+                self._started_wall = self._context.wall()
+                self._grace_ends_at = now + STARTUP_GRACE
+            self._check_at = max(now, self._no_check_before)
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        if schedule.is_due(self._check_at):
+            self._no_check_before = schedule.now + EXPIRY_GRACE
+            self._check_at = self._end_expired(schedule.now) if self._context.authority.is_admin() else None
+        return []
+
+    def _end_expired(self, now: float) -> float | None:
+        """End the tokens whose time is over. Returns when to check again."""
+        context, directory = self._context, self._context.directory
+        if not directory.is_any_other_up():
+            # After a restore from a backup, the other members know more than this node. While none of them is up,
+            # nobody can join.
+            return now + STARTUP_GRACE
+        admin, _ = context.authority.admin()
+        ended = {revocation.invite for revocation in directory.documents(Revocation)}
+        invites, retired = _invites(directory), directory.retired_tokens()
+        end_times = {
+            key: self._end_time(invitation, now)
+            for key, invitation in invites.items()
+            if invitation.issuer == admin.document.hash
+            and key not in ended
+            and TokenFacts.of(invitation) not in retired
+        }
+        expired = [key for key, end_time in end_times.items() if end_time <= now]
+        users = directory.users_by_invite() if expired else {}
+        # Dropped users no longer put a further one into quarantine, but such a token is retired soon.
+        uses = directory.uses() if expired and directory.with_hidden.all_support_retiring else {}
+        for key in expired:
+            used_by = users.get(key, set())
+            staying = used_by if len(used_by) <= MAX_ADMITTED else _needed_users(directory, key)
+            # A token without uses left does not have to be ended: another node that used it would be quarantined. One
+            # with more members than a list can hold only expires.
+            if uses.get(key, len(used_by)) < invites[key].uses and len(staying) <= MAX_ADMITTED:
+                context.saving.commit(Change(documents=_sign_end(context, key, staying)))
+        return min((end_time for end_time in end_times.values() if end_time > now), default=None)
+
+    def _end_time(self, invitation: InviteCertificate, now: float) -> float:
+        """When to end an invitation, by the monotonic clock."""
+        end_time = now + (invitation.deadline + EXPIRY_GRACE - self._context.wall())
+        is_from_earlier_start = self._started_wall is not None and invitation.serial < self._started_wall
+        return max(end_time, self._grace_ends_at) if is_from_earlier_start else end_time
+
+
+def _needed_users(directory: MemberDirectory, key: bytes) -> set[NodeKey]:
+    """The nodes that have joined with this invitation, and are in the mesh or have admitted a node that is. The
+    credentials of that node depend on theirs."""
+    users = {member.key for member in _current_users(directory).get(key, [])}
+    credentials = (each for member in directory.everybody().values() for each in member.certified.with_ancestors())
+    return users | {each.node for each in credentials if each.invite == key}
+
+
+def _sign_end(context: MeshContext, key: bytes, staying: Collection[NodeKey]) -> tuple[bytes, ...]:
+    """The documents that end the invitation with this hash. Of the nodes that have joined with it, only these stay."""
+    admin, seed = context.authority.admin()
+    if len(staying) > MAX_ADMITTED:
+        message = f"{len(staying)} members have joined by this token; one of more than {MAX_ADMITTED} only expires"
+        raise LocalError("too-many-admitted", message, "evict those who should not be in the mesh")
+    token = TokenFacts.of(_invites(context.directory)[key])
+    end = seal_invite_end(context.mesh, key, admin.document, seed, staying, context.wall(), token)
+    return admin.document.raw, end.raw
+
+
+def _find(directory: MemberDirectory, text: str) -> bytes:
+    """The hash of the invitation whose id begins with this text."""
+    found = [key for key in _invites(directory) if len(text) >= 4 and _token_id(key).startswith(text.lower())]
+    if len(found) != 1:
+        message = f"{text!r} could be any of {len(found)} tokens" if found else f"no token has the id {text!r}"
+        raise LocalError("unknown-token", message, "`smeg-cli list-tokens --all` shows the ids")
+    return found[0]
+
+
+def _invites(directory: MemberDirectory) -> dict[bytes, InviteCertificate]:
+    return {key: each for key, each in directory.issuers.items() if isinstance(each, InviteCertificate)}
+
+
+def _cancelled(directory: MemberDirectory) -> set[bytes]:
+    """The hashes of the invitations that were ended before their time."""
+    invites = _invites(directory)
+    ends = (end for end in directory.documents(Revocation) if end.invite in invites)
+    return {end.invite for end in ends if not is_expiry(end, invites[end.invite])}
+
+
+def _is_by_current_admin(directory: MemberDirectory, invitation: InviteCertificate) -> bool:
+    """Whether the root key has signed an invitation, or an admin that still is one."""
+    issuer = directory.issuers.get(invitation.issuer)
+    if not isinstance(issuer, AdminCertificate):
+        return False
+    return issuer.key == issuer.root or any(admin.key == issuer.key for admin in directory.admins)
+
+
+def _current_users(directory: MemberDirectory) -> dict[bytes, list[Member]]:
+    """The nodes in the mesh, by the invitation with which they joined."""
+    found: defaultdict[bytes, list[Member]] = defaultdict(list)
+    for member in directory.everybody().values():
+        if member.certified.joined_with is not None:
+            found[member.certified.joined_with].append(member)
+    return found
+
+
+def _token_id(key: bytes) -> str:
+    """The id of a token has the form of a node's id, but is shorter."""
+    return node_id(NodeKey(key))[:ID_LENGTH]

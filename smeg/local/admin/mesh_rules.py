@@ -1,0 +1,132 @@
+"""The commands by which an admin signs the rules of a mesh, which are a setting of the mesh.
+
+Rules may be applied on trial. If no admin confirms them in time, every member goes back to the former ones, and
+`setting_copies` signs these again. Every node also reports in an annex which version it enforces.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from smeg import messages as m
+from smeg.commands.rules import RULES_APPLY, RULES_CONFIRM, RULES_REMOVE, RULES_UNDO, AppliedRules, ApplyingRules
+from smeg.commands.values import InMesh
+from smeg.core import Message
+from smeg.documents.addresses import node_id
+from smeg.documents.lineage import Original
+from smeg.errors import LocalError
+from smeg.local.admin.setting_conflicts import signers
+from smeg.local.carrying_out import method_carries_out
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.saving import Change
+from smeg.model import enforced_rules
+from smeg.model.enforced_rules import SETTING
+from smeg.model.standing import Rival, Standing
+from smeg.replacing import replace
+from smeg.rules.based_on import HINT, check_base, later_version
+from smeg.rules.entities import known_entities
+from smeg.rules.reading import read
+from smeg.rules.signed_rules import NO_RULES, Checked, SignedRules, check_proposal, pack, rules_of
+
+SHOWN_MISTAKES = 10
+
+
+class MeshRules(Behaviour):
+    def __init__(self, context: MeshContext) -> None:
+        self._mesh = context.mesh
+        self._directory = context.directory
+        self._authority = context.authority
+        self._signer = context.settings
+        self._annexes = context.publishing.annexes
+        self._wall = context.wall
+
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.RulesEnforced):
+            self._annexes.set(enforced_rules.LABEL, enforced_rules.body(message.version, message.problem))
+
+    @method_carries_out(RULES_CONFIRM)
+    def confirm(self, arguments: InMesh) -> Change[AppliedRules]:
+        standing = self._standing()
+        trial = self._trial(standing)
+        return self._sign(standing, replace(rules_of(trial.setting), until=0), confirms=trial.change)
+
+    @method_carries_out(RULES_UNDO)
+    def undo(self, arguments: InMesh) -> Change[AppliedRules]:
+        standing = self._standing()
+        self._trial(standing)
+        signed = self._signer.copy(standing.without_trials())
+        return Change(documents=signed.documents, answer=_applied(signed.number))
+
+    @method_carries_out(RULES_REMOVE)
+    def remove(self, arguments: InMesh) -> Change[AppliedRules]:
+        standing = self._standing()
+        self._check_no_trial(standing)
+        return self._sign(standing, NO_RULES)
+
+    @method_carries_out(RULES_APPLY)
+    def apply(self, arguments: ApplyingRules) -> Change[AppliedRules]:
+        standing = self._standing()
+        self._check_no_trial(standing)
+        text = arguments["text"]
+        names = self._check(text, arguments.get("meshes", {})).signed.names
+        based_on = arguments.get("version", read(text).rules.version)
+        rules, begins, overwritten = SignedRules(text, names), None, None
+        if trial := arguments.get("trial"):
+            begins = self._signer.time()
+            rules = replace(rules, until=begins + trial)
+        if arguments.get("replace") is not True:
+            check_base(standing, based_on, self._directory.certificates_of(self._authority.admin()[0]))
+            if not rules.equals_but_for_version(rules_of(standing.setting)):
+                overwritten = later_version(standing, based_on)
+        # By default an old version is accepted, because people edit one file and apply it again and again.
+        if overwritten is not None and arguments.get("strict"):
+            raise LocalError("rules-changed", f"the rules have changed since: the mesh has version {overwritten}", HINT)
+        change = self._sign(standing, rules, trial_begins=begins)
+        if overwritten is not None and change.answer is not None:
+            change.answer["overwritten"] = overwritten
+        return change
+
+    def _check(self, text: str, meshes: Mapping[str, str]) -> Checked:
+        """Raises `LocalError` if the rules have mistakes. `meshes` has the names of this node's meshes by id."""
+        directory = self._directory
+        entities = known_entities(directory.facts.at(self._wall()))
+        former = map(node_id, directory.ever_joined())
+        checked = check_proposal(text, entities, meshes, rules_of(self._standing().setting), former)
+        if checked.mistakes:
+            lines = [f"line {line}: {message}" for line, message in checked.mistakes[:SHOWN_MISTAKES]]
+            raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the present rules stay")
+        return checked
+
+    def _standing(self) -> Standing:
+        return self._directory.setting(SETTING)
+
+    def _trial(self, standing: Standing) -> Rival:
+        """The rules that are on trial. Raises `LocalError` if there are none, or if this node is no admin."""
+        self._authority.admin()
+        if standing.winner is None or not rules_of(standing.setting).until:
+            raise LocalError("no-trial", "the rules are not on trial", "see `smeg-cli rules status`")
+        return standing.winner
+
+    def _check_no_trial(self, standing: Standing) -> None:
+        self._authority.admin()  # Raises if this node is no admin.
+        if rules_of(standing.setting).until:
+            hint = "run `smeg-cli rules undo` to have the former rules back now, or `smeg-cli rules confirm`"
+            raise LocalError("rules-on-trial", "the present rules are only on trial", hint)
+
+    def _sign(
+        self, standing: Standing, rules: SignedRules, confirms: Original | None = None, trial_begins: int | None = None
+    ) -> Change[AppliedRules]:
+        """Rules that the mesh has already are signed again only to settle a conflict."""
+        present = standing.setting
+        if rules.equals_but_for_version(rules_of(present)) and not standing.lost:
+            unchanged = _applied(present.version if present is not None else 0)
+            return Change(answer={**unchanged, "already": True, "changed": False})
+        signed = self._signer.change(standing, lambda number: pack(rules.numbered(number)), confirms, trial_begins)
+        answer = _applied(signed.number, rules.until)
+        if standing.lost and confirms is None:
+            answer["lost_by"] = signers(self._directory, standing.lost)
+        return Change(documents=signed.documents, answer=answer)
+
+
+def _applied(version: int, trial_until: int = 0) -> AppliedRules:
+    return {"version": version, "trial_until": trial_until or None, "lost_by": [], "changed": True}

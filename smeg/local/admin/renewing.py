@@ -1,0 +1,291 @@
+"""An admin's daemon signs new certificates for members: after half of their term, when a member asks for another
+WireGuard key (`rekeying`), and when an admin changes a member's rights (`granting`).
+
+It offers the certificates in one annex, a few at a time. A member that finds a newer certificate of its own there
+adopts it (`own_certificate`), and names it in its next record. Then the certificate leaves the annex.
+
+Of the admins whose daemons are up, the one that has been an admin for longest renews certificates. Certificates of
+nodes that are off are not renewed: these nodes have half a term to come back. While no admin is up, members stay
+although their certificates expire (`smeg/membership/presence.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.annex_readers import reads_bytes
+from smeg.documents.annexes import Annex
+from smeg.documents.certificates import TERM, AdminCertificate, Grant, NodeCertificate, Renewal, new_node
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.errors import LocalError
+from smeg.gossip_versions import Since
+from smeg.local.admin.admins import renew_admins
+from smeg.local.context import Behaviour, MeshContext
+from smeg.model.annex_table import labelled
+from smeg.model.new_keys import LABEL as KEY_REQUEST
+from smeg.model.new_keys import KeyRequest, read_request
+from smeg.replacing import replace
+from smeg.schedule import Schedule
+from smeg.wire import PayloadKind, pack, unpack
+
+LABEL = "renewed"
+"""The label of the annex."""
+ANNEX_BYTES = 5600
+"""Bytes of certificates in the annex, enough for six or seven."""
+MIN_INTERVAL, MAX_INTERVAL = 1.0, 600.0
+"""Seconds between two checks. The minimum applies while a member that is up has not adopted its new certificate."""
+CHECKS_BEFORE_EXPIRY = 20
+"""The interval is short enough for so many checks before this admin's own certificate ends."""
+STARTUP_GRACE = 60.0
+"""Seconds after a start in which an admin renews nothing. It may have been removed while it was off, and what it signs
+before it learns of that is void."""
+
+
+@reads_bytes(LABEL, otherwise=())
+def _read(body: bytes) -> tuple[bytes, ...]:
+    return tuple(unpack(body)[1])
+
+
+def offered_certificates(body: bytes, containing: bytes = b"") -> Iterator[bytes]:
+    """The documents in an annex that contain the bytes `containing`. Empty if the annex is malformed."""
+    return (raw for raw in _read(body) if containing in raw)
+
+
+def renewed_at(certificate: NodeCertificate) -> int:
+    """When an admin renewed this certificate, in seconds since 1970; 0 for the first one."""
+    return certificate.renewal.at if certificate.renewal is not None else 0
+
+
+def _names_right_keys(certificate: NodeCertificate, member: Member, request: KeyRequest | None) -> bool:
+    """Whether a certificate names the keys that a member has or, if `request` is given, the keys that it asks for."""
+    if request is None:
+        return certificate.wireguard == member.certified.wireguard
+    former = certificate.renewal.former if certificate.renewal is not None else None
+    return certificate.wireguard == request.wireguard and (former is not None) == (request.overlap > 0)
+
+
+def _changes_rights(certificate: NodeCertificate, member: Member) -> bool:
+    return member.certified.grant != replace(certificate.grant, expires=member.certified.expires)
+
+
+class Renewing(Behaviour):
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._directory = context.directory
+        self._authority = context.authority
+        self._pending: dict[NodeKey, NodeCertificate] = {}
+        """The certificates that were signed and that their nodes have not adopted yet."""
+        self._key_requests: Mapping[NodeKey, bytes] = {}
+        """The annexes in which members ask for another WireGuard key."""
+        self._check_at = 0.0
+        self._had_root = self._authority.has_root()
+        self._admins: tuple[AdminCertificate, ...] = ()
+        self._renews_from: float | None = None
+        """When `STARTUP_GRACE` ends. None until the members are known."""
+
+    def resume(self, annexes: Iterable[Annex]) -> None:
+        """Continue to offer the certificates that this node offered before this start."""
+        # After a crash, the annex before the newest one may still be on disk, too.
+        newest = max(
+            (annex for annex in annexes if annex.label == LABEL), key=lambda annex: annex.counter, default=None
+        )
+        if newest is not None:
+            for raw in offered_certificates(newest.body):
+                certificate = self._context.verifier.read(raw)
+                if isinstance(certificate, NodeCertificate):
+                    self._pending[certificate.key] = certificate
+
+    def update(self, message: Message, now: float) -> None:
+        match message:
+            case m.FactsChanged():
+                requests = labelled(message.facts.annexes, KEY_REQUEST).values()
+                bodies = {request.node: request.body for request in requests if request.body}
+                if bodies != self._key_requests:
+                    self._key_requests = bodies
+                    self._check_at = now
+            case m.AuthorityChanged() if message.admins != self._admins:
+                # With a renewed certificate, this admin can renew those of members again.
+                self._admins, self._check_at = message.admins, min(self._check_at, now)
+            case m.DateChanged():
+                # More certificates may be about to end.
+                self._check_at = min(self._check_at, now)
+            case m.MembersChanged():
+                if self._renews_from is None:
+                    self._renews_from = now + STARTUP_GRACE
+                if self._pending:
+                    self._check_at = min(self._check_at, now + MIN_INTERVAL)
+
+    def _key_request(self, member: Member) -> KeyRequest | None:
+        """The valid request of a member for another WireGuard key, or for the end of its former one. None if there is
+        none."""
+        body = self._key_requests.get(member.key)
+        request = read_request(body) if body is not None else None
+        if request is None:
+            return None
+        former = member.certified.former
+        ends_former_key = request.overlap == 0 and former is not None and former.until > self._context.wall()
+        if request.wireguard == member.certified.wireguard and not ends_former_key:
+            return None
+        return request if request.is_proven(self._context.mesh, member.certified) else None
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        if self._authority.has_root() != self._had_root:
+            # The owner may have brought the root key only for a moment, to renew the admins.
+            self._had_root, self._check_at = self._authority.has_root(), 0.0
+        # Before the members are known, the certificates that were resumed would be dropped.
+        if self._renews_from is None or not schedule.is_due(self._check_at):
+            return []
+        if self._authority.is_admin():
+            self._sign_due(schedule.now, self._renews_from)
+        else:
+            self._pending = {}
+            self._check_at = schedule.now + MAX_INTERVAL
+        offered = [certificate.document.raw for certificate in self._pending.values()]
+        self._context.publishing.annexes.set(LABEL, pack(PayloadKind.DOCUMENTS, offered) if offered else b"")
+        return []
+
+    def _sign_due(self, now: float, renews_from: float) -> None:
+        """Update the pending certificates, and set the time of the next check."""
+        admin, _ = self._authority.admin()
+        everybody = self._directory.everybody()
+        self._pending = {
+            node: certificate
+            for node, certificate in self._pending.items()
+            if node in everybody and self._is_still_needed(everybody[node], certificate)
+        }
+        self._sign_for_new_keys(admin, everybody)
+        renew_admins(self._context)
+        if now >= renews_from:
+            self._renew_expiring(admin)
+        self._check_at = now + self._interval(everybody.get(self._directory.own))
+        if now < renews_from:
+            self._check_at = min(self._check_at, renews_from)
+
+    def _interval(self, own: Member | None) -> float:
+        """The seconds until the next check."""
+        if any(map(self._directory.is_up, self._pending)):
+            return MIN_INTERVAL
+        left = own.certified.expires - self._context.wall() if own is not None else 0
+        return min(MAX_INTERVAL, max(MIN_INTERVAL, left / CHECKS_BEFORE_EXPIRY))
+
+    def _responsibility(self) -> Callable[[NodeKey], bool]:
+        """Returns a predicate: whether this admin renews the certificate of a node. It renews its own. The first
+        admin that is up also renews those of all nodes that are no admins."""
+        admin_nodes, first = self._directory.admin_nodes(), self._directory.first_admin_up()
+        return lambda node: node == self._directory.own or (first == self._directory.own and node not in admin_nodes)
+
+    def newest_grant(self, member: Member) -> Grant:
+        """The rights of a member once it has adopted the certificate that is offered to it, if there is one."""
+        pending = self._pending.get(member.key)
+        return member.certified.grant if pending is None else pending.grant
+
+    def members_with_old_rights(self) -> list[Member]:
+        """The other members that have not adopted the changed rights that this node offers them."""
+        everybody = self._directory.everybody()
+        offers = ((everybody[node], each) for node, each in self._pending.items() if node in everybody)
+        return [
+            member
+            for member, certificate in offers
+            if member.key != self._directory.own
+            and _changes_rights(certificate, member)
+            and self._is_still_needed(member, certificate)
+        ]
+
+    def offer(self, member: Member, grant: Grant) -> None:
+        """Offer a member a certificate with other rights. Raises `LocalError`."""
+        certificate = self._sign(member, grant)
+        if len(certificate.document.raw) + self._bytes_for_others(member.key) > ANNEX_BYTES:
+            hint = "wait until the nodes that you changed before are running"
+            raise LocalError("busy", "too many nodes have not received their new certificates yet", hint)
+        self._pending[member.key] = certificate
+        self._check_at = 0.0
+
+    def _bytes_for_others(self, node: NodeKey) -> int:
+        return sum(len(each.document.raw) for key, each in self._pending.items() if key != node)
+
+    def _sign(self, member: Member, grant: Grant) -> NodeCertificate:
+        """A certificate that replaces the current and the pending one of a member. If the member asks for another
+        WireGuard key, it names that key."""
+        admin, seed = self._authority.admin()
+        certified, wall = member.certified, self._context.wall()
+        current = self._current_certificate(member)
+        last_renewed = max(renewed_at(current), renewed_at(self._pending.get(member.key, current)))
+        invite, countersigner = certified.joined_with, certified.countersigner
+        if invite is None or countersigner is None:
+            invite = countersigner = None
+        wireguard, proof, former = certified.wireguard, current.proof, certified.former
+        if (request := self._key_request(member)) is not None:
+            wireguard, proof, former = request.wireguard, request.proof, request.former(certified, wall)
+        elif former is not None and former.until <= wall:
+            former = None
+        renewal = Renewal(max(wall, last_renewed + 1), invite or b"", countersigner or b"", former)
+        document = new_node(
+            admin.document, seed, certified.node, wireguard, certified.curve, certified.serial, grant, proof, renewal
+        )
+        return self._read(document.raw)
+
+    def _current_certificate(self, member: Member) -> NodeCertificate:
+        return self._read(member.certified.raw_certificates[0])
+
+    def _read(self, raw: bytes) -> NodeCertificate:
+        certificate = self._context.verifier.read(raw)
+        assert isinstance(certificate, NodeCertificate)
+        return certificate
+
+    def _is_still_needed(self, member: Member, certificate: NodeCertificate) -> bool:
+        """Whether a certificate still has to be offered to a member. If the member is off, only a certificate that
+        changes its rights or its key does."""
+        request = self._key_request(member)
+        if request is not None and request.wireguard == certificate.wireguard:
+            return True
+        # The date decides, not the rights: the member may have adopted another certificate that is not known here yet.
+        if renewed_at(self._current_certificate(member)) >= renewed_at(certificate):
+            return False
+        return _changes_rights(certificate, member) or self._directory.is_up(member.key)
+
+    def _sign_for_new_keys(self, admin: AdminCertificate, everybody: Mapping[NodeKey, Member]) -> None:
+        """Sign certificates for members that ask for another key. Sign a pending certificate again if it names the
+        wrong key."""
+        nodes = sorted(node for node in (self._pending.keys() | self._key_requests.keys()) if node in everybody)
+        if not nodes:
+            return
+        is_responsible_for = self._responsibility()
+        for node in nodes:
+            member, pending = everybody[node], self._pending.get(node)
+            request = self._key_request(member)
+            if pending is None and (request is None or not is_responsible_for(node)):
+                continue
+            if pending is not None and _names_right_keys(pending, member, request):
+                continue
+            grant = self.newest_grant(member)
+            certificate = self._sign(member, replace(grant, expires=min(grant.expires, admin.grant.expires)))
+            others = self._bytes_for_others(node)
+            if not others or others + len(certificate.document.raw) <= ANNEX_BYTES:
+                self._pending[node] = certificate
+
+    def _renew_expiring(self, admin: AdminCertificate) -> None:
+        """Renew the certificates of which less than half the time is left, while there is room. The most urgent
+        come first."""
+        wall = self._context.wall()
+        until = min(wall + TERM, admin.grant.expires)
+        is_responsible_for = self._responsibility()
+        due = [
+            member
+            for member in self._directory.members.values()
+            if 2 * (member.certified.expires - wall) < until - wall
+            and member.key not in self._pending
+            and member.record.protocol >= Since.RENEWALS
+            and not self._directory.is_time_limited(member.certified)
+            and self._directory.is_up(member.key)
+            and is_responsible_for(member.key)
+        ]
+        room = ANNEX_BYTES - sum(len(each.document.raw) for each in self._pending.values())
+        for member in sorted(due, key=lambda member: member.certified.expires):
+            certificate = self._sign(member, replace(member.certified.grant, expires=until))
+            room -= len(certificate.document.raw)
+            if room < 0 and self._pending:
+                break
+            self._pending[member.key] = certificate

@@ -1,0 +1,119 @@
+"""An admin's part when the highest version of a setting is not the one that counts.
+
+Release 3 takes the highest number. So the admin signs a copy of the winner with a higher one: after a trial, after
+changes that did not know of each other, and after changes were undone. The copy also says which of the rivals were
+dated in the future, so that members with different clocks agree. A change that has lost is reported in `status`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.certificates import AdminCertificate
+from smeg.documents.lineage import ChangeId
+from smeg.errors import Problem
+from smeg.local.admin.setting_conflicts import conflicts, mesh_and_signers
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.saving import Change
+from smeg.local.setting_signer import Signed
+from smeg.model.rules_value import summary
+from smeg.model.setting_kinds import KINDS, TIMED
+from smeg.model.settings_in_force import SettingsInForce
+from smeg.model.standing import Standing
+from smeg.schedule import Schedule
+
+PAUSE = 1.0
+"""Seconds that an admin waits for further documents before it signs a copy, and again after it has signed one."""
+TURN = 3.0
+"""Seconds that an admin waits for each admin before it that is up. So usually only one of them signs."""
+
+
+class SettingCopies(Behaviour):
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._directory = context.directory
+        self._signer = context.settings
+        self._examined: tuple[SettingsInForce, tuple[AdminCertificate, ...], int] | None = None
+        """The values from which `_wanted` was computed."""
+        self._is_outdated = False
+        self._wanted: list[Callable[[], Signed]] = []
+        self._due_at: float | None = None
+        self._paused_until = 0.0
+        self._conflicts: dict[str, Problem] = {}
+        """By code."""
+
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.AuthorityChanged | m.MembersChanged):
+            self._is_outdated = True
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        if self._is_outdated:
+            self._examine(schedule.now)
+        saving = self._context.saving
+        is_ready = self._due_at is not None and not (saving.has_unpublished_documents or self._directory.is_catching_up)
+        if is_ready and schedule.is_due(self._due_at):
+            self._due_at, self._paused_until = None, schedule.now + PAUSE
+            if self._context.authority.is_admin():
+                for sign in self._wanted:
+                    saving.commit(Change(documents=sign().documents, retry=True))
+        return []
+
+    def problems(self) -> Iterable[Problem]:
+        return self._conflicts.values()
+
+    def _examine(self, now: float) -> None:
+        directory = self._directory
+        self._is_outdated = False
+        values = directory.facts.settings, directory.admins, len(directory.members)
+        if values == self._examined:
+            return
+        self._examined = values
+        all_standings = directory.facts.settings.standings
+        self._signer.forget_arrived(all_standings)
+        # A setting with one change and nothing else needs no attention. Most are like that.
+        standings = {name: each for name, each in all_standings.items() if name in TIMED or not _is_simple(each)}
+        if not standings or not self._context.authority.is_admin():
+            standings = {}
+        self._wanted = [*self._copies(standings), *self._merges(standings)]
+        if not self._wanted:
+            self._due_at = None
+        elif self._due_at is None:
+            self._due_at = max(self._paused_until, now + self._delay(standings))
+        self._conflicts = {each.code: each for each in conflicts(directory, standings)}
+
+    def _copies(self, standings: Mapping[str, Standing]) -> Iterator[Callable[[], Signed]]:
+        for standing in (standings[name] for name in TIMED if name in standings):
+            checked = self._checked_times(standing)
+            # Admins whose clocks differ must not sign against each other. So only what gets signed may decide.
+            decided = standing.with_checked_times(checked)
+            if not decided.is_plain or checked != standing.in_future:
+                yield partial(self._signer.copy, decided)
+
+    def _checked_times(self, standing: Standing) -> dict[ChangeId, bool]:
+        """For each rival whose time some admin can judge, whether it is in the future."""
+        clock, checked = self._directory.facts.settings.clock, dict(standing.in_future)
+        if clock.is_checked and len(standing.rivals) > 1:
+            for id_ in (each.change.id for each in standing.rivals):
+                checked[id_] = checked.get(id_, False) or (standing.name, id_) in clock.in_future
+        return checked
+
+    def _merges(self, standings: Mapping[str, Standing]) -> Iterator[Callable[[], Signed]]:
+        for merge in filter(None, (kind.merged_for_release_3 for kind in KINDS)):
+            for standing, value in merge(standings, mesh_and_signers(self._directory)):
+                yield partial(self._signer.merged, standing, value)
+
+    def _delay(self, standings: Mapping[str, Standing]) -> float:
+        """The admin that began a trial ends it at once."""
+        own = self._context.authority.admin()[0].document.hash
+        if any(each.settings[0].by == own and summary(each.settings[0]).until for each in standings.values()):
+            return 0.0
+        up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]
+        return PAUSE + TURN * (up.index(self._directory.own) if self._directory.own in up else len(up))
+
+
+def _is_simple(standing: Standing) -> bool:
+    lineage = standing.settings[0].lineage
+    return len(standing.settings) == 1 and (lineage is None or not lineage.is_copy)

@@ -1,0 +1,168 @@
+"""Short codes like `7-amber-fox@203.0.113.7`: how they are written, and which ones are valid.
+
+A code stands for a token, which is too long to type. The number says which code is meant and is no secret. The words
+are the password: there are 65,536 combinations, and a code is void after three attempts, right or wrong. The address is
+that of the machine that gives out the token. A machine behind a router has two, separated by a comma: the router's
+address, and its own address for machines behind the same router.
+
+An old code that is typed again must not use up the attempts of a new one. So a number is not used again soon. Numbers
+follow the clock, because they are not saved anywhere.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from difflib import get_close_matches
+
+from smeg.documents.endpoints import Endpoint, is_dialable, is_private, parse_endpoint
+from smeg.documents.pasted_tokens import normalise_pasted
+from smeg.errors import LocalError, RemoteError
+from smeg.local.codes.code_words import FIRST, SECOND
+from smeg.schedule import Schedule
+
+DEFAULT_PORT = 51820
+"""The TCP port to connect to if a code names none."""
+ATTEMPTS = 3
+"""How many exchanges may be started for one code, whether they succeed or not."""
+MAX_CODES = 64
+"""Codes that can be valid at a time."""
+MAX_NUMBER = 999
+_CODE = re.compile(r"(?P<number>[0-9]{1,3})[-\s]+(?P<first>[a-z]+)[-\s]+(?P<second>[a-z]+)@(?P<addresses>\S+)")
+_LOOKS_LIKE_CODE = re.compile(r"[0-9]{1,3}([-\s]+[a-z]+)+\s*(@.*)?", re.DOTALL)
+_AROUND = " \t\r\n\"'`<>(),;."
+"""Characters that may surround a code in a message, or follow it at the end of a sentence."""
+_HINT = "type it as `smeg-cli invite --code` printed it, such as 7-amber-fox@203.0.113.7"
+
+
+@dataclass(frozen=True, slots=True)
+class Code:
+    number: int
+    words: str = field(repr=False)
+    """Both words, with a dash between them."""
+    endpoint: Endpoint
+    inner: Endpoint | None = None
+    """The address for machines behind the same router."""
+
+    @property
+    def dial_endpoints(self) -> tuple[Endpoint, ...]:
+        """The addresses to ask for the token, in this order."""
+        return (self.endpoint,) if self.inner is None else (self.endpoint, self.inner)
+
+    def __str__(self) -> str:
+        texts = (endpoint.host if endpoint.port == DEFAULT_PORT else str(endpoint) for endpoint in self.dial_endpoints)
+        return f"{self.number}-{self.words}@{','.join(texts)}"
+
+
+def is_code(text: str) -> bool:
+    """Whether this text is meant as a code, not as the name of a file."""
+    return _LOOKS_LIKE_CODE.fullmatch(_bare(text)) is not None
+
+
+def parse_code(text: str) -> Code:
+    """The code in `text`. Raises `LocalError` (`code-unreadable`), also if a word is not in the lists."""
+    found = _CODE.fullmatch(re.sub(r"\s*([@,])\s*", r"\1", _bare(text)))
+    if found is None:
+        wrong = "is not a code" if "@" in text else "lacks the address of the machine that created the code"
+        raise LocalError("code-unreadable", f"{text.strip()!r} {wrong}", _HINT)
+    for word, words in ((found["first"], FIRST), (found["second"], SECOND)):
+        if word not in words:
+            near = get_close_matches(word, words, 1)
+            meant = f" (did you mean {near[0]}?)" if near else ""
+            raise LocalError("code-unreadable", f"{word!r} is not a word of a code{meant}", _HINT)
+    endpoint, *inner = map(_parse_address, found["addresses"].split(","))
+    if len(inner) > 1:
+        raise LocalError("code-unreadable", f"{text.strip()!r} names more than two addresses", _HINT)
+    return Code(int(found["number"]), f"{found['first']}-{found['second']}", endpoint, *inner)
+
+
+def _bare(text: str) -> str:
+    """The code as it was meant, without what surrounds it in the typed or pasted text."""
+    return normalise_pasted(text).strip(_AROUND).lower()
+
+
+def _parse_address(text: str) -> Endpoint:
+    is_bare_ipv6 = text.count(":") > 1 and not text.startswith("[")
+    address = f"[{text}]" if is_bare_ipv6 else text
+    has_port = re.search(r":[0-9]+\Z", address) is not None
+    try:
+        return parse_endpoint(address if has_port else f"{address}:{DEFAULT_PORT}")
+    except RemoteError:
+        raise LocalError("code-unreadable", f"{text!r} is neither an address nor a host", _HINT) from None
+
+
+@dataclass(slots=True)
+class ActiveCode:
+    """A valid code, with the token that it stands for."""
+
+    words: str = field(repr=False)
+    token: bytes = field(repr=False)
+    expires_at: float
+    attempts_left: int = ATTEMPTS
+
+
+class ActiveCodes:
+    """The valid codes of this machine. `entropy` returns the given number of random bytes, `wall` the seconds since
+    1970. Codes are never written to disk."""
+
+    def __init__(self, entropy: Callable[[int], bytes], wall: Callable[[], float]) -> None:
+        self._entropy = entropy
+        self._wall = wall
+        self._codes: dict[int, ActiveCode] = {}
+        self._recent_numbers: deque[int] = deque(maxlen=MAX_NUMBER - MAX_CODES)
+
+    def add(self, token: bytes, expires_at: float) -> tuple[int, str]:
+        """Make a code for a token. Returns its number and its words. Raises `LocalError` (`too-many-codes`)."""
+        if len(self._codes) >= MAX_CODES:
+            raise LocalError(
+                "too-many-codes", f"there are already {MAX_CODES} valid codes", "wait until some have expired"
+            )
+        taken = {*self._codes, *self._recent_numbers}
+        start = int(self._wall())
+        candidates = ((start + step) % MAX_NUMBER + 1 for step in range(MAX_NUMBER))
+        number = next(candidate for candidate in candidates if candidate not in taken)
+        self._recent_numbers.append(number)
+        one, two = self._entropy(2)
+        words = f"{FIRST[one]}-{SECOND[two]}"
+        self._codes[number] = ActiveCode(words, token, expires_at)
+        return number, words
+
+    def attempt(self, number: int, now: float) -> ActiveCode | None:
+        """Count an attempt to get the token of this code. None if the code is not valid."""
+        code = self._codes.get(number)
+        if code is None or now >= code.expires_at:
+            return None
+        code.attempts_left -= 1
+        if not code.attempts_left:
+            del self._codes[number]
+        return code
+
+    def remove(self, number: int, code: ActiveCode) -> None:
+        """Remove a code that has been used. By now its number may belong to another code, which stays."""
+        if self._codes.get(number) is code:
+            del self._codes[number]
+
+    def remove_expired(self, schedule: Schedule) -> None:
+        self._codes = {number: code for number, code in self._codes.items() if not schedule.is_due(code.expires_at)}
+
+
+def lan_endpoint(endpoints: list[Endpoint], published: Endpoint) -> Endpoint | None:
+    """If a machine publishes its router's address: its own address in the network behind that router."""
+    if is_private(published.host):
+        return None
+    inner = [each for each in endpoints if is_dialable(each.host) and is_private(each.host)]
+    return next((each for each in inner if (":" in each.host) == (":" in published.host)), None)
+
+
+def easiest_endpoint(endpoints: list[Endpoint]) -> Endpoint | None:
+    """The address of a machine that is easiest to type: a DNS name, else IPv4, else IPv6."""
+    usable = [each for each in endpoints if is_dialable(each.host)]
+
+    def typing_effort(endpoint: Endpoint) -> int:
+        if ":" in endpoint.host:
+            return 2
+        return 1 if re.fullmatch(r"[0-9.]+", endpoint.host) else 0
+
+    return min(usable, key=typing_effort, default=None)

@@ -1,0 +1,76 @@
+"""Tells the command line what it needs to plan the files of a device, and records what went into them."""
+
+from __future__ import annotations
+
+import msgspec
+
+from smeg.commands.devices import AddingWithDetails, PreparedDevice, PreparingDevice
+from smeg.dns_labels import label_or_text
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.errors import LocalError
+from smeg.local.context import MeshContext
+from smeg.local.devices.spares import find_spare, spare_answer
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.files import FileFacts, FileOptions, best_endpoint
+from smeg.model.devices.static_clients import StaticClient
+from smeg.model.naming import names_of
+from smeg.replacing import replace
+
+
+def prepared(context: MeshContext, arguments: PreparingDevice, present: StaticClient | None) -> PreparedDevice:
+    """`present` is the device that is to be renewed. Raises `LocalError`."""
+    name = present.name if present is not None else label_or_text(arguments.get("name", ""))
+    details = (present.details if present is not None else None) or DeviceDetails(b"")
+    answer: PreparedDevice = {
+        "name": name,
+        "endpoint": best_endpoint(context.publishing.record.wireguard),
+        "spare_id": "",
+        "options": (present.file_options if present is not None else FileOptions()).fields(),
+        "exit": details.exit,
+        "namesakes": _namesakes(context, name),
+        "warnings": [f"{name} stays disabled until you run `smeg-cli device enable {name}`"]
+        if details.disabled
+        else [],
+    }
+    if present is not None:
+        answer["wireguard"] = wireguard_text(present.wireguard)
+    spare_name = arguments.get("spare")
+    if spare_name is None and details.spare:
+        if details.spare in context.directory.members:
+            spare_name = node_id(NodeKey(details.spare))
+        else:
+            answer["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
+    if spare_name:
+        spare = find_spare(context, spare_name, present)
+        answer["spare"], answer["spare_id"] = spare_answer(spare), node_id(spare.key)
+    return answer
+
+
+def _namesakes(context: MeshContext, name: str) -> list[str]:
+    members, own = context.directory.members, context.directory.own
+    peers = (client.first_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
+    return [
+        *(f"the member {member.record.name}" for member in members.values() if name in names_of(member)),
+        *(f"a device of {members[peer].record.name}" for peer in peers if peer != own),
+    ]
+
+
+def with_file(context: MeshContext, details: DeviceDetails, arguments: AddingWithDetails) -> DeviceDetails:
+    """The details of a new device, whose spare peer is chosen, with the facts of its files. Raises `LocalError`."""
+    if "domain" not in arguments:
+        return details
+    facts: dict[str, object] = {
+        "domain": arguments["domain"],
+        "networks": () if details.exit else arguments.get("networks", ()),
+        "endpoint": arguments.get("endpoint") or best_endpoint(context.publishing.record.wireguard),
+        "endpoint_addresses": arguments.get("endpoint_addresses", ()),
+    }
+    if "options" in arguments:
+        facts["options"] = {option: value for option, value in arguments["options"].items() if value}
+    if spare := context.directory.members.get(NodeKey(details.spare)):
+        facts |= {"spare_endpoint": best_endpoint(spare.record.wireguard), "spare_address": str(spare.address)}
+    try:
+        return replace(details, file=msgspec.convert(facts, FileFacts))
+    except msgspec.ValidationError as error:
+        raise LocalError("bad-argument", f"cannot add the device: {error}", "use `smeg-cli device add`") from None

@@ -1,0 +1,80 @@
+"""Carries the IPv4 address, the tags and the rules of a device over to its new key.
+
+Admins sign tags and rules for the key of a device, so that no peer can pass them on to another device. So only an admin
+can renew a device that has tags, or that the rules name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from ipaddress import IPv6Network
+
+from smeg.documents.addresses import overlay_address
+from smeg.documents.keys import wireguard_text
+from smeg.errors import LocalError
+from smeg.local.context import MeshContext
+from smeg.local.devices.device_identity import change_tags, with_address
+from smeg.model import tags
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.numbers import device_addresses
+from smeg.model.devices.static_clients import StaticClient
+from smeg.model.enforced_rules import SETTING
+from smeg.replacing import replace
+from smeg.rules.signed_rules import SignedRules, pack, rules_of
+
+
+def inheriting(context: MeshContext, details: DeviceDetails, old: StaticClient) -> DeviceDetails:
+    """The details for the new key, with what lasts from the old one. An IPv4 address that no longer counts is replaced.
+    Raises `LocalError`."""
+    if old.details is None:
+        return with_address(context, details)
+    details = replace(details, typed_name=old.details.typed_name).with_disabled(old.details.disabled)
+    # The annexes may not yet show this node's latest changes, but its files do.
+    own, address = context.directory.own, overlay_address(context.mesh, old.wireguard)
+    others = {
+        at: (peer, each) for at, (peer, each) in context.facts.devices.items() if (each.first_peer or peer) != own
+    }
+    if address not in device_addresses(context.facts.network, {**others, address: (own, old)}):
+        return with_address(context, details)
+    return replace(details, ipv4=old.details.ipv4, added=old.details.added)
+
+
+def carry_over(
+    context: MeshContext, old: StaticClient, new: StaticClient, more_tags: Iterable[str]
+) -> tuple[bytes, ...]:
+    """The documents that move the tags and the rules from the old key to the new key. Raises `LocalError`."""
+    own = context.directory.own
+    old_tags = tags.merged_device_tags(old, context.directory.setting(tags.of_device(own, old))).tags
+    rules = _rules_with_new_key(context, old, new)
+    if (old_tags or rules is not None) and not context.authority.is_admin():
+        what = "its tags" if old_tags else "the rules that name it"
+        message = f"nothing was changed: {old.name} would lose {what}, because this node is not an admin"
+        hint = f"ask an admin to remove {what} until the device is renewed, or to make this node an admin"
+        raise LocalError("not-an-admin", message, hint)
+    documents, _ = change_tags(context, own, new, (*old_tags, *more_tags))
+    documents += change_tags(context, own, old, old_tags, revoke=True)[0]
+    if rules is not None:
+        standing = context.directory.setting(SETTING)
+        documents += context.settings.change(standing, lambda number: pack(rules.numbered(number))).documents
+    return tuple(dict.fromkeys(documents))
+
+
+def _rules_with_new_key(context: MeshContext, old: StaticClient, new: StaticClient) -> SignedRules | None:
+    """None if the rules do not name the device. Raises `LocalError` if a person has to change the rules first."""
+    standing = context.directory.setting(SETTING)
+    present, after_trial = rules_of(standing.setting), rules_of(standing.without_trials().setting)
+    address = overlay_address(context.mesh, old.wireguard)
+    if any(IPv6Network(address) in rules.networks() for rules in (present, after_trial)):
+        message = f"nothing was changed: the rules name the address {address}, which ends with the old key"
+        raise LocalError("bad-rules", message, f"write {old.name} instead, with `smeg-cli rules edit`")
+    old_id, new_id = wireguard_text(old.wireguard), wireguard_text(new.wireguard)
+    if not any(old_id in ids for rules in (present, after_trial) for ids in rules.names.values()):
+        return None
+    if present.until:
+        message = f"nothing was changed: the rules have to be signed again for {old.name}, but they are on trial"
+        raise LocalError("rules-on-trial", message, "run `smeg-cli rules confirm` or `smeg-cli rules undo` first")
+    if standing.lost:
+        message = f"nothing was changed: the rules name {old.name}, and two admins have changed them at the same time"
+        raise LocalError("bad-rules", message, "settle that conflict first: see `smeg-cli status`")
+    names = {name: tuple(new_id if each == old_id else each for each in ids) for name, ids in present.names.items()}
+    return replace(present, names=names)

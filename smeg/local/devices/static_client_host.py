@@ -1,0 +1,217 @@
+"""Static clients, which are devices without a daemon: adding, changing and removing them.
+
+The list of this node's static clients is saved first. Then it is published in an annex, and the node's own interface
+gets tunnels to them.
+"""
+
+from __future__ import annotations
+
+from unicodedata import normalize
+
+from smeg.commands.declaration import R
+from smeg.commands.devices import (
+    ADD_DEVICE,
+    ADD_STATIC,
+    DELETE_STATIC,
+    DISABLE_DEVICE,
+    ENABLE_DEVICE,
+    PREPARE_DEVICE,
+    RENEW_DEVICE,
+    AddedDevice,
+    AddingDevice,
+    AddingWithDetails,
+    DeletedDevice,
+    DeletingDevice,
+    OneDevice,
+    PreparedDevice,
+    PreparingDevice,
+    RenewingDevice,
+    SwitchedDevice,
+)
+from smeg.core import Message
+from smeg.dns_labels import label_or_text
+from smeg.documents.addresses import overlay_address, overlay_prefix
+from smeg.documents.certificates import TERM, Role
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.errors import LocalError
+from smeg.local.carrying_out import method_carries_out
+from smeg.local.context import MeshContext
+from smeg.local.devices.device_files import prepared, with_file
+from smeg.local.devices.device_identity import change_tags, with_address
+from smeg.local.devices.device_renewal import carry_over, inheriting
+from smeg.local.devices.served_devices import ServedDevices
+from smeg.local.devices.spares import spare_answer, with_proof, with_spare
+from smeg.local.saving import Change
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.numbers import address_in_file
+from smeg.model.devices.static_clients import (
+    LABEL,
+    LIFETIME,
+    NEVER,
+    StaticClient,
+    bodies,
+    body,
+    spare_of,
+    still_valid,
+    with_client,
+    without_client,
+)
+from smeg.model.ipv4 import static_client_address
+from smeg.replacing import replace
+
+_PEERS_SHOWN = 8
+
+
+class StaticClientHost:
+    def __init__(self, context: MeshContext, served: ServedDevices) -> None:
+        self._context = context
+        self._served = served
+        self._saving = context.saving
+        self._labels: frozenset[str] = frozenset()
+        """The labels of the annexes that `announce` has set."""
+
+    def announce(self) -> list[Message]:
+        """Publish the static clients that are on disk, and ask for tunnels to them."""
+        clients = self._saving.stored.statics
+        wanted = bodies(clients)
+        for label in sorted(self._labels | wanted.keys()):
+            self._context.publishing.annexes.set(label, wanted.get(label, b""))
+        self._labels = frozenset(wanted)
+        return [self._served.serve(clients)]
+
+    @method_carries_out(ADD_STATIC)
+    def add(self, arguments: AddingDevice) -> Change[AddedDevice]:
+        publishing, wall = self._context.publishing, self._context.wall()
+        # A member may stay after its certificate has ended.
+        until = publishing.certified.expires if publishing.certified.expires > wall else wall + TERM
+        return self._added(self._with_client(arguments, min(wall + (arguments.get("expires") or LIFETIME), until)))
+
+    @method_carries_out(ADD_DEVICE)
+    def add_device(self, arguments: AddingWithDetails) -> Change[AddedDevice]:
+        lifetime = arguments.get("expires")
+        *others, added = self._with_client(arguments, self._context.wall() + lifetime if lifetime else NEVER)
+        added = replace(added, details=with_address(self._context, self._details(added, arguments)))
+        documents, _ = change_tags(self._context, self._context.directory.own, added, arguments.get("tags", ()))
+        return self._added((*others, added), documents)
+
+    @method_carries_out(PREPARE_DEVICE)
+    def prepare(self, arguments: PreparingDevice) -> Change[PreparedDevice]:
+        present = self._own_device(arguments.get("name", "")) if arguments.get("renew") else None
+        self._check_is_peer()
+        return Change(answer=prepared(self._context, arguments, present))
+
+    @method_carries_out(RENEW_DEVICE)
+    def renew(self, arguments: RenewingDevice) -> Change[AddedDevice]:
+        context, old, lifetime = self._context, self._own_device(arguments["name"]), arguments.get("expires")
+        self._check_is_peer()
+        if arguments.get("replaces") not in (None, wireguard_text(old.wireguard)):
+            message = f"nothing was changed: {old.name} has got a new file meanwhile"
+            raise LocalError("device-changed", message, "to end that file too, run this again")
+        expires = context.wall() + lifetime if lifetime else old.expires
+        others = without_client(self._saving.stored.statics, old.name)
+        *kept, new = self._checked(with_client(others, old.name, arguments["wireguard"], context.wall(), expires))
+        if new.wireguard == old.wireguard:
+            raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
+        new = replace(new, details=inheriting(context, self._details(new, arguments, old), old))
+        documents = carry_over(context, old, new, arguments.get("tags", ()))
+        return self._added((*kept, new), documents)
+
+    def _details(
+        self, client: StaticClient, arguments: AddingWithDetails, renewed: StaticClient | None = None
+    ) -> DeviceDetails:
+        """The details that follow from the arguments. They have no IPv4 address yet. Raises `LocalError`."""
+        typed = normalize("NFC", arguments["name"]).strip()
+        typed_name = typed if typed != client.name and typed.isprintable() else ""
+        details = DeviceDetails(client.wireguard, exit=arguments.get("exit", False), typed_name=typed_name)
+        details = with_proof(self._context, details, arguments.get("proof"))
+        details = with_spare(self._context, details, arguments.get("spare"), renewed)
+        return with_file(self._context, details, arguments)
+
+    def _with_client(self, arguments: AddingDevice | AddingWithDetails, expires: int) -> tuple[StaticClient, ...]:
+        """The static clients of this node with one more, which comes last. Raises `LocalError`."""
+        self._check_is_peer()
+        name, wall = label_or_text(arguments["name"]), self._context.wall()
+        directory = self._context.directory
+        directory.facts.settings.given_names.check_is_free(name, directory.mesh_name)
+        clients = with_client(self._saving.stored.statics, name, arguments["wireguard"], wall, expires)
+        return self._checked(clients)
+
+    def _checked(self, clients: tuple[StaticClient, ...]) -> tuple[StaticClient, ...]:
+        """Raises `LocalError` unless the last of these static clients, which is new, can be published."""
+        if self._saving.stored.planned is not None:
+            message = "this node is replacing its WireGuard key, so the file of the device would name the old key"
+            raise LocalError("key-changing", message, "try again when an admin's daemon has signed the new key")
+        if clients[-1].wireguard in self._context.facts.evicted_devices:
+            raise LocalError("key-taken", "an admin has evicted the device with this key", "make another key")
+        if not self._context.publishing.annexes.fits(LABEL, body(clients)):
+            message = f"this peer has no room for another device beside its {len(clients) - 1}"
+            hint = "remove one with `smeg-cli device remove`, or use another peer"
+            raise LocalError("too-many-static", message, hint)
+        return clients
+
+    def _added(self, clients: tuple[StaticClient, ...], documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
+        mesh, publishing, added = self._context.mesh, self._context.publishing, clients[-1]
+        answer: AddedDevice = {
+            "name": added.name,
+            "address": str(overlay_address(mesh, added.wireguard)),
+            "ipv4": str(address_in_file(added) or static_client_address(mesh, added.wireguard)),
+            "prefix": str(overlay_prefix(mesh)),
+            "expires": added.expires,
+            "endpoints": [str(endpoint) for endpoint in publishing.record.wireguard],
+            "remarks": [],
+            "changed": True,
+        }
+        if (spare := spare_of(added, self._context.directory.members)) is not None:
+            answer["spare"] = spare_answer(self._context.directory.members[spare])
+        return replace(self._change_to(clients, answer), documents=documents)
+
+    @method_carries_out(DELETE_STATIC)
+    def delete(self, arguments: DeletingDevice) -> Change[DeletedDevice]:
+        self._check_is_peer()
+        before, name = self._saving.stored.statics, label_or_text(arguments["name"])
+        clients = without_client(before, name)
+        keys = [wireguard_text(each.wireguard) for each in before if each.name == name]
+        if arguments.get("wireguard") not in (None, *keys):
+            raise LocalError("device-changed", f"{name} has another key", "see `smeg-cli device list`")
+        return self._change_to(clients, DeletedDevice(name=arguments["name"], changed=True))
+
+    @method_carries_out(DISABLE_DEVICE)
+    def disable(self, arguments: OneDevice) -> Change[SwitchedDevice]:
+        return self._set_disabled(self._own_device(arguments["name"]), True)
+
+    @method_carries_out(ENABLE_DEVICE)
+    def enable(self, arguments: OneDevice) -> Change[SwitchedDevice]:
+        return self._set_disabled(self._own_device(arguments["name"]), False)
+
+    def _set_disabled(self, client: StaticClient, disabled: bool) -> Change[SwitchedDevice]:
+        if client.details is None:
+            message = f"{client.name} is from `export --static`, so it cannot be disabled or enabled"
+            raise LocalError("bad-argument", message, f"give it a new file with `smeg-cli device renew {client.name}`")
+        after = replace(client, details=client.details.with_disabled(disabled))
+        spare = self._context.directory.members.get(NodeKey(client.details.spare))
+        answer = SwitchedDevice(name=client.name, spare=spare.record.name if spare else None, changed=after != client)
+        return self._change_to(tuple(after if each is client else each for each in self._saving.stored.statics), answer)
+
+    def _own_device(self, text: str) -> StaticClient:
+        """The valid device of this node that is called NAME or NAME.PEER. Raises `LocalError`."""
+        context, name = self._context, ".".join(map(label_or_text, text.split(".")))
+        for client in still_valid(self._saving.stored.statics, context.wall()):
+            is_meant = name in (client.name, f"{client.name}.{context.publishing.record.name}")
+            if is_meant and client.wireguard not in context.facts.evicted_devices:
+                return client
+        owners = (client.first_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
+        peers = sorted(context.directory.members[key].record.name for key in owners if key != context.directory.own)
+        hint = f"run this on the device's own peer: {', '.join(peers)}" if peers else "see `smeg-cli device list`"
+        raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
+
+    def _check_is_peer(self) -> None:
+        publishing = self._context.publishing
+        if publishing.certified.role is not Role.PEER or not publishing.record.wireguard:
+            members = self._context.directory.members.values()
+            peers = sorted(member.record.name for member in members if member.role is Role.PEER)
+            hint = f"run this on a peer: {', '.join(peers[:_PEERS_SHOWN]) or 'the mesh has none at the moment'}"
+            raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
+
+    def _change_to(self, clients: tuple[StaticClient, ...], answer: R) -> Change[R]:
+        files = replace(self._saving.stored, statics=clients)
+        return Change(files=files, answer=answer, on_saved=lambda now: self.announce())

@@ -1,0 +1,199 @@
+"""The protocol by which a node learns whether it can be dialled. `reachability` decides when to ask, and whom.
+
+| Message | From | Items |
+|---|---|---|
+| `DIAL_BACK_REQUEST` | the asking node (`Round`) | the round's number; a secret key for the test's handshake |
+| `DIAL_BACK_RESULT` | the tester (`DialBacks`) | the round's number; the result; whether a ping got a reply |
+
+A node is dialled only at ports that it publishes, and only at the address from which it has connected itself or, with
+IPv6, on the same link (`edges/gossip/proven_endpoints.py`). The rate is limited. So no member can have others send
+packets to a stranger. A member that may not be a peer is only pinged.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+from enum import Enum
+from ipaddress import ip_address
+
+from smeg import messages as m
+from smeg.allowance import TokenBucket, TokenBuckets
+from smeg.commands.meshes import PortTest, PortTests
+from smeg.core import Message
+from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret, x25519_public
+from smeg.documents.records import Record
+from smeg.gossip_versions import Since
+from smeg.local.own.discovery import seen_address
+from smeg.model.members import Members
+from smeg.model.round_trip import RoundTrip
+from smeg.wire import PayloadKind, expect, pack, unpack
+
+NUMBER_BYTES = 8
+RESULT_BYTES = 3
+"""A result has one byte each for whether TCP got through, whether UDP did, and whether the tester is on another
+network. It is empty if the test was not possible.
+
+If the node was reached at an address that it does not publish, the 4 or 16 bytes of the address follow. Nodes of
+release 2 ignore such a result."""
+
+ROUND_TIMEOUT = 5.0
+"""Seconds to wait for the answers, or more if this node's link is slow."""
+ROUND_TRIPS = 6
+"""Round trips until a tester can report a success: five for its handshake, one for the request."""
+
+RATE = 0.5
+"""Tests per second for one member."""
+BURST = 4.0
+TOTAL_RATE = 5.0
+"""Tests per second for all members together."""
+TOTAL_BURST = 20.0
+MAX_ASKERS = 256
+"""Members whose rates are remembered."""
+
+
+class Outcome(Enum):
+    """Whether this node can be dialled. The value is the reason that its record gives for being a client."""
+
+    DIALLABLE = ""
+    NO_TCP = "tcp"
+    NO_UDP = "udp"
+    NEITHER = "tcp+udp"
+    PRIVATE = "private"
+    """Only testers in the node's own network have answered, and the mesh reaches beyond that network."""
+
+    @staticmethod
+    def of_result(result: m.DialBackResult) -> Outcome:
+        if result.tcp:
+            return Outcome.DIALLABLE if result.udp else Outcome.NO_UDP
+        return Outcome.NO_TCP if result.udp else Outcome.NEITHER
+
+    @staticmethod
+    def in_record(record: Record) -> Outcome:
+        """The record of a peer does not say which protocol has failed."""
+        if not record.diallable:
+            return Outcome.NEITHER
+        return next((outcome for outcome in Outcome if outcome.value == record.client), Outcome.DIALLABLE)
+
+
+def majority_outcome(results: Collection[m.DialBackResult]) -> Outcome | None:
+    """None if there is no majority.
+
+    A tester on the same network can reach this node where nobody else can. So its result counts only if there are no
+    others.
+    """
+    counted = [result for result in results if result.outside] or results
+    failures = [outcome for outcome in map(Outcome.of_result, counted) if outcome is not Outcome.DIALLABLE]
+    if 2 * len(failures) == len(counted):
+        return None
+    if 2 * len(failures) < len(counted):
+        return Outcome.DIALLABLE
+    ((commonest, _),) = Counter(failures).most_common(1)
+    return commonest
+
+
+class Round:
+    """The side of the asking node: one request to each of a few testers, and their answers."""
+
+    def __init__(self, mesh: str, number: int, testers: Collection[NodeKey], round_trip: RoundTrip, now: float) -> None:
+        self._mesh = mesh
+        self._number = number
+        self._began_at = now
+        self._pings: dict[NodeKey, bool] = {}
+        """By tester, whether this node has answered its ping."""
+        self.ends_at = now + max(ROUND_TIMEOUT, round_trip.time_for(ROUND_TRIPS + 2)) if testers else now
+        self.unanswered = list(testers)
+        self.results: dict[NodeKey, m.DialBackResult] = {}
+        self.decides_role = True
+        self.tickets: list[int] = []
+        """The requests of users that wait for the end of this round."""
+
+    def requests(self, entropy: Entropy) -> list[Message]:
+        """Have the interface accept a new key for each tester, and send each tester its key."""
+        secrets = {tester: new_secret(entropy) for tester in self.unanswered}
+        out: list[Message] = [m.DialBacksExpected(self._mesh, tuple(map(x25519_public, secrets.values())))]
+        for tester, secret in secrets.items():
+            payload = pack(PayloadKind.DIAL_BACK_REQUEST, [self._number.to_bytes(NUMBER_BYTES, "big"), secret.reveal()])
+            out.append(m.SendMember(self._mesh, m.Channel.DIAL_BACK, tester, payload))
+        return out
+
+    def add_answer(self, message: m.Received, now: float) -> None:
+        """Raises `RemoteError` if the answer is malformed."""
+        _, items = unpack(message.payload)
+        lengths = (NUMBER_BYTES, None, 1) if len(items) == 3 else (NUMBER_BYTES, None)
+        number, result, *ping = expect(items, *lengths)
+        tester = message.sender
+        if tester is None or tester not in self.unanswered or int.from_bytes(number, "big") != self._number:
+            return
+        self.unanswered.remove(tester)
+        if not self.unanswered:
+            self.ends_at = now
+        if ping:
+            self._pings[tester] = ping[0] != b"\0"
+        if len(result) < RESULT_BYTES:
+            return
+        tcp, udp, outside = map(bool, result[:RESULT_BYTES])
+        # Release 2 gives up after 2 s. On a slow link, no handshake can be complete by then.
+        gave_up_early = not tcp and now - self._began_at < ROUND_TRIPS * message.line.smoothed
+        if not gave_up_early:
+            address = seen_address(result[RESULT_BYTES:])
+            self.results[tester] = m.DialBackResult(tcp, udp, outside, str(address) if address else "")
+
+    def finish(self, members: Members, outdated_peers: list[str]) -> list[Message]:
+        """Have the interface forget the keys of this round, and answer the users who wait."""
+        tests = [self._row(key, members[key].record.name) for key in self.results | self._pings if key in members]
+        answer: PortTests = {
+            "tests": sorted(tests, key=lambda row: row["member"]),
+            "silent": sorted(members[key].record.name for key in self.unanswered if key in members),
+            "too_old": outdated_peers,
+        }
+        replies = [m.Reply(ticket, answer) for ticket in self.tickets]
+        return [m.DialBacksExpected(self._mesh, ()), *replies]
+
+    def _row(self, tester: NodeKey, name: str) -> PortTest:
+        row: PortTest = {"member": name}
+        if tester in self.results:
+            row["tcp"], row["udp"] = self.results[tester].tcp, self.results[tester].udp
+            row["outside"] = self.results[tester].outside
+        if tester in self._pings:
+            row["ping"] = self._pings[tester]
+        return row
+
+
+class DialBacks:
+    """The side of a tester."""
+
+    def __init__(self, mesh: str) -> None:
+        self._mesh = mesh
+        self._members = Members()
+        self._allowances = TokenBuckets(RATE, BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_ASKERS)
+
+    def update(self, message: m.MembersChanged) -> None:
+        self._members = message.members
+
+    def start_test(self, message: m.Received, now: float) -> list[Message]:
+        """Start the test that a member has asked for. Raises `RemoteError`."""
+        _, items = unpack(message.payload)
+        number, secret = expect(items, NUMBER_BYTES, KEY_BYTES)
+        member = self._members.get(message.sender) if message.sender is not None else None
+        if member is None:
+            return []
+        pinged = str(member.address) if member.record.protocol >= Since.PINGS else ""
+        can_be_dialled = member.may_be_peer and member.record.wireguard
+        if not (can_be_dialled or pinged) or not self._allowances.take(member.key, now):
+            return []
+        round_number = int.from_bytes(number, "big")
+        return [m.DialBack(self._mesh, member, round_number, message.address, Secret(secret), message.line, pinged)]
+
+    def report_result(self, message: m.DialledBack) -> list[Message]:
+        """Send the result of a test to the member."""
+        result = message.found
+        octets = bytes((result.tcp, result.udp, result.outside)) if result is not None else b""
+        if result is not None and result.unpublished:
+            octets += ip_address(result.unpublished).packed
+        items = [message.number.to_bytes(NUMBER_BYTES, "big"), octets]
+        member = self._members.get(message.member)
+        if member is not None and member.record.protocol >= Since.PINGS:
+            items.append(bytes((message.ping_answered,)))
+        payload = pack(PayloadKind.DIAL_BACK_RESULT, items)
+        return [m.SendMember(self._mesh, m.Channel.DIAL_BACK, message.member, payload)]

@@ -1,0 +1,121 @@
+"""This node adopts a newer certificate as soon as an admin offers one (`renewing`).
+
+The certificate is saved and published together with a record that names it. The other members check it like any other
+credential. If it is for a new WireGuard key, `rekeying` takes over.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+
+from msgspec import Struct
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.certificates import NodeCertificate
+from smeg.documents.keys import base64, x25519_public
+from smeg.documents.records import CertifiedNode
+from smeg.errors import Problem, RemoteError
+from smeg.local.admin.renewing import LABEL, offered_certificates, renewed_at
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.own.own_role import OwnRole
+from smeg.local.own.rekeying import Rekeying
+from smeg.local.remembered import verify_admission
+from smeg.local.saving import RETRY_AFTER, Change
+from smeg.model.annex_table import labelled
+from smeg.replacing import replace
+from smeg.schedule import Schedule
+
+
+class _Offer(Struct, frozen=True):
+    renewed_at: int
+    admission: tuple[bytes, ...]
+    """The admin's certificate, and the new one of this node."""
+    certified: CertifiedNode
+
+
+class OwnCertificate(Behaviour):
+    def __init__(self, context: MeshContext, role: OwnRole, rekeying: Rekeying) -> None:
+        self._context = context
+        self._role = role
+        self._rekeying = rekeying
+        self._directory = context.directory
+        self._publishing = context.publishing
+        self._saving = context.saving
+        self._verifier = context.verifier
+        self._check_at: float | None = None
+
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.FactsChanged):
+            self._check_at = now
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        if not self._has_to_wait(schedule.now) and schedule.is_due(self._check_at):
+            self._check_at = None
+            if (offer := self._newest_offer()) is not None:
+                self._saving.commit(replace(self._adopt(offer), on_failed=self._keep_old))
+        return []
+
+    def _has_to_wait(self, now: float) -> bool:
+        """A new key restarts the actors of the mesh, which would interrupt the commands that are not answered yet."""
+        context = self._context
+        if self._saving.stored.planned is None:
+            return self._saving.is_writing_files
+        return bool(context.waiting_requests) or context.is_change_on_its_way(now)
+
+    def _adopt(self, offer: _Offer) -> Change[Any]:
+        if offer.certified.wireguard != self._publishing.certified.wireguard:
+            return self._rekeying.switch_key(offer.admission, offer.certified)
+        self._publishing.writer.certified = offer.certified
+        # The new certificate may allow another role.
+        self._role.update_record()
+        return Change(
+            files=replace(self._saving.stored, admission=offer.admission),
+            documents=(*offer.admission, self._publishing.sign_record()),
+            on_saved=self._adopted,
+        )
+
+    def _adopted(self, now: float) -> list[Message]:
+        stored, credential = self._saving.stored, self._publishing.certified.credential
+        self._rekeying.publish_request()
+        return [m.MayAdmit(stored.id, credential), m.OwnCertificates(stored.id, stored.admission)]
+
+    def _keep_old(self, problem: Problem, now: float) -> list[Message]:
+        """The newer certificate could not be saved. Continue with the old one, and try again later."""
+        stored = self._saving.stored
+        self._publishing.writer.certified = verify_admission(stored.id, stored.admission, self._verifier)
+        self._check_at = now + RETRY_AFTER
+        return []
+
+    def _newest_offer(self) -> _Offer | None:
+        """The newest offer that is newer than this node's certificate, and names keys that this node has."""
+        offers = list(self._offers())
+        if not offers:
+            return None
+        stored, current = self._saving.stored, self._publishing.certified
+        own = (each for each in map(self._verifier.read, stored.admission) if isinstance(each, NodeCertificate))
+        since = max((renewed_at(each) for each in own if each.key == current.node), default=0)
+        planned = x25519_public(stored.planned.secret) if stored.planned is not None else None
+        usable = (
+            offer
+            for offer in offers
+            if offer.renewed_at > since
+            and (offer.certified.node, offer.certified.curve) == (current.node, current.curve)
+            and offer.certified.wireguard in (current.wireguard, planned)
+        )
+        return max(usable, key=lambda offer: (offer.renewed_at, offer.admission[-1]), default=None)
+
+    def _offers(self) -> Iterator[_Offer]:
+        """The valid certificates by current admins that contain this node's key."""
+        admins = {admin.document.hash: admin for admin in self._directory.admins}
+        own_key = base64(self._directory.own).encode()
+        bodies = (annex.body for annex in labelled(self._directory.facts.annexes, LABEL).values())
+        for raw in (raw for body in bodies if body for raw in offered_certificates(body, own_key)):
+            with suppress(RemoteError):
+                certificate = self._verifier.read(raw)
+                if isinstance(certificate, NodeCertificate) and certificate.issuer in admins:
+                    admission = admins[certificate.issuer].document.raw, raw
+                    certified = verify_admission(self._saving.stored.id, admission, self._verifier)
+                    yield _Offer(renewed_at(certificate), admission, certified)

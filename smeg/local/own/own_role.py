@@ -1,0 +1,181 @@
+"""Decides whether this node is a peer or a client, and which endpoints its record names. The first row that applies
+decides:
+
+| If | The node is a | The record names |
+|---|---|---|
+| the certificate allows only a client | client | no endpoints |
+| `role` is `client` or `metered` | client | no endpoints, and that reason |
+| `role` is `peer`, or other members can dial it (`reachability`) | peer | its endpoints |
+| it has duties: devices, or packets to forward | peer | its endpoints, and that it cannot be dialled |
+| it stands in, because no peer is alive | peer | the same |
+| otherwise | client | its endpoints, for later tests, and the failed protocols |
+
+`publishing` takes the new record to all members. They accept the role in it, with one exception
+(`smeg/model/members.py`): while the mesh has no other peer, or has a node of release 1, a client counts as a peer if
+its certificate allows that.
+"""
+
+from __future__ import annotations
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.certificates import Grant, Role
+from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_private
+from smeg.documents.records import OwnRecord, Record
+from smeg.errors import RemoteError
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.own.dial_backs import DialBacks, Outcome
+from smeg.local.own.reachability import Reachability
+from smeg.model.record_settings import MeshSettings, RoleSetting
+from smeg.replacing import replace
+from smeg.schedule import Schedule
+from smeg.wire import PayloadKind
+
+
+class OwnRole(Behaviour):
+    def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
+        self._context = context
+        self._settings = settings
+        self._reachability = Reachability(context.mesh, context.directory.own, context.random, context.entropy)
+        self._dial_backs = DialBacks(context.mesh)
+        self._latest_interface: m.InterfaceReady | None = None
+        self._port_mapping: m.PortsOpened | None = None
+        """None until the attempt to open ports on the router is over."""
+        self._nat_address: str | None = None
+        """The address of a NAT that forwards this host's ports."""
+
+    @property
+    def _interface(self) -> m.InterfaceReady:
+        assert self._latest_interface is not None, "a node enters a mesh only when its interface is ready"
+        return self._latest_interface
+
+    def wanted_grant(self, offered: Grant) -> Grant:
+        """The rights that this node asks for when it joins, out of those that an invitation offers."""
+        return replace(offered, role=Role.CLIENT) if self._settings.role.is_client else offered
+
+    def resume(self, record: Record | None) -> None:
+        """The test results in the record from before this start hold until a new test contradicts them."""
+        if record is not None:
+            hosts = (endpoint.host for endpoint in record.gossip)
+            self._nat_address = next((host for host in hosts if not is_private(host) and self._is_behind(host)), None)
+            self._reachability.resume(Outcome.in_record(record), self._nat_address)
+
+    def update(self, message: Message, now: float) -> None:
+        match message:
+            case m.InterfaceReady():
+                self._latest_interface = message
+            case m.SelfConfigured():
+                self._settings = message.settings
+                self._reachability.endpoints_changed(now)
+            case m.PortsOpened():
+                self._port_mapping = message
+                self._reachability.endpoints_changed(now)
+            case m.MembersChanged():
+                self._dial_backs.update(message)
+                self._reachability.update(message, now)
+            case m.LinkRestored():
+                self._reachability.link_restored(now)
+            case m.LivenessChanged() | m.LinesMeasured():
+                self._reachability.update(message, now)
+
+    # The decision.
+
+    def _duty(self) -> str:
+        """For `status`: why this node has to be a peer even if nobody can dial it. Empty if it does not have to."""
+        if self._context.saving.stored.statics or self._context.as_spare:
+            return "devices connect to it"
+        return "it forwards packets for others" if self._settings.forwards_for_others else ""
+
+    def record_contents(self, allowed: Role) -> OwnRecord:
+        """The name, role and endpoints for the record, if the certificate allows the role `allowed`."""
+        contents = replace(
+            self._settings.own_record(allowed, self._interface.listen_port), relays=self._interface.relays
+        )
+        if allowed is Role.CLIENT or self._settings.role.is_client:
+            return contents
+        if (forwarded := self._forwarded_endpoints()) is not None:
+            gossip, wireguard = forwarded
+            contents = replace(
+                contents,
+                gossip=(gossip, *contents.gossip)[:MAX_ENDPOINTS],
+                wireguard=tuple(dict.fromkeys((wireguard, *contents.wireguard)))[:MAX_ENDPOINTS],
+            )
+        outcome = self._reachability.outcome
+        if self._settings.role is RoleSetting.PEER or outcome is Outcome.DIALLABLE:
+            return contents
+        contents = replace(contents, keepalive=self._settings.keepalive)
+        stays_peer = self._duty() or self._reachability.stands_in
+        return replace(contents, diallable=False) if stays_peer else replace(contents, client=outcome.value)
+
+    def update_record(self) -> None:
+        """Put the current name, role and endpoints into the next record."""
+        writer = self._context.publishing.writer
+        contents, before = self.record_contents(writer.certified.role), writer.wanted
+        endpoints_are_a_guess = self._settings.provisional and self._port_mapping is None
+        if endpoints_are_a_guess and contents.gossip and before.gossip:
+            wireguard = tuple(Endpoint(endpoint.host, self._interface.listen_port) for endpoint in before.wireguard)
+            contents = replace(contents, gossip=before.gossip, wireguard=wireguard)
+        writer.set_name(contents.name)
+        writer.set_reachability(contents)
+
+    def _forwarded_endpoints(self) -> tuple[Endpoint, Endpoint] | None:
+        """The endpoints for gossip and for WireGuard at which a router or a NAT forwards packets to this host."""
+        if self._port_mapping is not None and self._port_mapping.endpoints is not None:
+            return self._port_mapping.endpoints
+        address = self._nat_address
+        if address is None or not self._is_behind(address):
+            return None
+        return Endpoint(address, self._settings.gossip[0].port), Endpoint(address, self._interface.listen_port)
+
+    def _is_behind(self, nat_address: str) -> bool:
+        """Whether this host has addresses of the same IP version as `nat_address`, and all of them are private."""
+        own = [endpoint.host for endpoint in self._settings.gossip if (":" in endpoint.host) == (":" in nat_address)]
+        return bool(own) and all(map(is_private, own))
+
+    # The tests.
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        # In a dry run there is no interface that could answer a test.
+        can_be_tested = self._interface.backend != "dry-run"
+        self._reachability.enabled = can_be_tested and self._needs_tests()
+        out = self._reachability.act(schedule)
+        if self._reachability.enabled:
+            self._nat_address = self._reachability.nat_address
+        return [*out, m.RoleReason(self._context.mesh, self._why_peer())]
+
+    def _needs_tests(self) -> bool:
+        """A node with the role `peer` tests only the address of a NAT that it has learned with the role `auto`."""
+        role = self._settings.role
+        has_learned_address = role is RoleSetting.PEER and self._nat_address is not None
+        return self._context.publishing.certified.role is Role.PEER and (
+            role is RoleSetting.AUTO or has_learned_address
+        )
+
+    def _why_peer(self) -> str:
+        """For `status`: why a node with the role `auto` is a peer. In all other cases, its record has the reason."""
+        if self._context.publishing.certified.role is Role.CLIENT or self._settings.role is not RoleSetting.AUTO:
+            return ""
+        is_diallable = self._reachability.outcome is Outcome.DIALLABLE
+        if duty := self._duty():
+            return duty if is_diallable else f"{duty}, although other members cannot dial it"
+        if not is_diallable:
+            return "it stands in while no other peer answers" if self._reachability.stands_in else ""
+        if self._reachability.last_outcome is Outcome.DIALLABLE:
+            return "others can dial it"
+        return "it is not known yet whether others can dial it"
+
+    def test_ports(self, request: m.Request, now: float) -> list[Message]:
+        """Have other members send packets to this node, and answer with what arrived."""
+        return self._reachability.test_for_user(request.ticket, now)
+
+    def handle_dial_back(self, message: m.Received | m.DialledBack, now: float) -> list[Message]:
+        """Handle a member's request for a test, the result of that test, or a member's answer to this node."""
+        if isinstance(message, m.DialledBack):
+            return self._dial_backs.report_result(message)
+        try:
+            if message.payload[:1] == PayloadKind.DIAL_BACK_REQUEST.value:
+                return self._dial_backs.start_test(message, now)
+            self._reachability.add_answer(message, now)
+        except RemoteError:
+            pass
+        return []

@@ -1,0 +1,309 @@
+"""Finds out whether other members can dial this node. `own_role` then decides between peer and client.
+
+In each round, up to three peers are asked to dial back: each tester connects to the gossip port, and tries a handshake
+with the WireGuard interface. `dial_backs` has the messages. The majority of the answers is the `Outcome` of the round.
+
+Each change of a role moves tunnels, so several rounds have to agree before the accepted outcome changes
+(`hysteresis`). An answer is a proof, but a timeout is not. So a node that was dialled at its present endpoints counts
+as diallable for as long as any tester outside its network gets through.
+
+A server at home reaches the laptop beside it, but the members that come in through the router do not. So such a server,
+a *gateway*, counts as an outside tester that has failed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from math import inf
+from random import Random
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.endpoints import is_private, may_be_public_ipv4
+from smeg.documents.keys import Entropy, NodeKey
+from smeg.documents.records import Record
+from smeg.gossip_versions import Since
+from smeg.local.own.dial_backs import Outcome, Round, majority_outcome
+from smeg.local.own.hysteresis import Hysteresis
+from smeg.model.members import Members
+from smeg.model.round_trip import UNKNOWN
+from smeg.public_addresses import is_public
+from smeg.schedule import Schedule
+
+TESTERS_PER_ROUND = 3
+FIRST_ROUND_AFTER = 0.5
+"""Seconds from the moment when there is a peer to ask until the first round."""
+NEW_ENDPOINTS_KNOWN_AFTER = 2.0
+"""Seconds until the testers know this node's new endpoints."""
+LEAST_INTERVAL = 15.0
+"""Seconds from one round until a restored connection may cause the next."""
+STAND_IN_AFTER = 60.0
+"""Seconds without a living peer after which a client acts as a peer, because somebody has to let others in."""
+ASKERS_PER_NEW_PEER = 8
+"""How many nodes ask a new peer immediately, on average, if they have not had a tester outside their network yet."""
+
+
+class Testers:
+    """The members that can dial the node `own` back, and the choice among them."""
+
+    def __init__(self, own: NodeKey, random: Random) -> None:
+        self._own = own
+        self._random = random
+        self.members = Members()
+        self.pruned: frozenset[NodeKey] = frozenset()
+        self.outside: Collection[NodeKey] = ()
+        """The testers of the last round that are outside this node's network."""
+        self._seen = self.members, self.pruned
+        self._seen_peers: set[NodeKey] = set()
+        """The peers that could test when the members and their states were `_seen`."""
+        self._new_peers: frozenset[NodeKey] = frozenset()
+
+    def is_living_peer(self, key: NodeKey) -> bool:
+        return key != self._own and key not in self.pruned and self.members.rings.is_peer(key)
+
+    def has_peer(self) -> bool:
+        return next(self._able(self.members.rings.peers), None) is not None
+
+    def should_ask_new_peers(self) -> bool:
+        """Whether there are new peers since the last call. In a large mesh, only a few nodes ask them immediately."""
+        (members, pruned), self._seen = self._seen, (self.members, self.pruned)
+        changed = self.members.changed_since(members) | (pruned ^ self.pruned)
+        able = frozenset(self._able(filter(self.members.rings.is_peer, changed)))
+        new = able - self._seen_peers
+        self._seen_peers -= changed
+        self._seen_peers |= able
+        if not new or self._random.random() * len(self._seen_peers) >= ASKERS_PER_NEW_PEER:
+            return False
+        self._new_peers = new
+        return True
+
+    def choose_peers(self) -> list[NodeKey]:
+        """Up to two peers that were outside this node's network in the last round, or else seem to be by their
+        addresses. Then new peers, then any. A fleet behind one NAT would otherwise mostly ask itself."""
+        peers = list(self._able(self.members.rings.peers))
+        chosen = [key for key in peers if key in self.outside][: TESTERS_PER_ROUND - 1]
+        chosen = chosen or self._sample(self._elsewhere(peers), ())[: TESTERS_PER_ROUND - 1]
+        chosen += self._sample([key for key in peers if key in self._new_peers], chosen)
+        chosen += self._sample(peers, chosen)
+        self._new_peers = frozenset()
+        return chosen
+
+    def choose_clients(self) -> list[NodeKey]:
+        return self._sample(self._able(self.members.rings.clients), ())
+
+    def gateways_among(self, neighbours: Iterable[NodeKey]) -> list[NodeKey]:
+        """The testers in this node's network that can be dialled through a NAT. Empty if this node can be, too."""
+        if self._own not in self.members or _has_public_ipv4(self.members[self._own].record):
+            return []
+        records = {key: self.members[key].record for key in neighbours if key in self.members}
+        return [key for key, record in records.items() if _has_public_ipv4(record) and _private_networks(record)]
+
+    def names_of_outdated_peers(self) -> list[str]:
+        records = (self.members[key].record for key in self.members.rings.peers if self.is_living_peer(key))
+        return sorted(record.name for record in records if record.protocol < Since.DIAL_BACKS)
+
+    def _elsewhere(self, peers: list[NodeKey]) -> list[NodeKey]:
+        """If this node has private IPv4 addresses, the peers that have none in the same networks."""
+        own = _private_networks(self.members[self._own].record) if self._own in self.members else set()
+        return [key for key in peers if own.isdisjoint(_private_networks(self.members[key].record))] if own else []
+
+    def _sample(self, candidates: Iterable[NodeKey], chosen: Collection[NodeKey]) -> list[NodeKey]:
+        """Random candidates to fill up a round that has the testers `chosen` already."""
+        others = [key for key in candidates if key not in chosen]
+        return self._random.sample(others, min(len(others), TESTERS_PER_ROUND - len(chosen)))
+
+    def _able(self, keys: Iterable[NodeKey]) -> Iterator[NodeKey]:
+        for key in keys:
+            if key != self._own and key not in self.pruned and self.members[key].record.protocol >= Since.DIAL_BACKS:
+                yield key
+
+
+def _private_networks(record: Record) -> set[str]:
+    """The /24 of each private IPv4 address. A record does not tell the real size of a network."""
+    return {each.host.rpartition(".")[0] for each in record.gossip if "." in each.host and is_private(each.host)}
+
+
+def _has_public_ipv4(record: Record) -> bool:
+    return any(may_be_public_ipv4(each.host) for each in record.gossip)
+
+
+class StandIn:
+    """Lets a client act as a peer while all peers are dead."""
+
+    def __init__(self, testers: Testers) -> None:
+        self._testers = testers
+        self._alone_since: float | None = None
+        self._dead_peers: frozenset[NodeKey] | None = None
+        """The peers for which this node stands in. None while it does not."""
+
+    @property
+    def active(self) -> bool:
+        return self._dead_peers is not None
+
+    def update(self, now: float) -> None:
+        if self._testers.has_peer():
+            self._alone_since = None
+        elif self._alone_since is None:
+            self._alone_since = now
+        # A new peer does not end this, because it may be another client that stands in.
+        if self._dead_peers is not None and any(map(self._testers.is_living_peer, self._dead_peers)):
+            self.end()
+
+    def begin_if_due(self, schedule: Schedule) -> None:
+        if self._alone_since is not None and not self.active and schedule.is_due(self._alone_since + STAND_IN_AFTER):
+            self._dead_peers = frozenset(self._testers.members.rings.peers)
+
+    def end(self) -> None:
+        self._dead_peers = None
+
+
+class Reachability:
+    """Runs the rounds for the node `own`: regularly while `enabled` is set, and whenever a user asks."""
+
+    def __init__(self, mesh: str, own: NodeKey, random: Random, entropy: Entropy) -> None:
+        self._random = random
+        self._entropy = entropy
+        self._testers = Testers(own, random)
+        self._hysteresis = Hysteresis()
+        self._stand_in = StandIn(self._testers)
+        self._mesh = mesh
+        self._round: Round | None = None
+        self._round_number = 0
+        self._next_round_at: float | None = None
+        """None while there is no peer to ask."""
+        self._last_round_at = self._no_round_before = -inf
+        self._round_trip = UNKNOWN
+        self._had_outside_tester = False
+        """Whether a tester outside this node's network has answered since the endpoints last changed."""
+        self.enabled = False
+        self.last_outcome: Outcome | None = None
+        """The outcome of the last conclusive round."""
+        self.nat_address: str | None = None
+        """The address at which testers have reached this node although the host does not have it."""
+
+    @property
+    def outcome(self) -> Outcome:
+        """The outcome that decides the role."""
+        return self._hysteresis.accepted
+
+    @property
+    def stands_in(self) -> bool:
+        """Whether this node has to be a peer whatever the outcome, because all peers are dead."""
+        return self._stand_in.active
+
+    def resume(self, outcome: Outcome, nat_address: str | None) -> None:
+        self._hysteresis.accepted = outcome
+        self.nat_address = nat_address
+
+    def update(self, message: m.MembersChanged | m.LivenessChanged | m.LinesMeasured, now: float) -> None:
+        match message:
+            case m.LinesMeasured():
+                self._round_trip = message.least
+            case m.MembersChanged():
+                self._testers.members = message.members
+            case m.LivenessChanged():
+                self._testers.pruned = message.pruned
+        self._stand_in.update(now)
+        soon = max(now + FIRST_ROUND_AFTER, self._no_round_before)
+        if self._next_round_at is None and self._testers.has_peer():
+            self._next_round_at = soon
+        # A new peer may be the first one outside this node's network.
+        looks_for_tester = self.enabled and not self._had_outside_tester
+        if looks_for_tester and self._testers.should_ask_new_peers() and self._next_round_at is not None:
+            self._next_round_at = min(self._next_round_at, soon)
+
+    def endpoints_changed(self, now: float) -> None:
+        """This host has new addresses or forwarded ports, or its configuration was reloaded."""
+        self._hysteresis.endpoints_changed()
+        self._had_outside_tester = False
+        self._no_round_before = now + NEW_ENDPOINTS_KNOWN_AFTER
+        if self._next_round_at is not None:
+            self._next_round_at = self._no_round_before
+        if self._round is not None:
+            # The running round tests the old endpoints. It goes on only for users who wait for it.
+            self._round.decides_role = False
+            if not self._round.tickets:
+                self._round.ends_at = now
+
+    def link_restored(self, now: float) -> None:
+        """A connection was lost and made again. The reason may be that the NAT has another address."""
+        if self.nat_address is not None and self._next_round_at is not None:
+            soon = max(now + FIRST_ROUND_AFTER, self._last_round_at + LEAST_INTERVAL, self._no_round_before)
+            self._next_round_at = min(self._next_round_at, soon)
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        if self._round is not None:
+            return self._end_round(self._round, schedule.now) if schedule.is_due(self._round.ends_at) else []
+        if not self.enabled:
+            return []
+        if self._hysteresis.accepted is not Outcome.DIALLABLE:
+            self._stand_in.begin_if_due(schedule)
+        if not schedule.is_due(self._next_round_at):
+            return []
+        if not self._testers.has_peer():
+            self._next_round_at = None
+            return []
+        self._round = self._new_round(self._testers.choose_peers(), schedule.now)
+        return self._round.requests(self._entropy)
+
+    def test_for_user(self, ticket: int, now: float) -> list[Message]:
+        """Answer a user with the results of the running round, or of a new one. Without peers, clients are asked."""
+        if self._round is not None:
+            self._round.tickets.append(ticket)
+            return []
+        peers = self._testers.choose_peers()
+        self._round = self._new_round(peers or self._testers.choose_clients(), now)
+        self._round.decides_role = bool(peers)
+        self._round.tickets.append(ticket)
+        return self._round.requests(self._entropy)
+
+    def add_answer(self, message: m.Received, now: float) -> None:
+        """Raises `RemoteError` if the answer is malformed."""
+        if self._round is not None:
+            self._round.add_answer(message, now)
+
+    def _new_round(self, testers: list[NodeKey], now: float) -> Round:
+        self._round_number += 1
+        self._last_round_at = now
+        return Round(self._mesh, self._round_number, testers, self._round_trip, now)
+
+    def _end_round(self, ended: Round, now: float) -> list[Message]:
+        self._round = None
+        if ended.decides_role:
+            self._evaluate(ended, now)
+        return ended.finish(self._testers.members, self._testers.names_of_outdated_peers())
+
+    def _evaluate(self, ended: Round, now: float) -> None:
+        outside = self._testers.outside = [key for key, result in ended.results.items() if result.outside]
+        # Testers on the same network cannot contradict an earlier tester from outside.
+        outcome = majority_outcome(ended.results.values()) if outside or not self._had_outside_tester else None
+        if not outside and (gateways := self._testers.gateways_among(ended.results)):
+            outside = self._testers.outside = gateways
+            outcome = Outcome.PRIVATE
+        if self._hysteresis.is_proven and Outcome.DIALLABLE in (Outcome.of_result(ended.results[k]) for k in outside):
+            outcome = Outcome.DIALLABLE
+        if outside:
+            self._had_outside_tester = True
+        if outcome is not None:
+            self.last_outcome = outcome
+        if outside and outcome not in (None, Outcome.DIALLABLE):
+            # A peer outside this network is alive, so this node can be a client again.
+            self._stand_in.end()
+        if self.enabled:
+            wait = self._hysteresis.count_round(outcome, now, from_outside=bool(outside))
+            self._next_round_at = now + wait * self._random.uniform(1.0, 1.1)
+        self._update_nat_address(ended, outcome, now)
+
+    def _update_nat_address(self, ended: Round, outcome: Outcome | None, now: float) -> None:
+        """The address is dropped once it is accepted that this node cannot be dialled. It is also dropped if all
+        testers answer that they cannot tell, because this node's connections come from another address."""
+        addresses = sorted(result.unpublished for result in ended.results.values() if result.unpublished)
+        if addresses:
+            # A public address is preferred, because only the router's neighbours can reach a private one.
+            self.nat_address = max(addresses, key=lambda address: (is_public(address), addresses.count(address)))
+        elif self.nat_address is not None and outcome is not Outcome.DIALLABLE:
+            has_moved = not ended.results and not ended.unanswered
+            if has_moved or self._hysteresis.accepted is not Outcome.DIALLABLE:
+                self.nat_address = None
+            if has_moved:
+                self.endpoints_changed(now)

@@ -1,0 +1,215 @@
+"""Finds a twin: another daemon that runs with the keys of this node, for example in a clone of this machine.
+
+Nothing on this host tells a clone from a machine that has moved. So a twin exists only while it answers a fresh
+challenge:
+
+1. When something has changed, a daemon sends a call to its witnesses (`witnesses.py`).
+2. A witness mirrors the call to every connection that has proved the caller's key. It keeps no state.
+3. A twin answers the same way, and says for how long it has been at work. No wall clock is read.
+4. The daemon that started later gives way (`actors/giving_way.py`). It goes on calling, and answers no calls. When its
+   calls are no longer answered, it returns, and counts as newly started.
+
+A daemon that was restored from a backup never gives way. The other daemon ends its membership (`restored.py`).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from random import Random
+
+from msgspec import Struct
+
+from smeg import messages as m
+from smeg.allowance import TokenBuckets
+from smeg.core import Message
+from smeg.documents.keys import x25519_public
+from smeg.documents.tokens import Contact
+from smeg.errors import RemoteError
+from smeg.local.own.twin_greetings import GREETING_BYTES, RANDOM_BYTES, Greeting, GreetingPurpose, seal, unseal
+from smeg.local.settings import Keys
+from smeg.membership.double_counters import TWIN_MARGIN
+from smeg.replacing import replace
+from smeg.schedule import Schedule
+from smeg.wire import PayloadKind, expect, pack, unpack
+
+SHORTEST_WAIT = 1.0
+"""Seconds between two calls. The time doubles with each call that follows the same change."""
+LONGEST_WAIT = 60.0
+ECHOES = 2
+"""After a change, a daemon calls until witnesses have mirrored so many of its calls."""
+WAITING_CALL_INTERVAL = 4.0
+"""Seconds between two calls of a daemon that has given way."""
+CHALLENGE_LASTS = 10.0
+"""Seconds for which the answer to a call counts."""
+RETURN_AFTER = (20.0, 25.0)
+"""Seconds without an answer after which a daemon returns. A restart of its twin takes less. The time is drawn from this
+range, so that several clones do not return together."""
+GREETINGS_A_SECOND = 5.0
+GREETINGS_BURST = 20.0
+"""Greetings that are taken from one key."""
+MAX_SENDERS = 1024
+MAX_WAITING_TWINS = 1024
+
+
+class _Calls(Struct):
+    """The calls in one mesh."""
+
+    witnesses: m.WitnessesChosen
+    last_at: float = -SHORTEST_WAIT
+    wait: float = SHORTEST_WAIT
+    missing_echoes: int = ECHOES
+    twin_counter: int = 0
+    """The highest counter that a twin has reported in an answer."""
+
+    def begin_again(self) -> None:
+        self.wait, self.missing_echoes = SHORTEST_WAIT, ECHOES
+
+
+class _Challenge(Struct):
+    sent_at: float
+    was_mirrored: bool = False
+
+
+class Absence(Struct):
+    """The time since this daemon has given way."""
+
+    mesh: str
+    """The mesh in which the twin was found."""
+    since: float
+    answered_at: float
+    """When the latest call was sent that the twin has answered."""
+    patience: float
+    """Seconds without an answer after which this daemon returns."""
+
+
+class Twins:
+    """One object serves all meshes, because they share the keys of the node. Times are monotonic seconds."""
+
+    def __init__(self, keys: Keys, random: Random, now: float) -> None:
+        self._identity = keys.identity
+        self._curve = x25519_public(keys.curve)
+        self._random = random
+        self._id = random.randbytes(RANDOM_BYTES)
+        self._started_at = now
+        self._calls: dict[str, _Calls] = {}
+        self._challenges: dict[bytes, _Challenge] = {}
+        self._senders = TokenBuckets(GREETINGS_A_SECOND, GREETINGS_BURST, None, MAX_SENDERS)
+        self._waiting_twins: deque[tuple[str, bytes]] = deque(maxlen=MAX_WAITING_TWINS)
+        """The meshes and ids of the twins that are known to have given way."""
+        self._used_counters: dict[str, int] = {}
+        """After a return, for each mesh that has not started again yet: the counter that the twin may have reached."""
+        self.absence: Absence | None = None
+        """None while this daemon is at work."""
+
+    def set_witnesses(self, witnesses: m.WitnessesChosen) -> None:
+        calls = self._calls.setdefault(witnesses.mesh, _Calls(witnesses))
+        # A daemon that has given way keeps the witnesses through which it has found its twin.
+        calls.witnesses = witnesses if self.absence is None else replace(calls.witnesses, counter=witnesses.counter)
+        calls.begin_again()
+
+    def link_restored(self, mesh: str) -> None:
+        """A twin may have started while this daemon was cut off."""
+        if mesh in self._calls:
+            self._calls[mesh].begin_again()
+
+    def mesh_stopped(self, mesh: str) -> None:
+        if self.absence is None:
+            self._calls.pop(mesh, None)
+
+    def receive(self, message: m.Received, now: float) -> list[Message]:
+        """Raises `RemoteError`."""
+        if not self._senders.take(message.curve, now):
+            raise RemoteError("member-rate", "the member sends too many greetings")
+        kind, items = unpack(message.payload)
+        (sealed,) = expect(items, GREETING_BYTES)
+        if kind is PayloadKind.TO_MIRROR and message.sender is not None:
+            return [m.SendToHolders(message.mesh, message.curve, (), pack(PayloadKind.MIRRORED, [sealed]))]
+        if kind is not PayloadKind.MIRRORED or message.mesh not in self._calls:
+            return []
+        calls, greeting = self._calls[message.mesh], unseal(sealed, message.mesh, self._identity)
+        if greeting.daemon == self._id:
+            self._note_echo(calls, greeting)
+        elif greeting.purpose is GreetingPurpose.ANSWER:
+            return self._note_answer(calls, greeting, now)
+        elif self.absence is None:
+            return self._answer(calls, greeting, Contact(message.curve, ()), now)
+        return []
+
+    def _note_echo(self, calls: _Calls, own: Greeting) -> None:
+        challenge = self._challenges.get(own.challenge)
+        if challenge is not None and not challenge.was_mirrored:
+            challenge.was_mirrored = True
+            calls.missing_echoes -= 1
+
+    def _answer(self, calls: _Calls, call: Greeting, witness: Contact, now: float) -> list[Message]:
+        """A call proves nothing, because it may be an old one that somebody repeats."""
+        mesh = calls.witnesses.mesh
+        out: list[Message] = [self._greet(calls, witness, GreetingPurpose.ANSWER, call.challenge, now)]
+        if call.purpose is GreetingPurpose.CALL:
+            # The caller may be the earlier daemon. Only its answer to a call from here can show that.
+            calls.begin_again()
+        elif (mesh, call.daemon) not in self._waiting_twins:
+            self._waiting_twins.append((mesh, call.daemon))
+            out.append(m.TwinGaveWay(mesh, call.counter))
+        return out
+
+    def _note_answer(self, calls: _Calls, answer: Greeting, now: float) -> list[Message]:
+        own, challenge = calls.witnesses, self._challenges.get(answer.challenge)
+        if challenge is None or now - challenge.sent_at > CHALLENGE_LASTS or answer.restored < own.restored:
+            return []
+        if answer.restored > own.restored:
+            return [m.TwinWasRestored(own.mesh, answer.restored)]
+        calls.twin_counter = max(calls.twin_counter, answer.counter)
+        if self.absence is not None:
+            self.absence.answered_at = max(self.absence.answered_at, challenge.sent_at)
+        elif self._has_started_later(answer, challenge.sent_at, now):
+            self.absence = Absence(own.mesh, now, now, self._random.uniform(*RETURN_AFTER))
+        else:
+            calls.begin_again()
+        return []
+
+    def _has_started_later(self, answer: Greeting, called_at: float, now: float) -> bool:
+        """The twin has measured its age between the call and now. If that leaves the order open, the ids decide."""
+        if answer.age > now - self._started_at:
+            return True
+        return answer.age >= called_at - self._started_at and answer.daemon < self._id
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        now = schedule.now
+        if self.absence is not None and schedule.is_due(self.absence.answered_at + self.absence.patience):
+            self.absence, self._id, self._started_at = None, self._random.randbytes(RANDOM_BYTES), now
+            for mesh, calls in self._calls.items():
+                # The twin may have skipped counters after its last answer, because this daemon had given way.
+                self._used_counters[mesh] = max(calls.twin_counter, calls.witnesses.counter) + TWIN_MARGIN
+            self._calls.clear()
+            self._challenges.clear()
+        out: list[Message] = []
+        for mesh, calls in self._calls.items():
+            if mesh in self._used_counters:
+                out.append(m.TwinGaveWay(mesh, self._used_counters.pop(mesh)))
+            if calls.witnesses.contacts and schedule.is_due(self._next_call_at(calls)):
+                out += self._call(calls, now)
+        return out
+
+    def _next_call_at(self, calls: _Calls) -> float | None:
+        if self.absence is not None:
+            return calls.last_at + min(calls.wait, WAITING_CALL_INTERVAL)
+        return calls.last_at + calls.wait if calls.missing_echoes > 0 else None
+
+    def _call(self, calls: _Calls, now: float) -> list[Message]:
+        calls.last_at, calls.wait = now, min(2 * calls.wait, LONGEST_WAIT)
+        self._challenges = {key: each for key, each in self._challenges.items() if now - each.sent_at < CHALLENGE_LASTS}
+        challenge = self._random.randbytes(RANDOM_BYTES)
+        self._challenges[challenge] = _Challenge(now)
+        purpose = GreetingPurpose.CALL if self.absence is None else GreetingPurpose.WAITING_CALL
+        return [self._greet(calls, witness, purpose, challenge, now) for witness in calls.witnesses.contacts]
+
+    def _greet(
+        self, calls: _Calls, witness: Contact, purpose: GreetingPurpose, challenge: bytes, now: float
+    ) -> Message:
+        own, mesh = calls.witnesses, calls.witnesses.mesh
+        greeting = Greeting(purpose, self._id, challenge, now - self._started_at, own.restored, own.counter)
+        # A connection with this node's own key leads straight to the twin.
+        kind = PayloadKind.MIRRORED if witness.curve == self._curve else PayloadKind.TO_MIRROR
+        payload = pack(kind, [seal(greeting, mesh, self._identity)])
+        return m.SendToHolders(mesh, witness.curve, witness.endpoints, payload)

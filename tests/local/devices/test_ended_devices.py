@@ -1,0 +1,72 @@
+"""An evicted or expired device stays out, whatever becomes of the admin or of a clock."""
+
+from __future__ import annotations
+
+import pytest
+
+from smeg.documents.keys import wireguard_text
+from smeg.edges.disk.mesh_description import encode, parse
+from smeg.local.admin.evicting_devices import LastingDeviceEvictions
+from tests.local.mesh_with_phone import KEY, MeshWithPhone, has_tunnel, knows
+from tests.local.worlds import DAY, refusal
+
+
+@pytest.mark.parametrize("end", ["leaves", "is evicted"])
+def test_an_eviction_outlives_its_admin(end):
+    mesh = MeshWithPhone()
+    mesh.first.crash()
+    mesh.admin.ask("evict", mesh="demo", node="phone")
+    if end == "leaves":
+        mesh.admin.ask("leave-mesh", mesh="demo")
+    else:
+        mesh.world.run(2)
+        mesh.founder.ask("evict", mesh="demo", node=mesh.admin.name)
+    mesh.world.run(2)
+    mesh.restart(mesh.spare)
+    assert not has_tunnel(mesh.spare)
+    assert not knows(mesh.founder)
+    mesh.first.start()
+    assert mesh.world.run(30, lambda: not mesh.first.disk.load().meshes[0].statics)
+    assert "evicted" in refusal(mesh.first, "add-device", name="again", wireguard=wireguard_text(KEY)).message
+
+
+def test_an_eviction_that_is_only_in_an_annex_lasts_once_its_admin_is_upgraded(monkeypatch):
+    mesh = MeshWithPhone()
+    mesh.first.crash()
+    with monkeypatch.context() as release_4:
+        release_4.delattr(LastingDeviceEvictions, "act")
+        mesh.admin.ask("evict", mesh="demo", node="phone")
+    mesh.restart(mesh.admin)
+    mesh.admin.ask("leave-mesh", mesh="demo")
+    mesh.world.run(10)
+    assert not has_tunnel(mesh.spare)
+
+
+@pytest.mark.slow_variations
+@pytest.mark.parametrize(("awake", "off"), [("first", "spare"), ("spare", "first")])
+def test_an_expired_device_stays_out_when_a_clock_goes_back(awake, off):
+    mesh = MeshWithPhone(expires=30)
+    host = getattr(mesh, awake)
+    getattr(mesh, off).crash()
+    mesh.world.run(32)
+    mesh.restart(host, clock_error=-DAY)
+    assert not has_tunnel(host)
+    (stored,) = host.disk.load().meshes
+    assert parse(encode(stored), stored.id).expired_devices == stored.expired_devices
+
+
+@pytest.mark.slow
+def test_the_key_of_an_expired_device_can_be_added_again():
+    mesh = MeshWithPhone(expires=30)
+    assert mesh.world.run(60, lambda: not has_tunnel(mesh.spare))
+    mesh.add_phone(expires=DAY)
+
+
+@pytest.mark.slow
+def test_a_clock_that_jumps_ahead_of_all_others_ends_no_device_for_good():
+    mesh = MeshWithPhone(expires=DAY)
+    mesh.world.run(30)
+    mesh.first.runtime.wall_error += 2 * DAY
+    mesh.world.run(90)
+    mesh.restart(mesh.first, clock_error=-2 * DAY)
+    assert has_tunnel(mesh.first)

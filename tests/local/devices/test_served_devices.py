@@ -1,0 +1,165 @@
+"""A peer takes its turn for a device that calls it, and all members learn when devices were connected.
+
+The simulated hosts have no tunnels, so most tests report handshakes in place of the WireGuard device actor.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from scenarios.simulated.simulation import Host, World
+from smeg import messages as m
+from smeg.documents.keys import wireguard_text
+from smeg.local.devices.served_devices import GONE_AFTER_SECONDS, TURN_INTERVAL_SECONDS, TURNS_AT_ONCE
+from smeg.local.devices.spares import naming
+from smeg.membership.core import Membership
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.sightings import LABEL, sighting
+from smeg.model.devices.static_clients import NEVER, StaticClient
+from smeg.model.interface import PeerStats
+from tests.daemons.simulated import core
+from tests.local.worlds import UntracedWorld, formed_mesh, quick_mesh, refusal
+
+KEY = b"p" * 32
+PHONE = {"name": "phone", "wireguard": wireguard_text(KEY)}
+
+
+def rows(host: Host) -> Any:
+    return host.dashboard.members("demo", wall=host.runtime.wall())["statics"]
+
+
+def annexes(host: Host) -> Any:
+    return core(host, "membership@", Membership).ledger.replica.annexes
+
+
+def shakes_hands(peer: Host, other: Host | None = None) -> None:
+    """`other` has served the phone until now."""
+    calling = {KEY: sighting(annexes(peer), other.key, KEY).turn} if other else {}
+    (actor,) = (each for each in peer.runtime.actors if each.name.startswith("mesh@"))
+    actor.address.tell(m.DevicesSeen(actor.mesh, {KEY: peer.runtime.wall()}, calling))
+
+
+def with_spare(world: World) -> tuple[Host, Host, Host]:
+    admin, first, spare = world.hosts
+    assert world.run(10.0, lambda: spare.name in first.members("demo"))
+    assert first.ask("add-device", mesh="demo", spare=spare.name, **PHONE)["spare"]["name"] == spare.name
+    world.run(2.0)
+    return admin, first, spare
+
+
+def test_members_follow_within_a_second_and_the_turns_outlast_restarts() -> None:
+    world = quick_mesh(1, 3)
+    admin, first, spare = with_spare(world)
+    for peer, other in ((spare, first), (first, spare)):
+        shakes_hands(peer, other)
+        assert world.run(1.0, lambda peer=peer: rows(admin)[0]["via"] == peer.name)  # type: ignore[misc]
+        world.run(1.0)
+    first.crash()
+    for calls in (True, False):
+        spare.crash()
+        spare.start()
+        world.run(10.0)
+        if calls:
+            shakes_hands(spare, first)
+            world.run(1.0)
+        assert (rows(admin)[0]["via"], rows(admin)[0]["connected"]) == (spare.name, True)
+    first.start()
+    world.run(10.0)
+    assert [(row["via"], row["first_peer"]) for row in rows(first)] == [(spare.name, first.name)]
+    admin.ask("evict", mesh="demo", node=spare.name)
+    world.run(5.0)
+    assert [(row["via"], row["spare"]) for row in rows(admin)] == [(first.name, None)]
+
+
+def test_a_device_that_calls_both_peers_all_the_time_causes_few_turns() -> None:
+    world = formed_mesh(3)
+    admin, first, spare = with_spare(world)
+    for _ in range(100):
+        for peer, other in ((spare, first), (first, spare)):
+            shakes_hands(peer, other)
+            world.run(0.2)
+    turns = sighting(annexes(admin), first.key, KEY).turn
+    assert 2 * TURNS_AT_ONCE <= turns <= 2 * (TURNS_AT_ONCE + 40 / TURN_INTERVAL_SECONDS)
+
+
+def test_a_device_that_stays_connected_causes_no_gossip_until_it_is_gone() -> None:
+    world = formed_mesh(2)
+    member, peer = world.hosts
+    peer.ask("add-static", mesh="demo", **PHONE)
+    world.run(2.0)
+    assert (rows(member)[0]["connected"], rows(member)[0]["last_connected"]) == (False, None)
+    counters = set()
+    for _ in range(5):
+        last = peer.runtime.wall()
+        shakes_hands(peer)
+        world.run(120.0)
+        counters.add(annexes(member)[peer.key][LABEL].counter)
+    assert (len(counters), rows(member)[0]["connected"]) == (1, True)
+    world.run(GONE_AFTER_SECONDS)
+    peer.crash()
+    peer.start()
+    world.run(20.0)
+    assert (rows(member)[0]["connected"], rows(member)[0]["last_connected"]) == (False, last)
+
+
+def test_wrong_spares_keys_and_proofs_are_refused_and_a_spare_keeps_its_key() -> None:
+    world = formed_mesh(3)
+    admin, first, spare = world.hosts
+    assert refusal(first, "add-device", spare=first.name, **PHONE).code == "bad-spare"
+    assert refusal(first, "add-device", spare="nobody", **PHONE).code == "unknown-node"
+    assert refusal(first, "add-device", proof="AAAA", **PHONE).code == "bad-argument"
+    with_spare(world)
+    for peer in (first, admin):
+        assert refusal(peer, "add-device", **{**PHONE, "name": "again"}).code == "key-taken"
+    assert refusal(spare, "rotate-key").code == "has-devices"
+    admin.ask("evict", mesh="demo", node=first.name)
+    world.run(5.0)
+    assert rows(spare) == []
+    assert spare.ask("rotate-key", mesh="demo")["changed"]
+
+
+def test_clients_and_older_peers_cannot_be_spares() -> None:
+    world = UntracedWorld(1, 3)
+    first, older, client = world.hosts
+    first.start()
+    older.start(protocol=6)
+    client.start(role="client")
+    world.run(1.0)
+    world.form()
+    world.run(5.0)
+    assert "older release" in refusal(first, "add-device", spare=older.name, **PHONE).message
+    assert "a client" in refusal(first, "add-device", spare=client.name, **PHONE).message
+
+
+def test_a_peer_learns_that_another_one_blocks_its_device() -> None:
+    world = formed_mesh(2)
+    rival, peer = world.hosts
+    peer.ask("add-device", mesh="demo", **PHONE)
+    rival.ask("add-static", mesh="demo", **PHONE)
+    world.run(5.0)
+    assert "device-contested" in [each["code"] for each in peer.dashboard.status(None, 0.0)["problems"]]
+    rival.ask("delete-static", mesh="demo", name="phone")
+    world.run(5.0)
+    assert (peer.dashboard.status(None, 0.0)["problems"], len(rows(rival))) == ([], 1)
+
+
+def test_no_peer_crowds_the_devices_of_another_out_of_a_spare() -> None:
+    world = formed_mesh(3)
+    greedy, modest, spare = world.hosts
+    members = core(spare, "membership@", Membership).ledger.roster.members
+    details = DeviceDetails(KEY, spare=spare.key, spare_wireguard=members[spare.key].certified.wireguard)
+    devices = [(peer.key, StaticClient("phone", KEY, NEVER, details, peer.key)) for peer in (greedy,) * 9 + (modest,)]
+    assert [each.first_peer for each in naming(spare.key, members, devices)[:2]] == [greedy.key, modest.key]
+
+
+def test_members_learn_of_a_handshake_that_the_interface_shows() -> None:
+    world = UntracedWorld(1, 2, handshake_interval=1.0)
+    world.start()
+    world.form()
+    member, peer = world.hosts
+    peer.ask("add-static", mesh="demo", **PHONE)
+    world.run(2.0)
+    assert not rows(member)[0]["connected"]
+    others = peer.backend.handshakes
+    vars(peer.backend)["handshakes"] = lambda: {**others(), KEY: PeerStats(None, 1.0, 148, 92)}
+    assert world.run(60.0, lambda: rows(member)[0]["connected"])

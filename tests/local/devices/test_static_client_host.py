@@ -1,0 +1,73 @@
+"""The static clients of a peer, and those that an admin has evicted, each stay within one annex."""
+
+from __future__ import annotations
+
+import pytest
+
+from smeg.documents.keys import wireguard_text
+from smeg.errors import LocalError
+from smeg.local.admin.evicting_devices import keys_to_evict
+from smeg.membership.core import Membership
+from smeg.model.devices import evictions
+from smeg.model.devices.evictions import MAX_EVICTED
+from smeg.model.devices.static_clients import LABEL, MAX_STATIC, StaticClient, body, read_body
+from tests.builders import VERIFIER, WALL, MadeMesh, NodeLedger
+from tests.daemons.simulated import core
+from tests.local.worlds import formed_mesh
+from tests.mesh_facts import facts_of
+
+MESH = MadeMesh("static clients")
+PEERS = MESH.founder("one"), MESH.founder("two")
+PHONE = StaticClient("phone", b"\1" * 32, WALL + 100)
+EVICTED = [StaticClient(f"c{n}", n.to_bytes(32, "big"), WALL + 9) for n in range(1, MAX_EVICTED + 1)]
+
+
+def evict_phone(before: list[StaticClient], vouched: list[StaticClient]) -> frozenset[bytes]:
+    ledger = NodeLedger(MESH.id)
+    for peer, clients in zip(PEERS, (vouched[::2], vouched[1::2]), strict=True):
+        ledger.take([*peer.documents(), peer.annex(LABEL, 2, body(clients)).raw])
+    keys = frozenset(client.wireguard for client in before)
+    ledger.take(
+        [
+            PEERS[0]
+            .annex(
+                evictions.LABEL, 3, evictions.evictions(MESH.id, VERIFIER.read(MESH.admin.raw), MESH.admin_seed, keys)
+            )
+            .raw
+        ]
+    )
+    facts = facts_of(MESH.id, ledger.members, ledger.replica.annexes)
+    assert not facts.devices
+    return keys_to_evict(facts, keys, PHONE)
+
+
+def test_earlier_evictions_stay_while_there_is_room() -> None:
+    assert evict_phone(EVICTED[:2], vouched=[]) == {client.wireguard for client in (PHONE, *EVICTED[:2])}
+
+
+def test_evictions_of_static_clients_that_no_peer_has_make_room_for_new_ones() -> None:
+    assert evict_phone(EVICTED, vouched=EVICTED[:3]) == {client.wireguard for client in (PHONE, *EVICTED[:3])}
+
+
+def test_an_eviction_is_refused_if_peers_still_have_all_that_fill_the_list() -> None:
+    with pytest.raises(LocalError) as caught:
+        evict_phone(EVICTED, vouched=EVICTED)
+    assert caught.value.problem.code == "too-many-evicted"
+
+
+@pytest.mark.parametrize("name_length", [6, 63])
+def test_a_static_client_that_does_not_fit_the_annex_is_refused_and_the_others_stay(name_length: int) -> None:
+    world = formed_mesh(2)
+    peer, other = world.hosts
+    added, refusals = 0, set[str]()
+    for number in range(MAX_STATIC):
+        name, key = f"c{number}".ljust(name_length, "x"), wireguard_text(bytes([number + 1]) * 32)
+        try:
+            peer.ask("add-static", mesh="demo", name=name, wireguard=key)
+            added += 1
+        except LocalError as error:
+            refusals.add(error.problem.code)
+    assert refusals == {"too-many-static"}
+    world.run(5.0)
+    annex = core(other, "membership@", Membership).ledger.replica.annexes[peer.key][LABEL]
+    assert len(read_body(annex.body)) == added > MAX_STATIC / 2

@@ -1,0 +1,50 @@
+"""The warnings for a user whose certificate no admin has renewed."""
+
+from __future__ import annotations
+
+from smeg import messages as m
+from smeg.documents.records import OwnRecord
+from smeg.local.own.membership_alarms import MembershipAlarms, expiry_warning
+from smeg.local.record import OwnRecordWriter
+from smeg.schedule import Schedule
+from tests.builders import DAY, WALL, MadeMesh, NodeLedger
+from tests.local.worlds import context_of
+
+
+def warning(days_left: int, time_limited: bool = False, outdated: tuple[str, ...] = ()) -> str:
+    problem = expiry_warning("home", WALL + days_left * DAY, WALL, time_limited=time_limited, outdated=outdated)
+    return f"{problem.message} {problem.hint}"
+
+
+def test_the_warning_names_the_members_of_older_releases() -> None:
+    assert "upgrade smeg-node on lima, tokyo" in warning(29, outdated=("tokyo", "lima"))
+    many = warning(-400, outdated=tuple(f"n{number}" for number in range(9)))
+    assert "and 4 more" in many
+    assert "ended on" in many
+
+
+def test_only_a_time_limited_member_is_warned_that_its_membership_ends() -> None:
+    assert "membership of home ends on" in warning(5, time_limited=True)
+    assert "members stay" in warning(5)
+
+
+def test_the_warning_ends_with_a_renewal_or_with_the_membership() -> None:
+    mesh = MadeMesh("alarms")
+    node, ledger = mesh.founder(), NodeLedger(mesh.id)
+    ledger.take(node.documents())
+    context, certified = context_of(mesh, node), ledger.members[node.key].certified
+    context.publishing.begin(OwnRecordWriter(mesh.id, node.identity, OwnRecord("own"), certified), (), 0.0)
+    alarms = MembershipAlarms(context)
+
+    def reported(days_left: int, verdict: str = "member") -> list[str]:
+        context.wall = lambda: certified.expires - days_left * DAY
+        alarms.update(m.MembersChanged(mesh.id, ledger.members, {}, verdict), 0.0)
+        alarms.act(Schedule(0.0))
+        return [problem.code for problem in alarms.problems()]
+
+    assert reported(31) == []
+    assert reported(29) == ["membership-ending"]
+    assert reported(28) == ["membership-ending"]
+    assert reported(300) == []
+    assert reported(1) == ["membership-ending"]
+    assert reported(0, "expired") == ["membership-expired"]
