@@ -40,7 +40,7 @@ from smeg.edges.system.own_process import own_rights, raise_open_files
 from smeg.edges.system.root_requests import ReopenLog
 from smeg.edges.system.service_notice import READY, STOPPING, notify, notify_ready
 from smeg.edges.system.standard_streams import OutputFiles
-from smeg.edges.system.used_networks import used_ipv4
+from smeg.edges.underlay.used_networks import used_ipv4
 from smeg.edges.wireguard.backends import open_backend
 from smeg.edges.wireguard.underlay import Underlay
 from smeg.errors import LocalError, Problem

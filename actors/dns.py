@@ -22,8 +22,8 @@ from actors.short_names import ShortNameKeeper
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
+from smeg.edges.dns.resolved import ResolvedLinks
 from smeg.edges.serving.dns_server import DnsServer
-from smeg.edges.system.resolved import ResolvedLinks
 from smeg.errors import LocalError, Problem
 from smeg.names.dns_messages import Responder
 from smeg.names.zone import Zone, reverse_zone

@@ -85,7 +85,7 @@ class ExitChecker:
     def _run(self, versions: tuple[int, ...], exits: list[str], done: Callable[[ExitTest], None]) -> None:
         try:
             with late_imports():
-                from smeg.edges.system.exit_probe import ExitProbe
+                from smeg.edges.underlay.exit_probe import ExitProbe
             warning = ExitProbe(versions, exits).run()
             done({"works": True, "problem": None, "notes": [problem_row(warning)] if warning is not None else []})
         except LocalError as error:

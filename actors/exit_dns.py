@@ -36,11 +36,11 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key
+from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_refused, is_resolved
+from smeg.edges.dns.nameservers import PORT, Server, program_resolvers
+from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.serving.exit_dns import ExitDnsListener, RedirectedQuery
 from smeg.edges.serving.tcp_server import Address
-from smeg.edges.system.dns_forwarder import DnsForwarder, OnAnswer, is_refused, is_resolved
-from smeg.edges.system.nameservers import PORT, Server, program_resolvers
-from smeg.edges.system.route_lookup import look_up
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from smeg.model.exits import DNS_PORT

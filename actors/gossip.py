@@ -46,8 +46,8 @@ from smeg.edges.gossip.events import (
 from smeg.edges.gossip.key_queries import KeyQueries
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
-from smeg.edges.system.resolver import Resolver
 from smeg.edges.system.timer import suspended_seconds
+from smeg.edges.underlay.resolver import Resolver
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.liveness.line_times import LineTimes
 from smeg.liveness.watched_links import Outcome, WatchedLinks

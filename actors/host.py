@@ -28,7 +28,7 @@ from smeg.edges.host_setup.counter_check import CounterCheck
 from smeg.edges.host_setup.keeper import HostKeeper, was_kept_in
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
 from smeg.edges.host_setup.tables import instead_of_rules
-from smeg.edges.system.host_watch import HostWatch
+from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import Problem
 from smeg.host.check_times import RETRY_AFTER, CheckTimes, interval_after

@@ -12,9 +12,9 @@ from actors.runtime import Runtime
 from actors.short_names import ShortNameKeeper
 from smeg import messages as m
 from smeg.core import Message
-from smeg.edges.system.host_routes import RoutedIpv4
-from smeg.edges.system.hosts_file import hosts_file_at
-from smeg.edges.system.short_names import Network
+from smeg.edges.dns.hosts_file import hosts_file_at
+from smeg.edges.dns.short_names import Network
+from smeg.edges.netlink.host_routes import RoutedIpv4
 from smeg.errors import LocalError, Problem
 from smeg.names.hosts_file import usable, without_addresses_in
 from smeg.names.short_names import Decision

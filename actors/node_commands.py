@@ -29,7 +29,7 @@ from smeg.commands.values import InMesh, Nothing
 from smeg.config.accepting import checked_domain, mesh_zones
 from smeg.core import Message
 from smeg.documents.tokens import read_token
-from smeg.edges.system.device_host import read_peer_host
+from smeg.edges.device_host import read_peer_host
 from smeg.errors import LocalError, Problem
 from smeg.replacing import replace
 

@@ -32,8 +32,8 @@ def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
     with late_imports():
         if config.routes.uses_exit or config.exit.paused_until:
             # These are needed when the exit fails, and by then an upgrade may have replaced their files.
-            import_module("smeg.edges.system.direct_lookups")
-            import_module("smeg.edges.system.exit_probe")
+            import_module("smeg.edges.dns.direct_lookups")
+            import_module("smeg.edges.underlay.exit_probe")
         return _configured(config, runtime)
 
 

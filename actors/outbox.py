@@ -10,7 +10,7 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.transport import Transport
-from smeg.edges.system.resolver import Resolver
+from smeg.edges.underlay.resolver import Resolver
 from smeg.errors import RemoteError
 from smeg.membership.switchboard import ConnectionTarget, Switchboard
 from smeg.schedule import Schedule

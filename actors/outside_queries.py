@@ -11,9 +11,9 @@ from functools import partial
 import dns.message
 import dns.rcode
 
+from smeg.edges.dns.dns_forwarder import DnsForwarder
+from smeg.edges.dns.upstream import PlainDnsCheck, upstream_servers
 from smeg.edges.serving.dns_server import ReceivedQuery
-from smeg.edges.system.dns_forwarder import DnsForwarder
-from smeg.edges.system.upstream import PlainDnsCheck, upstream_servers
 from smeg.errors import Problem
 from smeg.names.dns_messages import asked_name, empty_response, ordinary_query
 from smeg.names.forwarding import ToOffice, ToUpstream, destination

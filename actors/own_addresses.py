@@ -6,9 +6,9 @@ from collections.abc import Iterable
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.edges.system.host_watch import AddressWatch
+from smeg.edges.netlink.host_watch import AddressWatch
 from smeg.edges.system.interfaces import read_local_networks
-from smeg.edges.system.underlay import local_addresses
+from smeg.edges.underlay.addresses import local_addresses
 from smeg.local.own.discovery import Discovery
 from smeg.membership.switchboard import Switchboard
 

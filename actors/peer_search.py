@@ -18,8 +18,8 @@ from smeg.documents.records import Member
 from smeg.edges.gossip.events import ConnectFailed, Reason
 from smeg.edges.gossip.targets import literal
 from smeg.edges.gossip.transport import Transport
-from smeg.edges.system.resolver import Resolver
-from smeg.edges.system.underlay import reachable
+from smeg.edges.underlay.addresses import reachable
+from smeg.edges.underlay.resolver import Resolver
 from smeg.membership.switchboard import Switchboard
 from smeg.messages import DialResult
 from smeg.schedule import Schedule

@@ -1,6 +1,6 @@
 """The actor that asks the router to keep ports open for this host. Each mesh gets the public endpoints to publish.
 
-`smeg/edges/system/port_mapping.py` talks to the router. That blocks, so it runs in a thread of its own.
+`smeg/edges/routers/port_mapping.py` talks to the router. That blocks, so it runs in a thread of its own.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from smeg import messages as m
 from smeg.backoff import Backoff
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.system.port_mapping import PortMappings
-from smeg.edges.system.router import OwnPort, listen_for_announcements
+from smeg.edges.routers.port_mapping import PortMappings
+from smeg.edges.routers.router import OwnPort, listen_for_announcements
 from smeg.edges.system.sockets import discard_waiting
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule

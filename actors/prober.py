@@ -15,8 +15,8 @@ from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.config.values import PublicEndpoint
 from smeg.core import Message
-from smeg.edges.system.host_routes import reaches
-from smeg.edges.system.tcp_probe import TcpProbe
+from smeg.edges.netlink.host_routes import reaches
+from smeg.edges.underlay.tcp_probe import TcpProbe
 from smeg.errors import Problem
 from smeg.routing.probing import EVERY, TIMEOUT, OfferedNetworks, Probing
 from smeg.routing.problems import NO_TARGET_ANSWERS, networks_lost

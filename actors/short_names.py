@@ -9,7 +9,7 @@ from pathlib import Path
 from actors.base import Actor
 from smeg import messages as m
 from smeg.edges.disk.short_names_file import read_meanings, write_meanings
-from smeg.edges.system.short_names import ShortNames
+from smeg.edges.dns.short_names import ShortNames
 from smeg.errors import LocalError, Problem
 from smeg.names.short_names import Decision, Meanings, MemberName
 from smeg.names.zone import Zone

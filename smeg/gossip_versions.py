@@ -16,7 +16,7 @@ Some code serves older members without asking for their version:
 | release 3 | Merged tags are signed again. | `smeg/model/tags.py` |
 | release 3 | It is inferred which settings an admin had seen. | `smeg/model/setting_versions.py` |
 | release 3 | An exit answers DNS queries to any address. | `smeg/host/packet_path.py` |
-| release 3 | The test of an exit accepts answers from the exit's DNS server. | `smeg/edges/system/exit_probe.py` |
+| release 3 | The test of an exit accepts answers from the exit's DNS server. | `smeg/edges/underlay/exit_probe.py` |
 | release 4 | The eviction of a device is also published in an annex. | `smeg/local/admin/evicting_devices.py` |
 """
 

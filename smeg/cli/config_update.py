@@ -12,8 +12,8 @@ from pathlib import Path
 from smeg.config.configuration import parse
 from smeg.config.writing import with_keys
 from smeg.edges.disk.keyfiles import private_folder
+from smeg.edges.dns.resolved import is_asked
 from smeg.edges.system.daemon_user import trusted_config_files
-from smeg.edges.system.resolved import is_asked
 from smeg.edges.system.user_files import read_text
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError

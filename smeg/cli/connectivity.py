@@ -16,7 +16,7 @@ from smeg.cli.tables import names_of
 from smeg.commands.meshes import CONVERGE, Convergence
 from smeg.commands.routes import WHY
 from smeg.edges.system.argument_types import Whole
-from smeg.edges.system.pings import echoes
+from smeg.edges.underlay.pings import echoes
 from smeg.errors import LocalError
 from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
 from smeg.steps.pings import ping_along, ping_command

@@ -11,8 +11,8 @@ from smeg.answers.wording import first_few
 from smeg.cli.settings import AsksDaemon
 from smeg.commands.node import STATUS
 from smeg.config.configuration import Config
-from smeg.edges.system.resolved import is_asked
-from smeg.edges.system.underlay import resolve
+from smeg.edges.dns.resolved import is_asked
+from smeg.edges.underlay.addresses import resolve
 from smeg.errors import LocalError
 from smeg.names.zone_meshes import SHORT
 from smeg.steps.configuring import configured

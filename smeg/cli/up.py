@@ -38,7 +38,7 @@ from smeg.commands.values import ID_SHOWN
 from smeg.config.values import public_endpoint as read_endpoint
 from smeg.dns_labels import label_or_text
 from smeg.edges.serving.control_group import VIEWERS, is_listed
-from smeg.edges.system.underlay import local_addresses
+from smeg.edges.underlay.addresses import local_addresses
 from smeg.errors import LocalError
 from smeg.public_addresses import is_public
 from smeg.steps.configuring import configured

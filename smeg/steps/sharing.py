@@ -13,8 +13,8 @@ from smeg.commands.shares import SHARE, SHARES, MeshOfShare, ShareRow, WithheldS
 from smeg.commands.values import ID_SHOWN, Changed, ProblemRow, problem_row
 from smeg.dns_labels import label_or_text
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.system.route_listing import routes_to
-from smeg.edges.system.underlay import source_address
+from smeg.edges.netlink.route_listing import routes_to
+from smeg.edges.underlay.addresses import source_address
 from smeg.errors import LocalError, Problem
 from smeg.steps.granting import try_grant
 from smeg.steps.network_namespace import is_beside_daemon

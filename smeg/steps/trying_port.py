@@ -12,7 +12,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.routes import WHY, Trace
 from smeg.commands.rules import Allowed, Connection
-from smeg.edges.system.pings import echoes
+from smeg.edges.underlay.pings import echoes
 from smeg.errors import LocalError
 from smeg.rules.services import read_service
 from smeg.steps.network_namespace import is_beside_daemon

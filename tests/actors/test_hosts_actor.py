@@ -13,7 +13,7 @@ import pytest
 from actors.hosts import CHECK_INTERVAL, HostsActor
 from actors.threads import ThreadedRuntime
 from smeg import messages as m
-from smeg.edges.system.hosts_file import HostsFile
+from smeg.edges.dns.hosts_file import HostsFile
 from smeg.names.short_names import FORGET_AFTER, Meanings
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, members
 from tests.mesh_facts import facts_changed

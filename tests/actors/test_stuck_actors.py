@@ -12,7 +12,7 @@ from actors.stuck_actors import CHECK_SECONDS, MAX_WAIT_SECONDS, StuckActors
 from actors.threads import ThreadedRuntime
 from actors.wiring import Directory
 from smeg import messages as m
-from smeg.edges.system import nftables
+from smeg.edges.firewalls import nftables
 from smeg.schedule import Schedule
 from tests.actors.thread_probe import Probe
 from tests.nodes import wait_for

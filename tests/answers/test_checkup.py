@@ -18,7 +18,7 @@ from smeg.answers.checkup import CHECKS, OVERHEAD, DaemonFacts, Facts, Finding, 
 from smeg.answers.findings import Firewall, MeshTest
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
-from smeg.edges.system.host_facts import facts
+from smeg.edges.host_facts import facts
 from smeg.errors import Problem
 from smeg.replacing import replace
 from tests.canned_daemon import CannedDaemon, canned_daemon

@@ -3,7 +3,7 @@
 import pytest
 
 from smeg.dns_labels import label
-from smeg.edges.system.device_host import search_domains
+from smeg.edges.device_host import search_domains
 from smeg.errors import LocalError
 from smeg.model.devices.file_names import SPARE_SUFFIX, file_name, is_accepted
 from smeg.model.devices.files import MAX_NETWORKS, FileOptions

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Mapping
 
 from scenarios.real.hosts import Host, Process
-from smeg.edges.system.pings import IDENTIFIER
+from smeg.edges.underlay.pings import IDENTIFIER
 from tests.daemons import capture
 from tests.daemons.capture import READY, Seen
 from tests.nodes import wait_for

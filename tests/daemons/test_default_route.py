@@ -126,7 +126,7 @@ def test_a_default_route_leads_through_the_exit_and_what_carries_it_does_not(hos
 def test_a_route_through_the_mesh_does_not_make_a_member_reachable(hosts: Hosts) -> None:
     ask = (
         "from smeg.documents.endpoints import Endpoint;"
-        " from smeg.edges.system.underlay import local_addresses, reachable;"
+        " from smeg.edges.underlay.addresses import local_addresses, reachable;"
         f" print(reachable(Endpoint('{FAR}', 1)), '{NEAR_INSIDE}' in local_addresses())"
     )
     argv, env = [sys.executable, "-c", ask], {"PYTHONPATH": str(ROOT)}

@@ -8,7 +8,7 @@ import signal
 
 import pytest
 
-from smeg.edges.system.short_names import search_domains
+from smeg.edges.dns.short_names import search_domains
 from tests.daemons.fresh import fresh
 from tests.nodes import Node, make_world, start_mesh, wait_for
 

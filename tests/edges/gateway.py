@@ -21,7 +21,7 @@ SYSTEM = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 CALLER = f"""
 import pickle, sys
 sys.path.insert(0, {str(Path(__file__).parents[2])!r})
-from smeg.edges.system.firewalls import Firewalls
+from smeg.edges.firewalls.opening import Firewalls
 
 firewalls, started = Firewalls(), []
 sys.addaudithook(lambda event, details: event == "subprocess.Popen" and started.append(details[1]))

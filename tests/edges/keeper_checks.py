@@ -15,7 +15,7 @@ from random import Random
 
 from smeg.edges.host_setup.keeper import HostKeeper, is_blocked, stop_keeping_in
 from smeg.edges.host_setup.settings import KernelSettings
-from smeg.edges.system.host_watch import HostWatch
+from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.other_process import OtherProcess
 from smeg.host.layout import WHOLE_HOST
 from smeg.host.outcome import Applied

@@ -6,7 +6,8 @@ from pathlib import Path
 
 TOP = Path(__file__).parents[2]
 PATIENT = """
-from smeg.edges.system import commands, nftables
+from smeg.edges.system import commands
+from smeg.edges.firewalls import nftables
 nftables.TIMEOUT_SECONDS = 200.0
 commands.run.__defaults__ = "", 200.0
 """

@@ -10,10 +10,10 @@ from pathlib import Path
 import orjson
 
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
-from smeg.edges.system.host_routes import Reach, default_routes, reaches, routed_ipv4
+from smeg.edges.netlink.host_routes import Reach, default_routes, reaches, routed_ipv4
+from smeg.edges.netlink.route_listing import MAX_LISTED, routes_to
+from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.system.interfaces import read_local_networks
-from smeg.edges.system.route_listing import MAX_LISTED, routes_to
-from smeg.edges.system.route_lookup import look_up
 from smeg.errors import Problem
 from smeg.host.expected_routes import networks_that_matter
 from smeg.host.layout import Layout

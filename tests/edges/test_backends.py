@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.system.underlay import MESH_PREFIX, local_addresses, reachable, resolve
+from smeg.edges.underlay.addresses import MESH_PREFIX, local_addresses, reachable, resolve
 from smeg.edges.wireguard.backends import open_backend
 from smeg.errors import LocalError
 from tests.edges import backend_conformance
@@ -200,6 +200,6 @@ def test_addresses_are_offered_by_which_others_reach_this_host(setup: list[str],
     reason = reason_to_skip("tunnel" if any("tuntap" in line for line in setup) else "underlay")
     if reason:
         pytest.skip(reason)
-    ask = "from smeg.edges.system.underlay import local_addresses as found; print(*found())"
+    ask = "from smeg.edges.underlay.addresses import local_addresses as found; print(*found())"
     script = f'mount -t sysfs sysfs /sys; {"; ".join(setup)}; exec "$@"'
     assert in_a_namespace("sh", "-ec", script, "sh", sys.executable, "-c", ask).split() == offered

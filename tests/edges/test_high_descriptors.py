@@ -15,7 +15,7 @@ ROOT = Path(__file__).parents[2]
 USES_SELECT = re.compile(r"\bselect\.select\b|\bfrom select import\b|\bSelectSelector\b")
 PING = f"""
 import sys; sys.path.insert(0, {str(ROOT)!r})
-from smeg.edges.system.pings import echoes
+from smeg.edges.underlay.pings import echoes
 from tests.edges.crowded import crowded
 with crowded():
     assert echoes("::1", 60.0) is not None

@@ -17,7 +17,7 @@ from tests.nodes import wait_for
 NAME, BY_UPSTREAM, BY_ROUTER, BY_FILE, STALE = "exit.example.org", "192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"
 LOOK_UP = """
 import sys
-from smeg.edges.system.underlay import resolve_member
+from smeg.edges.underlay.addresses import resolve_member
 print(*resolve_member(sys.argv[1], len(sys.argv) > 2))
 """
 ONLY_DIRECT = f"""

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
+from smeg.edges.dns.hosts_file import hosts_file_at
+from smeg.edges.firewalls.opening import Firewalls
 from smeg.edges.system import root_helper
 from smeg.edges.system import root_requests as r
-from smeg.edges.system.firewalls import Firewalls
-from smeg.edges.system.hosts_file import hosts_file_at
 from smeg.errors import LocalError
 from smeg.model.openings import Opening
 from smeg.replacing import replace

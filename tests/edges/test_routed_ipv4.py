@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from smeg.edges.system.host_routes import RoutedIpv4
+from smeg.edges.netlink.host_routes import RoutedIpv4
 from tests.nodes import make_world
 
 pytestmark = pytest.mark.slow

@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from smeg.edges.system.nftables import replacement
+from smeg.edges.firewalls.nftables import replacement
 from smeg.host.nft_text import contents
 from smeg.host.rules_filter import rules_filter
 from smeg.rules.access import targets

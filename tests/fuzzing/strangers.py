@@ -12,14 +12,14 @@ import pytest
 from smeg.documents.tokens import read_token
 from smeg.edges.gossip import key_queries, sealed_beats
 from smeg.edges.serving.metrics_server import MetricsServer
-from smeg.edges.system.nat64 import read_prefixes
+from smeg.edges.underlay.nat64 import read_prefixes
 from smeg.edges.wireguard.port import split_joined
 from smeg.errors import LocalError, RemoteError, SmegError
 from smeg.liveness.beat import Beat
 from smeg.local.codes.code_exchange import Inviter, Joiner, read_opening
 from smeg.paths.evidence.initiation import ENTROPY, answered
 from smeg.paths.evidence.path_probes import PathProbes
-from tests.edges import played_router as played
+from tests.edges.routers import played_router as played
 from tests.fuzzing.target import Target, choose, choosing
 from tests.local.worlds import quick_mesh
 from tests.relaying import packets as relaying

@@ -47,7 +47,7 @@ PARTS = (
     Part("tests/daemons/test_kernel_bridges.py"),
     Part("tests/daemons/test_kernel_mesh.py", real_clock=True, smoke=True),
     Part("tests/edges/test_backends.py", ONLY_KERNEL),
-    Part("tests/edges/test_every_table.py", smoke=True),
+    Part("tests/edges/firewalls/test_every_table.py", smoke=True),
     Part("tests/scenarios/test_hosts.py", ONLY_KERNEL),
 )
 RANDOM_HOSTS = 20

@@ -16,7 +16,7 @@ import orjson
 
 from scenarios.real.hosts import Host, World
 from smeg.documents.keys import NodeKey
-from smeg.edges.system.nftables import replacement
+from smeg.edges.firewalls.nftables import replacement
 from smeg.host.nft_text import changed_elements, contents
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.host_plan import Filter
@@ -37,7 +37,7 @@ SETTLE, POLL, TIMEOUT = 5.0, 0.04, 60.0
 """Seconds until the daemons are idle, between two polls, and at most."""
 WAIT_FOR_KERNEL = """
 import select, time
-from smeg.edges.system.host_watch import HostWatch
+from smeg.edges.netlink.host_watch import HostWatch
 watch = HostWatch()
 select.select(watch.descriptors, [], [], 120)
 print(time.monotonic())

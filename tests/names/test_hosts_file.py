@@ -14,7 +14,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.system.hosts_file import BUSY_TIMEOUT, HostsFile
+from smeg.edges.dns.hosts_file import BUSY_TIMEOUT, HostsFile
 from smeg.errors import LocalError
 from smeg.names.hosts_file import BEGIN, END, HostEntry, with_names, without_addresses_in
 from tests.nodes import make_world
@@ -192,7 +192,7 @@ def test_lines_that_other_programs_write_at_the_same_moment_all_stay(tmp_path: P
 def test_a_file_that_was_replaced_under_systemd_is_called_that() -> None:
     """The systemd unit makes /etc read-only except for the original file. So the new file is read-only for the service,
     and the error has to say how to mend this."""
-    write = "from smeg.edges.system.hosts_file import HostsFile; HostsFile('hosts').write([], {})"
+    write = "from smeg.edges.dns.hosts_file import HostsFile; HostsFile('hosts').write([], {})"
     with make_world() as world:
         host = world.host("one")
         host.run(
@@ -208,7 +208,7 @@ def test_on_a_full_disk_nothing_of_others_is_lost() -> None:
     write = """
 from ipaddress import IPv6Address
 from pathlib import Path
-from smeg.edges.system.hosts_file import HostsFile
+from smeg.edges.dns.hosts_file import HostsFile
 hosts, rest = Path("disk/hosts"), Path("disk/rest")
 hosts.write_text("fd01::1 old.home.smeg # smeg-node\\n" + "".join(f"192.0.2.1 n{i}\\n" for i in range(250)))
 before = hosts.read_text()

@@ -11,7 +11,7 @@ import pytest
 
 from smeg.answers.short_names import long_names, short_name_notes
 from smeg.edges.disk.short_names_file import read_meanings, write_meanings
-from smeg.edges.system.short_names import ShortNames
+from smeg.edges.dns.short_names import ShortNames
 from smeg.errors import LocalError, Problem
 from smeg.messages import ShortNameClash, ShortNameOwner, ShortNamesDecided
 from smeg.names.short_names import FORGET_AFTER, Lookup, Meanings, MemberName
@@ -100,7 +100,7 @@ def test_how_often_a_name_is_looked_up_in_two_hours_and_that_another_network_is_
         raise socket.gaierror(error, "")
 
     monkeypatch.setattr("socket.getaddrinfo", addresses)
-    monkeypatch.setattr("smeg.edges.system.short_names.time", SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr("smeg.edges.dns.short_names.time", SimpleNamespace(monotonic=lambda: now))
     (tmp_path / "resolv.conf").write_text("search one.example\n")
     names = ShortNames(answers.release, tmp_path / "resolv.conf", is_metered)
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.config.values import PublicEndpoint
-from smeg.edges.system.tcp_probe import TcpProbe
+from smeg.edges.underlay.tcp_probe import TcpProbe
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT, Probing

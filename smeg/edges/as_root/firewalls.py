@@ -9,9 +9,9 @@ import threading
 from ipaddress import ip_network
 
 from smeg.config.configuration import Config
+from smeg.edges.firewalls.firewall_chains import has_legacy
+from smeg.edges.firewalls.firewalld import Policy
 from smeg.edges.system.commands import run
-from smeg.edges.system.firewall_chains import has_legacy
-from smeg.edges.system.firewalld import Policy
 from smeg.edges.system.root_requests import ChangeIptables, EnsurePolicy, HasLegacyIptables, PolicyOpening
 from smeg.model.openings import Opening
 

@@ -15,9 +15,9 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from smeg.config.configuration import Config
 from smeg.documents.endpoints import Endpoint
 from smeg.domains import closest
+from smeg.edges.dns.hosts_file import HostsFile
+from smeg.edges.dns.resolved import run_registration
 from smeg.edges.system.command_sequence import CommandSequence
-from smeg.edges.system.hosts_file import HostsFile
-from smeg.edges.system.resolved import run_registration
 from smeg.edges.system.root_requests import RegisterAtResolved, WriteHosts
 from smeg.names.hosts_file import may_be_written
 

@@ -25,8 +25,8 @@ from nacl.exceptions import CryptoError
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.events import Reason
-from smeg.edges.system.resolver import Resolver
 from smeg.edges.system.sockets import family_of, underlay_socket
+from smeg.edges.underlay.resolver import Resolver
 from smeg.schedule import Schedule
 
 QUERY = b"\xffsmeg?\n"

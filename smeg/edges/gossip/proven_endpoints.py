@@ -19,7 +19,7 @@ from msgspec import Struct
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
 from smeg.edges.system.sockets import parse_address
-from smeg.edges.system.underlay import leads_into_mesh, reachable
+from smeg.edges.underlay.addresses import leads_into_mesh, reachable
 from smeg.public_addresses import is_public
 
 

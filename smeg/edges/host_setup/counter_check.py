@@ -10,8 +10,8 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from contextlib import closing
 
-from smeg.edges.system.firewall_chains import listings_of_dropping_chains
-from smeg.edges.system.netlink import DUMP, HEADER_BYTES, Netlink, attributes, text_attribute
+from smeg.edges.firewalls.firewall_chains import listings_of_dropping_chains
+from smeg.edges.netlink.requests import DUMP, HEADER_BYTES, Netlink, attributes, text_attribute
 from smeg.edges.wireguard.netlink_errors import explained
 from smeg.errors import LocalError, Problem
 from smeg.host.dropped_packets import DropWatch

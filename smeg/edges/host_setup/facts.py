@@ -9,10 +9,10 @@ from collections.abc import Collection
 from contextlib import closing
 from ipaddress import IPv4Interface, IPv6Interface, ip_network
 
-from smeg.edges.system.host_routes import routed_ipv4
+from smeg.edges.dns.nameservers import asked_nameservers, nameservers
+from smeg.edges.netlink.host_routes import routed_ipv4
+from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.system.interfaces import MESH_PREFIX, is_container_bridge, is_tunnel, outside_ipv6
-from smeg.edges.system.nameservers import asked_nameservers, nameservers
-from smeg.edges.system.route_listing import routes_to
 from smeg.edges.system.sysctls import first_ephemeral_port
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.host.diversions import vpn_in_the_way

@@ -13,13 +13,13 @@ from contextlib import closing
 from pathlib import Path
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
+from smeg.edges.firewalls.nftables import replacement
+from smeg.edges.firewalls.opening import Firewalls
 from smeg.edges.host_setup import tables
 from smeg.edges.host_setup.facts import read_facts
 from smeg.edges.host_setup.routing import HostRouting
 from smeg.edges.host_setup.settings import Changed, KernelSettings, remove_file
-from smeg.edges.system.firewalls import Firewalls
 from smeg.edges.system.interfaces import mesh_interfaces
-from smeg.edges.system.nftables import replacement
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.host.nft_text import contents

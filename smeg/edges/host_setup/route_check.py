@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Collection
 
-from smeg.edges.system.host_watch import RouteWatch
-from smeg.edges.system.route_decoding import Overlapping, is_own_route
-from smeg.edges.system.route_lookup import look_up
+from smeg.edges.netlink.host_watch import RouteWatch
+from smeg.edges.netlink.route_decoding import Overlapping, is_own_route
+from smeg.edges.netlink.route_lookup import look_up
 from smeg.errors import Problem
 from smeg.host.layout import Layout
 from smeg.host.misrouting import TunnelPackets, routing_problems

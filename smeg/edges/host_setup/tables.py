@@ -9,11 +9,11 @@ import errno
 from collections.abc import Collection, Iterable
 from contextlib import closing
 
+from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, removal
 from smeg.edges.host_setup.held_tables import HeldTables
+from smeg.edges.netlink.requests import GET, Netlink, text_attribute
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
-from smeg.edges.system.netlink import GET, Netlink, text_attribute
-from smeg.edges.system.nftables import TIMEOUT_SECONDS, NftablesTable, removal
 from smeg.edges.wireguard.netlink_errors import explained
 from smeg.host.nft_text import changed_elements, contents, table_name
 from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN, TABLE

@@ -7,8 +7,8 @@ from ipaddress import ip_address, ip_network
 
 from smeg.commands.routes import Step, Trace
 from smeg.edges.host_setup.facts import read_facts
+from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.edges.system.route_lookup import look_up
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.host.misrouting import explain_way, way_of

@@ -9,7 +9,7 @@ from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.edges.serving.code_server import ANSWERED, LENGTH, UNKNOWN
 from smeg.edges.system.interfaces import read_local_networks
-from smeg.edges.system.underlay import connect
+from smeg.edges.underlay.addresses import connect
 from smeg.errors import LocalError, RemoteError
 from smeg.local.codes.code_exchange import MESSAGE_BYTES, Joiner
 from smeg.local.codes.short_codes import Code

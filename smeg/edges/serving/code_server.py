@@ -29,9 +29,9 @@ import msgspec
 import orjson
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.routers.port_mapping import PortMappings
 from smeg.edges.serving.callers import is_in_group
 from smeg.edges.serving.code_offering import local_address
-from smeg.edges.system.port_mapping import PortMappings
 from smeg.errors import LocalError, RemoteError
 from smeg.foreign_json import parse_json
 from smeg.local.codes.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening

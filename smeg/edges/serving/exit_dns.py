@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import partial
 from ipaddress import IPv6Address
 
+from smeg.edges.netlink.conntrack import original_destination
 from smeg.edges.serving.dns_server import (
     IDLE_TIMEOUT,
     MAX_CONNECTIONS,
@@ -22,7 +23,6 @@ from smeg.edges.serving.dns_server import (
     tcp_queries,
 )
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, bind_to_interface, source_address
-from smeg.edges.system.conntrack import original_destination
 
 _ANY = IPv6Address("::")
 _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)

@@ -11,7 +11,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from smeg.documents.keys import x25519_public
-from smeg.edges.system.host_watch import HostWatch
+from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.wireguard.allowed_ips import AllowedIps
 from smeg.edges.wireguard.netlink_errors import check_mtu, check_name, device_gone, interface_taken, no_permission
 from smeg.edges.wireguard.routes import Routes

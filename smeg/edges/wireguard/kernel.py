@@ -15,7 +15,7 @@ from socket import AF_INET, AF_INET6, if_indextoname, if_nametoindex
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.edges.system.netlink import (
+from smeg.edges.netlink.requests import (
     CHANGE,
     DUMP,
     GET,

@@ -17,7 +17,7 @@ from functools import lru_cache
 from ipaddress import ip_address
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.system.underlay import source_address
+from smeg.edges.underlay.addresses import source_address
 from smeg.edges.wireguard.background_offload import BackgroundOffload
 from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.model.interface import DIRECT_MARK, INITIATION_BYTES

@@ -14,11 +14,11 @@ from functools import cache, cached_property
 from ipaddress import ip_address
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.firewalls.nftables import removal
+from smeg.edges.netlink.host_watch import filter_generation
 from smeg.edges.system.commands import run
-from smeg.edges.system.host_watch import filter_generation
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.edges.system.nftables import removal
-from smeg.edges.system.underlay import source_address
+from smeg.edges.underlay.addresses import source_address
 from smeg.edges.wireguard import relay_rules
 from smeg.edges.wireguard.joined_packets import joins_packets, wireguard_wants_joined
 from smeg.edges.wireguard.relay_rules import NOTHING, Contents, Route

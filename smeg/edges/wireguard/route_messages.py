@@ -18,7 +18,7 @@ from pyroute2.netlink.rtnl.fibmsg import (
 from pyroute2.netlink.rtnl.ifaddrmsg import IFA_F_NODAD, ifaddrmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
-from smeg.edges.system.route_decoding import FAMILIES as FAMILIES
+from smeg.edges.netlink.route_decoding import FAMILIES as FAMILIES
 from smeg.model.interface import DIRECT_MARK
 from smeg.model.kernel_routing import ANY, MAIN_TABLE, PROTOCOL, KernelRoute, OtherRule, Refusal, RouteKind, RoutingRule
 

@@ -19,7 +19,7 @@ from pyroute2.netlink.rtnl.ifaddrmsg import ifaddrmsg
 from pyroute2.netlink.rtnl.ifinfmsg import IFF_UP, ifinfmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
-from smeg.edges.system.netlink import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
+from smeg.edges.netlink.requests import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
 from smeg.edges.wireguard.netlink_errors import GONE, device_gone, explained, ipv6_disabled
 from smeg.edges.wireguard.route_messages import (
     FAMILIES,

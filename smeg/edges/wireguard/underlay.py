@@ -6,11 +6,11 @@ from functools import lru_cache
 from ipaddress import IPv6Address
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.system.pings import Pings
-from smeg.edges.system.resolver import Resolver
-from smeg.edges.system.traffic_sample import TrafficSample
-from smeg.edges.system.udp_probes import UdpProbes
-from smeg.edges.system.underlay import may_be_overlay
+from smeg.edges.underlay.addresses import may_be_overlay
+from smeg.edges.underlay.pings import Pings
+from smeg.edges.underlay.resolver import Resolver
+from smeg.edges.underlay.traffic_sample import TrafficSample
+from smeg.edges.underlay.udp_probes import UdpProbes
 from smeg.edges.wireguard.port import WireGuardPort
 
 

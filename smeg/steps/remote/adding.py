@@ -27,7 +27,7 @@ from smeg.commands.node import STATUS
 from smeg.commands.values import ID_SHOWN, MeshName
 from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.edges.ssh.logins import read_login, remember_login
-from smeg.edges.system.underlay import connect, may_be_overlay
+from smeg.edges.underlay.addresses import connect, may_be_overlay
 from smeg.errors import LocalError, SmegError
 from smeg.steps.configuring import configured
 from smeg.steps.polling import poll_for

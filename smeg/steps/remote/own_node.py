@@ -19,7 +19,7 @@ from typing import Any, cast
 
 from smeg.commands.declaration import Call, R
 from smeg.edges.serving import control_client
-from smeg.edges.system.pings import Echo, echoes
+from smeg.edges.underlay.pings import Echo, echoes
 from smeg.errors import LocalError, Problem, SmegError
 from smeg.requests import Command, decode_reply, decode_request, encode_reply, encode_request
 

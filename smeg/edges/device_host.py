@@ -1,0 +1,60 @@
+"""Reads the facts about this host on which the file of a device depends."""
+
+from __future__ import annotations
+
+import re
+import sys
+from ipaddress import IPv4Address
+from pathlib import Path
+
+from smeg.commands.devices import PeerHost
+from smeg.config.configuration import Config
+from smeg.edges.dns.nameservers import PORT, asked_nameservers
+from smeg.edges.netlink.host_routes import routed_ipv4
+from smeg.edges.system.interfaces import read_local_networks
+from smeg.edges.system.sysctls import read_kernel_file
+from smeg.errors import LocalError
+from smeg.model.stored import StoredMesh
+
+_DOMAIN = re.compile(r"(?=.{1,253}\Z)([a-z0-9][a-z0-9-]*\.)*[a-z][a-z0-9-]*")
+_STUBS_OF_RESOLVED = {
+    f"{int.from_bytes(IPv4Address(address).packed, sys.byteorder):08X}" for address in ("127.0.0.53", "127.0.0.54")
+}
+"""The addresses of systemd-resolved, as /proc/net/udp writes them."""
+
+
+def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool) -> PeerHost:
+    """Raises `LocalError`."""
+    try:
+        return {
+            "addresses": sorted(read_local_networks().own),
+            "routed": list(map(str, routed_ipv4())),
+            "resolvers": list(map(str, asked_nameservers())),
+            "search_domains": search_domains(),
+            "runs_dns_server": _has_dns_socket() and not (config.dns_address and config.dns_port == PORT),
+            "has_device_dns": bool(config.device_dns),
+            "has_outside_domains": bool(config.domains_in_force({mesh.id: mesh.name})),
+            "forwards_ipv6": forwards_ipv6,
+            "has_public_port": any(endpoint.port is not None for endpoint in config.public_endpoint),
+        }
+    except OSError as error:
+        message = f"cannot read the network settings of this host: {error}"
+        raise LocalError("file-failed", message, "see `smeg-cli doctor`") from error
+
+
+def search_domains(file: Path = Path("/etc/resolv.conf")) -> list[str]:
+    """The domains in the last `search` or `domain` line. A DHCP server may have chosen them, so anything but a plain
+    host name is left out."""
+    words: list[str] = []
+    if file.exists():
+        for line in file.read_text(errors="replace").lower().splitlines():
+            match re.split("[#;]", line)[0].split():
+                case ["search" | "domain", *listed]:
+                    words = [word.removesuffix(".") for word in listed]
+    return [word for word in dict.fromkeys(words) if _DOMAIN.fullmatch(word)]
+
+
+def _has_dns_socket() -> bool:
+    rows = (row for table in ("udp", "udp6") for row in read_kernel_file(f"/proc/net/{table}").splitlines()[1:])
+    bound = (row.split()[1].split(":") for row in rows)
+    return any(int(port, 16) == PORT and address not in _STUBS_OF_RESOLVED for address, port in bound)

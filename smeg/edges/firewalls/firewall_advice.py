@@ -1,0 +1,106 @@
+"""Which firewalls of this host are active, and the commands with which their owner opens the ports of meshes.
+
+Each command opens one port. If a firewall has permanent settings, the port is opened there, too.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator
+
+from smeg.answers.findings import Firewall, Port
+from smeg.edges.firewalls.firewall_chains import FilterChain, read_filters
+from smeg.edges.firewalls.firewalld import zone_of
+
+INCOMING = ("input", "prerouting")
+OUTGOING = ("output",)
+_FIREWALLD_PING_RULE = 'rule family="ipv6" icmp-type name="echo-request" accept'
+
+
+def active_firewalls(
+    ports: Collection[Port],
+    closed: Collection[Port],
+    dialled: Collection[Port],
+    meshes: Collection[str],
+    links: Collection[str],
+) -> tuple[tuple[Firewall, ...], tuple[str, ...]]:
+    """The firewalls, and why others could not be read.
+
+    `ports` are the ports of this host, and `closed` the ones that members could not reach. `dialled` are ports of other
+    hosts. `meshes` are the mesh interfaces, and `links` the other interfaces by which packets come in.
+    """
+    chains, unreadable = read_filters((*INCOMING, *OUTGOING))
+    managed: dict[str, list[FilterChain]] = defaultdict(list)
+    for chain in chains:
+        managed[chain.manager].append(chain)
+    found = []
+    for name, own in managed.items():
+        incoming = [chain for chain in own if chain.hook in INCOMING and chain.drops]
+        outgoing = [chain for chain in own if chain.hook in OUTGOING and chain.drops_by_default]
+        if incoming or outgoing:
+            opening = {
+                port: _open_port_commands(name, _blocking_chains(incoming, port, port in closed), port, links)
+                for port in ports
+            }
+            pings = {mesh: tuple(dict.fromkeys(_allow_pings_commands(name, incoming, mesh))) for mesh in meshes}
+            allow_outgoing = (command for port in dialled for command in _allow_outgoing_commands(name, outgoing, port))
+            closes = any(chain.hook == "input" and chain.drops_by_default for chain in incoming)
+            found.append(Firewall(name, closes, opening, pings, tuple(dict.fromkeys(allow_outgoing))))
+    return tuple(found), tuple(unreadable)
+
+
+def _blocking_chains(chains: Iterable[FilterChain], port: Port, closed: bool) -> list[FilterChain]:
+    """The chains that may drop packets to this port. A rule that opens it is believed, unless the port is known to be
+    `closed`."""
+    if closed:
+        return list(chains)
+    return [chain for chain in chains if chain.hook == "input" and chain.drops_by_default and not chain.accepts(*port)]
+
+
+def _open_port_commands(name: str, chains: list[FilterChain], port: Port, links: Iterable[str]) -> tuple[str, ...]:
+    protocol, number = port
+    if not chains:
+        return ()
+    match name:
+        case "ufw":
+            return (f"ufw allow {number}/{protocol}",)
+        case "firewalld":
+            zones = dict.fromkeys(zone_of(link) for link in links)
+            return tuple(command for zone in zones for command in _in_zone(zone, f"--add-port={number}/{protocol}"))
+    return tuple(_insert(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}") for chain in chains)
+
+
+def _allow_pings_commands(name: str, chains: Iterable[FilterChain], mesh: str) -> Iterator[str]:
+    """Only pings, because the owner decides which services members may use. ufw allows pings by default."""
+    if name == "firewalld":
+        yield from _in_zone(zone_of(mesh), f"--add-rich-rule='{_FIREWALLD_PING_RULE}'")
+    if name in ("firewalld", "ufw"):
+        return
+    for chain in chains:
+        is_ipv4_only = chain.name.startswith("ip ") or chain.program in ("iptables", "iptables-legacy")
+        if not is_ipv4_only:
+            condition = f"iifname {mesh} icmpv6 type echo-request"
+            yield _insert(chain, condition, f"-i {mesh} -p icmpv6 --icmpv6-type echo-request")
+
+
+def _allow_outgoing_commands(name: str, chains: Iterable[FilterChain], port: Port) -> Iterator[str]:
+    protocol, number = port
+    for chain in chains:
+        if chain.accepts(protocol, number) or name == "firewalld":
+            continue
+        if name == "ufw":
+            yield f"ufw allow out {number}/{protocol}"
+        else:
+            yield _insert(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}")
+
+
+def _in_zone(zone: str, change: str) -> list[str]:
+    """The commands that make a change at once and permanently."""
+    return [f"firewall-cmd --zone={zone} {change}", f"firewall-cmd --permanent --zone={zone} {change}"]
+
+
+def _insert(chain: FilterChain, by_nft: str, by_iptables: str) -> str:
+    """The command that puts a rule first in the chain. After a final `reject` it would have no effect."""
+    if chain.program == "nft":
+        return f"nft insert rule {chain.name} {by_nft} accept"
+    return f"{chain.program} -I {chain.name} {by_iptables} -j ACCEPT"

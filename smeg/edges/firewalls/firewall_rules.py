@@ -1,0 +1,185 @@
+"""The accept rules that an opening needs in a chain of another program's firewall, and the commands that add them."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Collection, Iterator
+from ipaddress import IPv4Network, IPv6Network
+
+from msgspec import Struct
+
+from smeg.edges.firewalls.firewall_chains import FilterChain, FilterRule
+from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.model.openings import Opening
+from smeg.replacing import replace
+
+COMMENT_PREFIX = "smegmesh "
+"""Marks a rule as one of smegmesh's. The interface follows, and then all that tells the rule from its others."""
+_ACCEPTS = re.compile(r'"accept"|-j ACCEPT')
+
+
+class AcceptRule(Struct, frozen=True):
+    """One rule that accepts packets. It names a mesh interface."""
+
+    comment: str
+    in_interface: str = ""
+    out_interface: str = ""
+    """The interfaces by which packets come in and go out. They may end with `*`."""
+    source: IPv4Network | IPv6Network | None = None
+    established: bool = False
+    """Whether the rule accepts only packets of established connections."""
+    redirected_to: tuple[str, int] | None = None
+    """A protocol and a port of this host. The rule accepts only packets that were redirected there."""
+    family: int | None = None
+    """The family to which the rule is limited in a chain for both."""
+
+    def nftables(self) -> str:
+        words = [f"meta nfproto ipv{self.family}"] if self.family else []
+        words += [f'iifname "{self.in_interface}"'] if self.in_interface else []
+        words += [f'oifname "{self.out_interface}"'] if self.out_interface else []
+        words += [f"{'ip' if self.source.version == 4 else 'ip6'} saddr {self.source}"] if self.source else []
+        words += ["ct state established,related"] if self.established else []
+        if self.redirected_to:
+            protocol, port = self.redirected_to
+            words.append(f"{protocol} dport {port} ct status dnat")
+        return " ".join([*words, "accept", *([f'comment "{self.comment}"'] if self.comment else [])])
+
+    def iptables(self) -> list[str]:
+        words = ["-i", self.in_interface.replace("*", "+")] if self.in_interface else []
+        words += ["-o", self.out_interface.replace("*", "+")] if self.out_interface else []
+        words += ["-s", str(self.source)] if self.source else []
+        words += ["-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED"] if self.established else []
+        if self.redirected_to:
+            protocol, port = self.redirected_to
+            words += ["-p", protocol, "--dport", str(port), "-m", "conntrack", "--ctstate", "DNAT"]
+        return [*words, *(["-m", "comment", "--comment", self.comment] if self.comment else []), "-j", "ACCEPT"]
+
+    def ufw(self) -> str:
+        """The command for ufw. Empty for `established`, because ufw itself accepts them."""
+        if self.redirected_to:
+            protocol, port = self.redirected_to
+            return f"ufw allow in on {self.in_interface} to any port {port} proto {protocol}"
+        words = [f"in on {self.in_interface.replace('*', '+')}"] if self.in_interface else []
+        words += [f"out on {self.out_interface.replace('*', '+')}"] if self.out_interface else []
+        words += [f"from {self.source}"] if self.source else []
+        return "" if self.established else " ".join(["ufw route allow", *words])
+
+
+class RuleChange(Struct, frozen=True):
+    program: str
+    action: str
+    chain: str
+    words: list[str]
+
+    @property
+    def command(self) -> list[str]:
+        if self.program == "nft":
+            return ["nft", " ".join([self.action, "rule", self.chain, *self.words])]
+        return [self.program, "-w", "4", self.action, self.chain, *self.words]
+
+
+def needed_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
+    """The rules that a chain needs for an opening. None if it lets the packets pass, or if its owner has decided."""
+    if opening.family not in chain.families or not chain.drops_by_default:
+        return []
+    if chain.hook == "input":
+        rules = [rule for rule in _input_rules(opening) if not _owner_accepts(chain, rule)]
+    else:
+        rules = [] if _owner_names(chain, opening.interface) else list(_forward_rules(chain, opening))
+    return [replace(rule, family=opening.family) for rule in rules] if len(chain.families) > 1 else rules
+
+
+def added_rules(chain: FilterChain) -> list[FilterRule]:
+    """The rules that any release of smegmesh has put into a chain."""
+    return [rule for rule in chain.rules if rule.comment.startswith(COMMENT_PREFIX)]
+
+
+def interface_of(rule: FilterRule) -> str:
+    """The mesh interface for which one of smegmesh's rules was made."""
+    return rule.comment.removeprefix(COMMENT_PREFIX).partition(" ")[0]
+
+
+def insertions(chain: FilterChain, rules: Collection[AcceptRule]) -> list[RuleChange]:
+    """iptables can read the rules of nft that name only interfaces and addresses."""
+    is_stateful = any(rule.established or rule.redirected_to for rule in rules)
+    return [_insertion(chain.for_changes if is_stateful else chain, rule) for rule in rules]
+
+
+def _insertion(chain: FilterChain, rule: AcceptRule) -> RuleChange:
+    if chain.program == "nft":
+        return RuleChange("nft", "insert", chain.name, [rule.nftables()])
+    return RuleChange(chain.program, "-I", chain.name, rule.iptables())
+
+
+def deletion(chain: FilterChain, rule: FilterRule) -> RuleChange:
+    if chain.program == "nft":
+        return RuleChange("nft", "delete", chain.name, [f"handle {rule.handle}"])
+    _, name, *words = shlex.split(rule.text)
+    return RuleChange(chain.program, "-D", name, words)
+
+
+def command_for_user(chain: FilterChain, rule: AcceptRule) -> str:
+    """The command with which the owner adds a rule; empty if none is needed.
+
+    The rule is not limited to a family, because a chain whose owner names the interface is left alone for both.
+    """
+    if chain.manager == "ufw":
+        return rule.ufw()
+    return shlex.join(_insertion(chain.for_changes, replace(rule, comment="", family=None)).command)
+
+
+def _name(opening: Opening) -> str:
+    return f"{COMMENT_PREFIX}{opening.interface} IPv{opening.family}"
+
+
+def _forward_rules(chain: FilterChain, opening: Opening) -> Iterator[AcceptRule]:
+    name, interface = _name(opening), opening.interface
+    if opening.between_members:
+        yield AcceptRule(f"{name} to members", interface, f"{MESH_PREFIX}*")
+        yield AcceptRule(f"{name} from members", f"{MESH_PREFIX}*", interface)
+    if opening.beyond:
+        yield AcceptRule(f"{name} out", interface)
+        if opening.guarded and chain.for_changes != chain:
+            yield from (AcceptRule(f"{name} answers of {each}", "", interface, each) for each in opening.guarded)
+        else:
+            yield AcceptRule(f"{name} answers", "", interface, established=True)
+    for network in opening.behind:
+        if network.prefixlen:
+            yield AcceptRule(f"{name} from {network}", "", interface, network)
+
+
+def _input_rules(opening: Opening) -> Iterator[AcceptRule]:
+    if port := opening.dns_port:
+        for protocol in ("udp", "tcp"):
+            comment = f"{_name(opening)} DNS {protocol} {port}"
+            yield AcceptRule(comment, opening.interface, redirected_to=(protocol, port))
+
+
+def _owners_rules(chain: FilterChain) -> list[str]:
+    ours = {rule.text for rule in added_rules(chain)}
+    return [text for text in chain.reachable_rules if text not in ours]
+
+
+def _names(text: str, interface: str) -> bool:
+    return any(name in text for name in (f'"{interface}"', f" {interface} ", f'"{MESH_PREFIX}*"', f" {MESH_PREFIX}+ "))
+
+
+def _owner_names(chain: FilterChain, interface: str) -> bool:
+    return any(_names(text, interface) for text in _owners_rules(chain))
+
+
+def _owner_accepts(chain: FilterChain, rule: AcceptRule) -> bool:
+    """Whether the owner accepts the redirected queries: at their port, or with all else from the interface.
+
+    Other rules about the interface, such as one for ssh, are no decision about an exit.
+    """
+    assert rule.redirected_to is not None
+    protocol, port = rule.redirected_to
+    to_port = re.compile(rf'"protocol":"{protocol}","field":"dport".*\b{port}\b|-p {protocol} .*--dport {port}\b')
+    for text in _owners_rules(chain):
+        if _ACCEPTS.search(text) and _names(text, rule.in_interface):
+            only_interface = text.count('"match":') == 1 or re.fullmatch(r"-A \S+ -i \S+ -j ACCEPT", text)
+            if only_interface or to_port.search(text):
+                return True
+    return False

@@ -1,0 +1,82 @@
+"""Loads a table of nftables with `nft`, and restores it when another program has changed or removed it.
+
+The owner of a table calls `NftablesTable.ensure` when the rules change, and whenever `HostWatch` reports a change of
+the host. The name of every table begins with `smeg-`. `smeg/host/nft_text.py` writes their contents.
+"""
+
+from __future__ import annotations
+
+import re
+
+from smeg.edges.netlink.host_watch import filter_generation
+from smeg.edges.system.commands import run
+
+_LOAD = ("nft", "-f", "-")
+_COUNT_OF_ELEMENTS = re.compile(r"[ \t]*# count \d+")
+_LEARNED_ELEMENTS = re.compile(r"(flags dynamic[^}]*?)\s*elements = \{[^}]*\}")
+TIMEOUT_SECONDS = 45.0
+"""On a slow machine, the first table has to wait until the kernel has loaded its modules. This limit has to stay
+below the time after which a waiting actor counts as stuck."""
+
+
+def removal(family: str, name: str) -> str:
+    """Input for `nft -f` that removes a table. nftables can only delete one that exists, so it is created first."""
+    return f"table {family} {name} {{ }}\ndelete table {family} {name}\n"
+
+
+def replacement(family: str, name: str, rules: str) -> str:
+    """Input for `nft -f` that replaces a whole table atomically. Without rules it removes the table."""
+    return removal(family, name) + (f"table {family} {name} {{\n{rules}}}\n" if rules else "")
+
+
+class NftablesTable:
+    """`family` and `name` identify the table. With `has_large_sets`, the elements of sets are not checked for changes
+    by other programs, because listing them takes long."""
+
+    def __init__(self, family: str, name: str, has_large_sets: bool = False) -> None:
+        self._family = family
+        self._name = name
+        self._list_options = ("--terse", "--stateless") if has_large_sets else ("--stateless",)
+        self._rules: str | None = ""
+        """The rules that were loaded last; None if that failed."""
+        self._listing = ""
+        """The table as nftables listed it after that."""
+        self._generation = 0
+        """The generation of nftables' rules at the last listing."""
+
+    def ensure(self, rules: str, update: str = "", first: str = "") -> str:
+        """Make the table contain exactly these rules, or remove it if there are none. Returns an error message, which
+        is empty on success.
+
+        `update` is input for `nft -f` that turns the rules of the last call into these. If it is missing or fails, the
+        whole table is replaced. `first` is further input for the same transaction."""
+        if rules == self._rules and not first and self.is_intact():
+            return ""
+        is_updated = bool(update) and not first and self.is_intact() and run(_LOAD, update, TIMEOUT_SECONDS).worked
+        whole = first + replacement(self._family, self._name, rules)
+        error = "" if is_updated else run(_LOAD, whole, TIMEOUT_SECONDS).error
+        self._rules = None if error else rules
+        self._generation = filter_generation()
+        self._listing = self._list()
+        return error
+
+    def exists(self) -> bool:
+        return bool(self._list())
+
+    def is_intact(self) -> bool:
+        """Whether the table is still as it was loaded."""
+        if self._rules is None:
+            return False
+        if self._rules and not self._listing:
+            # Another program removed the table before it could be listed.
+            return False
+        generation = filter_generation()
+        if generation != self._generation and self._list() != self._listing:
+            return False
+        self._generation = generation
+        return True
+
+    def _list(self) -> str:
+        """Empty if there is no such table. The elements that packets have added to sets are left out."""
+        listed = run(["nft", *self._list_options, "list", "table", self._family, self._name], timeout=TIMEOUT_SECONDS)
+        return _LEARNED_ELEMENTS.sub(r"\1", _COUNT_OF_ELEMENTS.sub("", listed.output))

@@ -1,0 +1,223 @@
+"""Opens the firewalls of other programs for the packets that this host forwards for members, and for the DNS queries
+that it answers as an exit.
+
+If a chain drops packets by default, accept rules are inserted at its beginning (`firewall_rules`); firewalld gets a
+policy instead (`firewalld`). Other programs reload their firewalls at any time, so `Firewalls.ensure` has to be called
+after every change of the host. That costs next to nothing while no firewall has changed.
+"""
+
+from __future__ import annotations
+
+import re
+import socket
+import time
+from collections.abc import Collection, Iterator
+
+from msgspec import Struct
+
+from smeg.edges.firewalls import firewalld
+from smeg.edges.firewalls.firewall_chains import FilterChain, has_legacy, read_filters
+from smeg.edges.firewalls.firewall_rules import (
+    AcceptRule,
+    RuleChange,
+    added_rules,
+    command_for_user,
+    deletion,
+    insertions,
+    interface_of,
+    needed_rules,
+)
+from smeg.edges.netlink.host_watch import filter_generation
+from smeg.edges.system import root_helper
+from smeg.edges.system.commands import TIMEOUT, run
+from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.system.root_requests import ChangeIptables
+from smeg.errors import LocalError, Problem
+from smeg.model.openings import Opening
+from smeg.problems.host import PACKET_FILTER
+
+MAX_ROUNDS = 4
+"""How often the firewalls are changed in one call of `ensure`, if other programs change them at the same time."""
+RETRY_SECONDS = 10.0
+"""After this time a command that failed is tried again, even if nothing has changed."""
+_COUNTERS_AND_DATES = re.compile(r"^#.*|\[\d+:\d+\]", re.MULTILINE)
+Fingerprint = tuple[int | str, ...]
+"""The generation of nftables, and the rules of legacy iptables. It stays equal while no firewall has changed."""
+
+
+class _Request(Struct, frozen=True):
+    """The arguments of `ensure`, and the mesh interfaces that exist."""
+
+    openings: tuple[Opening, ...]
+    interfaces: frozenset[str]
+    manage: bool
+    existing: frozenset[str]
+
+    @property
+    def is_empty(self) -> bool:
+        return not any(each.between_members or each.beyond or each.behind or each.dns_port for each in self.openings)
+
+
+class Firewalls:
+    """The firewalls of all other programs on this host. One thread at a time may use it."""
+
+    def __init__(self) -> None:
+        self._policy = root_helper.here_or_in_helper(firewalld.Policy, firewalld.PolicyInHelper)()
+        self._fingerprint: Fingerprint | None = None
+        self._chains: list[FilterChain] = []
+        """The chains as they were read last, after `_fingerprint` was taken."""
+        self._unreadable: list[str] = []
+        self._settled: _Request | None = None
+        """The request for which `_chains` need no change, and for which `_closed` is the result."""
+        self._closed: dict[Opening, Problem] = {}
+        self._open: set[Opening] = set()
+        """The openings that were open when the firewalls were last read."""
+        self._errors: dict[tuple[str, str], str] = {}
+        """Why a chain could not be changed, by its program and name."""
+        self._retry_at: float | None = None
+
+    def ensure(
+        self, openings: Collection[Opening], interfaces: Collection[str], manage: bool
+    ) -> dict[Opening, Problem]:
+        """Let the packets of `openings` pass, if `manage` allows that. Returns the openings that are still closed.
+
+        smegmesh's other rules for `interfaces` are removed, and those for interfaces that are gone.
+        """
+        existing = frozenset(name for _, name in socket.if_nameindex() if name.startswith(MESH_PREFIX))
+        answered_for = frozenset({*interfaces, *(each.interface for each in openings)})
+        ordered = sorted(openings, key=lambda each: (each.interface, each.family))
+        request = _Request(tuple(ordered), answered_for, manage, existing)
+        if self._retry_at is not None and time.monotonic() >= self._retry_at:
+            self._settled = self._fingerprint = None
+        try:
+            if request != self._settled or (not request.is_empty and self._read()):
+                self._settle(request)
+        except LocalError as error:
+            # The root helper has failed. That closes nothing that was open.
+            self._settled = self._fingerprint = None
+            self._unreadable = [error.problem.message]
+            return {each: self._closed.get(each, error.problem) for each in openings if each not in self._open}
+        return dict(self._closed)
+
+    @property
+    def failures(self) -> list[str]:
+        """All that failed in the last `ensure`, for the log. A firewall that cannot be read, or a rule that cannot be
+        removed, is in no problem of an opening."""
+        return [
+            *(f"a firewall cannot be read: {error}" for error in self._unreadable),
+            *(f"the firewall's chain {name} cannot be changed: {error}" for (_, name), error in self._errors.items()),
+        ]
+
+    def _read(self) -> bool:
+        """Bring `_chains` up to date. Returns whether they have changed."""
+        fingerprint = _fingerprint()
+        if fingerprint == self._fingerprint:
+            return False
+        chains, unreadable = read_filters(("forward", "input"))
+        # A table that was deleted while it was read is no fault.
+        self._unreadable = unreadable if unreadable and _fingerprint() == fingerprint else []
+        before, self._chains, self._fingerprint = self._chains, chains, fingerprint
+        return chains != before
+
+    def _settle(self, request: _Request) -> None:
+        """Change the firewalls and read them again, until they need no more changes."""
+        self._settled = None
+        self._read()
+        for _ in range(MAX_ROUNDS):
+            self._errors = {}
+            is_complete = self._change(request)
+            if not self._read() and is_complete:
+                self._settled = request
+                break
+        self._closed = {each: problem for each in request.openings if (problem := self._problem(each))}
+        self._open = set(request.openings) - self._closed.keys()
+        has_failed = self._errors or (self._unreadable and not request.is_empty)
+        self._retry_at = time.monotonic() + RETRY_SECONDS if has_failed else None
+
+    def _change(self, request: _Request) -> bool:
+        """Add the missing rules, and then remove the obsolete ones. Returns false if removals had to be put off."""
+        wanted = request.openings if request.manage else ()
+        plain = [chain for chain in self._chains if chain.manager != "firewalld"]
+        for chain in plain:
+            for opening in wanted:
+                for change in insertions(chain, _missing_rules(chain, opening)):
+                    self._run(chain, change)
+        obsolete = [(chain, change) for chain in plain for change in _removals(chain, wanted, request)]
+        # After a reload, the handles in these changes could belong to rules of other programs.
+        is_current = not obsolete or _fingerprint() == self._fingerprint
+        if is_current:
+            for chain, change in obsolete:
+                self._run(chain, change)
+        for chain in filter(_is_closed_firewalld, self._chains):
+            # firewall-cmd is slow, and firewalld logs an error when it is asked for a policy that it does not have.
+            if not request.is_empty or any(f"policy_{firewalld.POLICY}" in text for text in chain.reachable_rules):
+                is_alone = request.existing <= request.interfaces
+                if error := self._policy.ensure(request.openings, request.manage, is_alone):
+                    self._errors[chain.program, chain.name] = error
+        return is_current
+
+    def _run(self, chain: FilterChain, change: RuleChange) -> None:
+        if error := _change_here(change) if change.program == "nft" else _change_iptables(change):
+            self._errors.setdefault((chain.program, chain.name), error)
+
+    def _error(self, chain: FilterChain) -> str:
+        return self._errors.get((chain.program, chain.name), "")
+
+    def _problem(self, opening: Opening) -> Problem | None:
+        closed = [(chain, commands) for chain in self._chains if (commands := self._commands_for_user(chain, opening))]
+        if not closed:
+            return None
+        names = " and ".join(dict.fromkeys(chain.manager for chain, _ in closed))
+        forwards = any(chain.hook == "forward" for chain, _ in closed)
+        packets = "packets that this host forwards for" if forwards else "DNS queries of"
+        message = f"the firewall ({names}) drops IPv{opening.family} {packets} the members on {opening.interface}"
+        if errors := "; ".join(dict.fromkeys(error for chain, _ in closed if (error := self._error(chain)))):
+            message += f": {errors}"
+        typed = " && ".join(dict.fromkeys(command for _, commands in closed for command in commands))
+        return PACKET_FILTER.problem(message, commands=typed)
+
+    def _commands_for_user(self, chain: FilterChain, opening: Opening) -> list[str]:
+        if chain.manager != "firewalld":
+            return [command for rule in _missing_rules(chain, opening) if (command := command_for_user(chain, rule))]
+        return self._policy.commands_for_user(opening) if _is_closed_firewalld(chain) else []
+
+
+def _change_here(change: RuleChange) -> str:
+    return run(change.command).error
+
+
+def _change_in_helper(change: RuleChange) -> str:
+    options = [" ".join(change.words[at : at + 2]) for at in range(0, len(change.words), 2)]
+    try:
+        return root_helper.ask(ChangeIptables(change.program, change.action, change.chain, options), str, TIMEOUT)
+    except LocalError as error:
+        return error.problem.message
+
+
+_change_iptables = root_helper.here_or_in_helper(_change_here, _change_in_helper)
+"""Returns an error message, which is empty on success. Only root can take the lock of legacy iptables."""
+
+
+def _is_closed_firewalld(chain: FilterChain) -> bool:
+    """firewalld accepts all redirected packets, so only its chain for forwarded packets has to be opened."""
+    return chain.manager == "firewalld" and chain.hook == "forward" and chain.drops_by_default
+
+
+def _missing_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
+    present = {rule.comment for rule in added_rules(chain)}
+    return [rule for rule in needed_rules(chain, opening) if rule.comment not in present]
+
+
+def _removals(chain: FilterChain, wanted: Collection[Opening], request: _Request) -> Iterator[RuleChange]:
+    """The changes that remove smegmesh's obsolete rules from a chain."""
+    needed = {rule.comment for opening in wanted for rule in needed_rules(chain, opening)}
+    of_others = request.existing - request.interfaces
+    for rule in added_rules(chain):
+        if rule.comment not in needed and interface_of(rule) not in of_others:
+            yield deletion(chain, rule)
+
+
+def _fingerprint() -> Fingerprint:
+    programs = (("iptables-legacy-save", 4), ("ip6tables-legacy-save", 6))
+    legacy = (run([program, "-t", "filter"]).output for program, family in programs if has_legacy(family))
+    return filter_generation(), *(_COUNTERS_AND_DATES.sub("", saved) for saved in legacy)

@@ -1,0 +1,194 @@
+"""Collects the facts about this host that `smeg-cli doctor` checks (`smeg.answers.checkup`).
+
+They come from the kernel, from other programs and from the system's resolver. No setting is changed. Only name lookups
+may send packets, and every port that is tried is released at once. Facts that cannot be determined are left open.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import socket
+import time
+from collections.abc import Iterable
+from pathlib import Path
+
+from smeg import __file__ as installed
+from smeg import __version__
+from smeg.answers.checkup import DaemonFacts, Facts
+from smeg.config.configuration import Config
+from smeg.edges.netlink.host_routes import default_routes
+from smeg.edges.system.commands import find_program, run
+from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
+from smeg.edges.system.sysctls import CONF, read_kernel_file
+from smeg.edges.underlay.addresses import local_addresses, resolve
+from smeg.errors import LocalError, Problem
+from smeg.model.kernel_routing import PROTOCOL
+from smeg.problems.kind import encodable
+
+MAX_NAMES = 16
+"""The most host names that are looked up."""
+RESOLVE_SECONDS = 2.0
+_NET_ADMIN = 12
+"""CAP_NET_ADMIN of linux/capability.h."""
+_TIME_ERROR = 5
+"""adjtimex(2) returns this while the clock is not synchronised."""
+_NETWORKD_KEY = "ManageForeignRoutingPolicyRules"
+_NO = {"no", "false", "off", "0", "n", "f"}
+"""The spellings that systemd reads as "no"."""
+
+
+def facts(config: Config, daemon: DaemonFacts | None, daemon_error: Problem | None, names: Iterable[str]) -> Facts:
+    """`names` are the host names in the members' endpoints. They are looked up together with those of the
+    configuration, at most `MAX_NAMES`."""
+    own = [endpoint.host for endpoint in config.public_endpoint]
+    addresses = local_addresses()
+    resolver_error = None
+    if daemon is not None and daemon.zone:
+        resolver_error = _own_zone_error(f"_ns.{daemon.zone}", daemon.serves)
+    return Facts(
+        version=__version__,
+        release=os.uname().release,
+        root=os.geteuid() == 0,
+        net_admin=_has_capability(_NET_ADMIN),
+        module=_module_state("wireguard"),
+        program=find_program(config.wireguard_program),
+        tun=_tun_error(),
+        ipv6=Path("/proc/net/if_inet6").exists(),
+        ipv6_disabled=any(read_kernel_file(CONF / name / "disable_ipv6") == "1" for name in ("all", "default")),
+        forwarding=read_kernel_file(CONF / "all" / "forwarding") not in ("", "0"),
+        can_forward_per_interface=(CONF / "default" / "force_forwarding").exists(),
+        listening=_bind_errors(config),
+        synchronised=_synchronised(),
+        wall=time.time(),
+        installed=Path(installed).stat().st_mtime,
+        link=_default_link(),
+        addresses=addresses,
+        links=_interfaces_with(addresses),
+        rules_removed=_networkd_removes_rules(),
+        names=_lookup_errors([*own, *names]),
+        resolver_error=resolver_error,
+        daemon=daemon,
+        daemon_error=daemon_error,
+    )
+
+
+def _interfaces_with(addresses: Iterable[str]) -> tuple[str, ...]:
+    """The interfaces that have these addresses of this host."""
+    published = set(addresses)
+    four = {each.interface for each in ipv4_addresses() if str(each.address) in published}
+    return tuple(sorted(four | {each.interface for each in ipv6_addresses() if str(each.address) in published}))
+
+
+def _has_capability(number: int) -> bool:
+    for line in read_kernel_file(Path("/proc/self/status")).splitlines():
+        if line.startswith("CapEff:"):
+            return bool(int(line.split()[1], 16) >> number & 1)
+    return False
+
+
+def _module_state(name: str) -> str | None:
+    """`loaded`, or `there` if the kernel can load the module. None if the kernel lacks it."""
+    if Path("/sys/module", name).exists():
+        return "loaded"
+    folder = Path("/lib/modules", os.uname().release)
+    listed = read_kernel_file(folder / "modules.dep") + read_kernel_file(folder / "modules.builtin")
+    return "there" if f"/{name}.ko" in listed else None
+
+
+def _tun_error() -> str | None:
+    """Why /dev/net/tun cannot be opened: empty if it can, None if it does not exist."""
+    try:
+        os.close(os.open("/dev/net/tun", os.O_RDWR | os.O_CLOEXEC))
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        return error.strerror
+    return ""
+
+
+def _bind_errors(config: Config) -> dict[tuple[str, int], str]:
+    found = {("udp", config.wireguard_port): _bind_error(socket.SOCK_DGRAM, "*", config.wireguard_port)}
+    if config.gossip_port:
+        tcp = {("tcp", config.gossip_port): _bind_error(socket.SOCK_STREAM, config.gossip_address, config.gossip_port)}
+        found = {**tcp, **found}
+    return found
+
+
+def _bind_error(kind: socket.SocketKind, address: str, port: int) -> str:
+    family = socket.AF_INET if "." in address else socket.AF_INET6
+    try:
+        with socket.socket(family, kind) as probe:
+            if kind is socket.SOCK_STREAM:
+                # ZeroMQ sets this too. Then closed connections do not keep the port in use.
+                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if family is socket.AF_INET6:
+                probe.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+            probe.bind(("::" if address == "*" else address, port))
+    except OSError as error:
+        return error.strerror or str(error)
+    return ""
+
+
+def _synchronised() -> bool | None:
+    """Whether the clock is synchronised; None if that is unknown. `modes`, the first field of struct timex, is 0, so
+    adjtimex(2) changes nothing."""
+    try:
+        state = int(ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(1024)))
+    except (OSError, AttributeError):
+        return None
+    return None if state < 0 else state != _TIME_ERROR
+
+
+def _default_link() -> tuple[str, int] | None:
+    """The interface of the default route and its MTU. WireGuard's packets usually take this route."""
+    for route in (*default_routes(4), *default_routes(6)):
+        mtu = read_kernel_file(f"/sys/class/net/{route.interface}/mtu")
+        if mtu.isdecimal():
+            return encodable(route.interface), int(mtu)
+    return None
+
+
+def _networkd_removes_rules() -> bool:
+    """Whether systemd-networkd removes the routing rules of meshes. Whenever it sets up an interface, it removes all
+    rules that it has not made itself, unless its configuration forbids that: networkd.conf(5)."""
+    has_rules = f"proto {PROTOCOL}" in run(["ip", "-6", "-N", "rule"]).output
+    if not has_rules or not run(["systemctl", "is-active", "systemd-networkd.service"]).worked:
+        return False
+    return not networkd_keeps_rules(run(["systemd-analyze", "cat-config", "systemd/networkd.conf"]).output)
+
+
+def networkd_keeps_rules(configuration: str) -> bool:
+    """`configuration` is the content of all configuration files, one after the other. The last setting counts."""
+    found = ""
+    for line in configuration.splitlines():
+        key, _, value = line.partition("=")
+        if key.strip() == _NETWORKD_KEY:
+            found = value.strip().lower()
+    return found in _NO
+
+
+def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:
+    names = [
+        host for host in dict.fromkeys(hosts) if any(character.isalpha() for character in host) and ":" not in host
+    ]
+    return {name: _lookup_error(name) for name in names[:MAX_NAMES]}
+
+
+def _own_zone_error(name: str, serves: Iterable[str]) -> str:
+    """Look up the DNS server's own name, to see whether the system's resolver asks this server. Returns an error
+    message, or an empty string. The lookup reveals nothing to other servers."""
+    try:
+        found = {endpoint.host for endpoint in resolve(name, 1, RESOLVE_SECONDS)}
+    except LocalError as error:
+        return error.problem.message
+    known = {endpoint.rpartition(":")[0].strip("[]") for endpoint in serves}
+    return "" if found & known else f"{name} is {' and '.join(sorted(found))} there"
+
+
+def _lookup_error(name: str) -> str:
+    try:
+        resolve(name, 1, RESOLVE_SECONDS)
+    except LocalError as error:
+        return error.problem.message.rpartition(": ")[2]
+    return ""

@@ -1,0 +1,124 @@
+"""Reads the kernel's routing table: the default routes, and whether this host reaches the networks that it offers.
+
+A route through a mesh does not count: it leads to another member that offers the same network. The functions that read
+routes raise `LocalError`.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import socket
+import struct
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from enum import IntEnum
+from ipaddress import IPv4Network, IPv6Network, ip_network
+
+from smeg.edges.netlink.host_watch import Ipv4RouteWatch
+from smeg.edges.netlink.route_listing import routes_to
+from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.model.exits import ANY_DNS_SERVER
+from smeg.model.ipv4 import EVERYTHING, PRIVATE, mapped, plain
+from smeg.model.kernel_routing import DEAD_END, MAIN_TABLE, ListedRoute
+from smeg.model.shares import WIDEST
+
+_SIOCGIFFLAGS = 0x8913
+_IFF_RUNNING = 0x40
+"""The flag of an interface that has a link: netdevice(7)."""
+_NOT_FOR_OTHERS = (IPv6Network("fe80::/10"), IPv6Network("ff00::/8"))
+_DEFAULT = IPv6Network("::/0")
+_DEFAULTS = (_DEFAULT, EVERYTHING)
+
+
+class Reach(IntEnum):
+    """How much of a network this host has routes to."""
+
+    NONE = 0
+    BY_DEFAULT = 1
+    """Only the default route leads there, or this host merely has an address there. For `::/0` of an exit: this host
+    has routes, but no default route."""
+    PARTLY = 2
+    WHOLE = 3
+
+
+def reaches(networks: Iterable[IPv6Network]) -> dict[IPv6Network, tuple[Reach, Reach]]:
+    """How much of each network is reached: now, and if all interfaces had a link. Networks without an entry are not
+    reached at all. IPv4 networks are mapped prefixes."""
+    found = frozenset(networks)
+    routes = routes_to([plain(network) for network in found])
+    return reached(routes, found, {name: _has_link(name) for name in {route.interface for route in routes}})
+
+
+def default_routes(family: int) -> list[ListedRoute]:
+    """The default routes for IPv4 (4) or IPv6 (6) that do not lead through a mesh, the lowest metric first."""
+    routes = routes_to([ip_network(each) for each in ANY_DNS_SERVER if each.version == family])
+    found = (route for route in routes if _counts(route) and not route.prefix.prefixlen and route.interface != "lo")
+    return sorted(found, key=lambda route: route.metric)
+
+
+def routed_ipv4(routes: Iterable[ListedRoute] | None = None) -> list[IPv4Network]:
+    """The private IPv4 networks to which this host has routes, without the meshes, the default route, and the halves of
+    it that VPNs add. `routes` are the routes to `PRIVATE`, if the caller has read them already."""
+    prefixes = (route.prefix for route in (routes_to(PRIVATE) if routes is None else routes) if _counts(route))
+    return [each for each in prefixes if isinstance(each, IPv4Network) and each.prefixlen >= WIDEST]
+
+
+class RoutedIpv4:
+    """`routed_ipv4` for those who ask often: the routes are read only after a change. `close` has to be called."""
+
+    def __init__(self) -> None:
+        self._watch = Ipv4RouteWatch()
+        self._networks: list[IPv4Network] | None = None
+
+    def networks(self) -> list[IPv4Network]:
+        if self._watch.has_changed() or not self._watch.descriptors:
+            self._networks = None
+        if self._networks is None:
+            self._networks = routed_ipv4()
+        return self._networks
+
+    def close(self) -> None:
+        self._watch.close()
+
+
+def _counts(route: ListedRoute) -> bool:
+    """For IPv4 only the main table counts. Container networks reserve their addresses there by blackhole routes."""
+    if route.interface.startswith(MESH_PREFIX) or route.interface == DEAD_END:
+        return False
+    if route.prefix.version == 4:
+        return route.table == MAIN_TABLE and route.kind in ("unicast", "blackhole")
+    return route.kind in ("unicast", "local")
+
+
+def reached(
+    routes: Iterable[ListedRoute], networks: frozenset[IPv6Network], links: Mapping[str, bool]
+) -> dict[IPv6Network, tuple[Reach, Reach]]:
+    """The result of `reaches` for these routes. `links` says which interfaces have a link."""
+    found: dict[IPv6Network, tuple[Reach, Reach]] = {}
+    for route in filter(_counts, routes):
+        prefix = mapped(route.prefix) if isinstance(route.prefix, IPv4Network) else route.prefix
+        if any(map(prefix.subnet_of, _NOT_FOR_OTHERS)):
+            continue
+        for network in networks:
+            reach = _reach(network, prefix, is_own_address=route.kind == "local")
+            now, if_linked = found.get(network, (Reach.NONE, Reach.NONE))
+            if links.get(route.interface, True):
+                now = max(now, reach)
+            found[network] = now, max(if_linked, reach)
+    return found
+
+
+def _reach(network: IPv6Network, routed: IPv6Network, is_own_address: bool) -> Reach:
+    if not network.overlaps(routed) or (routed == _DEFAULT and network.subnet_of(EVERYTHING)):
+        return Reach.NONE
+    if is_own_address or (routed in _DEFAULTS) != (network in _DEFAULTS):
+        return Reach.BY_DEFAULT
+    return Reach.WHOLE if network.subnet_of(routed) else Reach.PARTLY
+
+
+def _has_link(interface: str) -> bool:
+    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+        answer = fcntl.ioctl(probe, _SIOCGIFFLAGS, struct.pack("256s", os.fsencode(interface)))
+        return bool(struct.unpack_from("=H", answer, 16)[0] & _IFF_RUNNING)
+    return True

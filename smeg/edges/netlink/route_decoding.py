@@ -1,0 +1,123 @@
+"""Decodes the kernel's messages about the routes of all programs. Sources: linux/rtnetlink.h and linux/nexthop.h.
+
+A host may have very many routes, so `Overlapping` sorts messages out before any object is made of them.
+"""
+
+from __future__ import annotations
+
+import errno
+import socket
+import struct
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from ipaddress import IPv4Network, IPv6Network, ip_address
+from typing import Literal
+
+from smeg.edges.netlink.requests import GET, HEADER_BYTES, U32, Attributes, Netlink, attribute, attributes, number_in
+from smeg.host.nft_text import collapsed
+from smeg.model.kernel_routing import PROTOCOL, Address, ListedRoute, Network, Refusal
+
+FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
+RTM_GETROUTE = 26
+ROUTE = struct.Struct("=BBBxxBxBI")
+"""The family, the prefix lengths of destination and source, the protocol, the type, and the flags."""
+RTA_DST, RTA_SRC, RTA_IIF, RTA_OIF, RTA_GATEWAY, RTA_PRIORITY, RTA_PREFSRC, RTA_MULTIPATH = 1, 2, 3, 4, 5, 6, 7, 9
+RTA_TABLE, RTA_MARK, RTA_IP_PROTO, RTA_DPORT, RTA_NH_ID = 15, 16, 27, 29, 30
+KINDS: dict[int, Literal["unicast", "local", "throw"] | Refusal] = {
+    1: "unicast", 2: "local", 4: "local", 6: "blackhole", 7: "unreachable", 8: "prohibit", 9: "throw",
+}  # fmt: skip
+_HOP = struct.Struct("=Hxxi")
+"""The length and the interface of one of several next hops."""
+_RTM_GETNEXTHOP = 106
+_NEXTHOP_HEADER = bytes(8)
+_NHA_ID, _NHA_GROUP, _NHA_OIF, _NHA_GATEWAY = 1, 2, 5, 6
+_GROUP_ENTRY = struct.Struct("=I4x")
+_Hop = tuple[int, Address | None]
+"""The index of an interface, and the gateway."""
+
+
+class Overlapping:
+    """Tells whether a message is about a route that overlaps any of these networks."""
+
+    def __init__(self, networks: Iterable[Network]) -> None:
+        networks = list(networks)
+        self._ranges: dict[int, list[tuple[int, int]]] = {
+            family: [(int(each[0]), int(each[-1])) for each in collapsed(networks, version)]
+            for version, family in FAMILIES.items()
+        }
+
+    def __call__(self, message: memoryview) -> bool:
+        family, length, *_ = ROUTE.unpack_from(message, HEADER_BYTES)
+        ranges = self._ranges.get(family)
+        if not ranges:
+            return False
+        first = next((int.from_bytes(value) for kind, value in _attributes(message) if kind == RTA_DST), 0)
+        last = first + (1 << ((32 if family == socket.AF_INET else 128) - length)) - 1
+        before = bisect_right(ranges, last, key=lambda each: each[0])
+        return before > 0 and ranges[before - 1][1] >= first
+
+
+def is_own_route(message: memoryview) -> bool:
+    *_, protocol, _, _ = ROUTE.unpack_from(message, HEADER_BYTES)
+    return bool(protocol == PROTOCOL)
+
+
+def fields_of(message: memoryview) -> Attributes:
+    return dict(_attributes(message))
+
+
+def _attributes(message: memoryview) -> Iterator[tuple[int, memoryview]]:
+    return attributes(message[HEADER_BYTES + ROUTE.size :])
+
+
+def address_in(fields: Attributes, kind: int) -> Address | None:
+    return ip_address(bytes(fields[kind])) if kind in fields else None
+
+
+def interface_at(index: int) -> str:
+    """Empty if there is no such interface."""
+    try:
+        return socket.if_indextoname(index)
+    except OSError:
+        return ""
+
+
+def decode_route(message: memoryview) -> Iterator[ListedRoute]:
+    """Nothing for broadcast and multicast. Raises `OSError`."""
+    family, length, _, protocol, kind, _ = ROUTE.unpack_from(message, HEADER_BYTES)
+    if kind not in KINDS:
+        return
+    fields = fields_of(message)
+    first = int.from_bytes(fields.get(RTA_DST, b""))
+    prefix = IPv4Network((first, length)) if family == socket.AF_INET else IPv6Network((first, length))
+    table, metric = number_in(fields, RTA_TABLE), number_in(fields, RTA_PRIORITY)
+    for index, gateway in _hops(fields):
+        yield ListedRoute(prefix, interface_at(index), table, KINDS[kind], gateway, metric, protocol == PROTOCOL)
+
+
+def _hops(fields: Attributes) -> Iterator[_Hop]:
+    if rest := fields.get(RTA_MULTIPATH):
+        while rest:
+            length, index = _HOP.unpack_from(rest)
+            yield index, address_in(dict(attributes(rest[_HOP.size : length])), RTA_GATEWAY)
+            rest = rest[max(length, _HOP.size) :]
+    elif RTA_NH_ID in fields and RTA_OIF not in fields:
+        # With `nexthop_compat_mode=0`, a route has only the number of its next hop.
+        yield from _numbered_hops(number_in(fields, RTA_NH_ID))
+    else:
+        yield number_in(fields, RTA_OIF), address_in(fields, RTA_GATEWAY)
+
+
+def _numbered_hops(number: int) -> list[_Hop]:
+    try:
+        with closing(Netlink(socket.NETLINK_ROUTE)) as kernel:
+            (answer,) = kernel.request(_RTM_GETNEXTHOP, GET, _NEXTHOP_HEADER + attribute(_NHA_ID, U32.pack(number)))
+    except OSError as error:
+        if error.errno == errno.ENOENT:
+            return []  # The next hop has just been removed, and its routes with it.
+        raise
+    fields = dict(attributes(answer[HEADER_BYTES + len(_NEXTHOP_HEADER) :]))
+    if _NHA_GROUP in fields:
+        return [hop for (member,) in _GROUP_ENTRY.iter_unpack(fields[_NHA_GROUP]) for hop in _numbered_hops(member)]
+    return [(number_in(fields, _NHA_OIF), address_in(fields, _NHA_GATEWAY))]

@@ -1,0 +1,259 @@
+"""Opens ports by UPnP (Internet Gateway Device, versions 1 and 2), which most home routers support.
+
+A search (SSDP) finds the router, which describes its services in XML and answers requests in XML (SOAP), as in UPnP
+Device Architecture 1.1. Only answers from the default router of this host are accepted, and no request goes to any
+other address that it names.
+"""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from html import escape
+from http.client import HTTPException
+from ipaddress import IPv4Address
+from itertools import chain, islice
+from json import detect_encoding
+from urllib.parse import urljoin, urlsplit
+from xml.etree import ElementTree
+
+from msgspec import Struct
+
+from smeg.decoding import short_line
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.routers.router import Opened, OwnPort, own_address
+from smeg.edges.routers.router_http import ConnectionWithDeadline, seconds_until
+from smeg.errors import RemoteError
+
+MAX_PORTS_TRIED = 16
+"""The most external ports that are tried one after another. Other hosts behind the router may use the first ones."""
+_NOT_ALLOWED = "606"
+_NO_SUCH_ENTRY = "714"
+SEARCHES = 2
+SEARCH_TIMEOUT = 1.0
+"""Seconds to wait for an answer to each search."""
+HTTP_TIMEOUT = 5.0
+"""Seconds for one request by HTTP, with its whole answer."""
+OPEN_TIMEOUT = 30.0
+"""Seconds for all requests that find the router and open one port."""
+SSDP_PORT = 1900
+_SSDP_GROUP = "239.255.255.250"
+_GATEWAY = "urn:schemas-upnp-org:device:InternetGatewayDevice:1"
+_SEARCH = (
+    f'M-SEARCH * HTTP/1.1\r\nHOST: {_SSDP_GROUP}:{SSDP_PORT}\r\nMAN: "ssdp:discover"\r\nMX: 1\r\nST: {_GATEWAY}\r\n\r\n'
+)
+_SERVICE_TYPES = "urn:schemas-upnp-org:service:WANIPConnection:", "urn:schemas-upnp-org:service:WANPPPConnection:"
+_REQUEST = (
+    '<?xml version="1.0"?>\r\n<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"'
+    ' s:encodingStyle="http://schemas.xmlsoap.org/soap/encoding/"><s:Body>'
+    '<u:{action} xmlns:u="{service}">{arguments}</u:{action}></s:Body></s:Envelope>\r\n'
+)
+_MAX_BYTES = 256 * 1024
+"""The most bytes that are read of an answer."""
+_MAX_ANSWERS = 64
+"""The most answers that are read for one search. Other devices may answer, too."""
+_MAX_SERVICES = 8
+"""The most services of a router that are tried."""
+_MAX_LEASE = 2**32 - 1
+"""In seconds. UPnP has four bytes for a lease."""
+_MAX_ERROR_CHARACTERS = 100
+
+
+class Upnp:
+    """A client for one router."""
+
+    def __init__(self, router: str) -> None:
+        self._router = router
+        self._service: Service | None = None
+        self._opened: set[tuple[str, int]] = set()
+        """The protocols and external ports that the router forwards to this host, as far as is known."""
+        self._lost_mappings = False
+        self._deadline = 0.0
+        """The monotonic time at which the current call of `open` or `close` has to end."""
+
+    def open(self, port: OwnPort, external: int, seconds: int) -> Opened | None:
+        """See `PortOpener.open`."""
+        self._deadline = time.monotonic() + OPEN_TIMEOUT
+        connected = self._connected()
+        if connected is None:
+            return None
+        service, outside = connected
+        problem = "other hosts have them"
+        with suppress(OSError):
+            alternatives = range(port[1], min(port[1] + MAX_PORTS_TRIED, 65536))
+            for each in dict.fromkeys((external, *alternatives)):
+                try:
+                    if self._is_free(service, port, each):
+                        return Opened(Endpoint(outside, each), self._add(service, port, each, seconds))
+                except ServiceError as error:
+                    problem = str(error)
+                    if error.code == _NOT_ALLOWED:
+                        break
+            raise RemoteError("port-refused", f"the router opens no port for {port[0]} {port[1]}: {problem}")
+        return None
+
+    def close(self, port: OwnPort, external: int) -> bool:
+        self._opened.discard((port[0], external))
+        if self._service is None:
+            return False
+        self._deadline = time.monotonic() + HTTP_TIMEOUT
+        with suppress(OSError):
+            with suppress(ServiceError):
+                self._service.call("DeletePortMapping", self._deadline, **_entry(port[0], external))
+            return True
+        return False
+
+    def has_lost_mappings(self) -> bool:
+        lost, self._lost_mappings = self._lost_mappings, False
+        return lost
+
+    def _connected(self) -> tuple[Service, str] | None:
+        """The service of the router that has an external address, and that address. None if there is none."""
+        cached = [self._service] if self._service is not None else []
+        self._service = None
+        for service in chain(cached, islice(find_services(self._router, self._deadline), _MAX_SERVICES)):
+            with suppress(OSError, ServiceError, ValueError):
+                address = IPv4Address(
+                    service.call("GetExternalIPAddress", self._deadline).get("NewExternalIPAddress", "")
+                )
+                self._service = service
+                return service, str(address)
+        return None
+
+    def _is_free(self, service: Service, port: OwnPort, external: int) -> bool:
+        """Whether an external port is unused, or is already forwarded to `port` of this host."""
+        try:
+            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_entry(port[0], external))
+        except ServiceError as error:
+            if error.code == _NO_SUCH_ENTRY and (port[0], external) in self._opened:
+                self._lost_mappings = True
+            # Some routers do not support this query. They refuse later to add a port that another host uses.
+            return True
+        own = own_address(self._router), str(port[1])
+        return (entry.get("NewInternalClient"), entry.get("NewInternalPort")) == own
+
+    def _add(self, service: Service, port: OwnPort, external: int, seconds: int) -> int:
+        """Add a mapping. Returns its lifetime in seconds; 0 if it does not expire."""
+        mapping: dict[str, object] = {
+            **_entry(port[0], external),
+            "NewInternalPort": port[1],
+            "NewInternalClient": own_address(self._router),
+            "NewEnabled": 1,
+            "NewPortMappingDescription": "smegmesh",
+        }
+        try:
+            service.call("AddPortMapping", self._deadline, **mapping, NewLeaseDuration=seconds)
+        except ServiceError:
+            # Some routers support only mappings that do not expire, and not all of them return the specific error for
+            # that.
+            service.call("AddPortMapping", self._deadline, **mapping, NewLeaseDuration=0)
+            seconds = 0
+        self._opened.add((port[0], external))
+        with suppress(ServiceError, ValueError):
+            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_entry(port[0], external))
+            if 0 <= (granted := int(entry.get("NewLeaseDuration", seconds))) <= _MAX_LEASE:
+                return granted
+        return seconds
+
+
+def _entry(protocol: str, external: int) -> dict[str, object]:
+    """The arguments that identify a mapping, in the order that routers expect."""
+    return {"NewRemoteHost": "", "NewExternalPort": external, "NewProtocol": protocol}
+
+
+class ServiceError(Exception):
+    """The router refuses a request. `code` is an error code of UPnP, or else the HTTP status."""
+
+    def __init__(self, code: str, why: str) -> None:
+        code, why = short_line(code, _MAX_ERROR_CHARACTERS), short_line(why, _MAX_ERROR_CHARACTERS)
+        super().__init__(f"{why or 'no reason given'} (UPnP error {code})")
+        self.code = code
+
+
+class Service(Struct, frozen=True):
+    router: str
+    kind: str
+    url: str
+
+    def call(self, action: str, deadline: float, **arguments: object) -> dict[str, str]:
+        """Call an action. Returns the values in the answer by name. Raises `ServiceError`, and `OSError` if there is no
+        valid answer by the monotonic time `deadline`."""
+        inside = "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in arguments.items())
+        body = _REQUEST.format(action=action, service=self.kind, arguments=inside)
+        headers = {"Content-Type": 'text/xml; charset="utf-8"', "SOAPAction": f'"{self.kind}#{action}"'}
+        status, answer = _request(self.router, "POST", self.url, deadline, body, headers)
+        values = {_name(each): (each.text or "").strip() for each in answer.iter()}
+        if status != 200:
+            raise ServiceError(values.get("errorCode", str(status)), values.get("errorDescription", ""))
+        return values
+
+
+def find_services(router: str, deadline: float) -> Iterator[Service]:
+    """The services of the router that open ports. A router may have several, of which only one is connected."""
+    # A malformed URL raises `ValueError`.
+    with suppress(OSError, ValueError):
+        for location in _locations(router):
+            _, description = _request(router, "GET", location, deadline)
+            base = next((each.text for each in description.iter() if _name(each) == "URLBase" and each.text), location)
+            for each in description.iter():
+                values = {_name(value): (value.text or "").strip() for value in each}
+                if values.get("serviceType", "").startswith(_SERVICE_TYPES) and "controlURL" in values:
+                    yield Service(router, values["serviceType"], urljoin(base, values["controlURL"]))
+
+
+def _locations(router: str) -> list[str]:
+    """The URLs of the router's description."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
+        udp.bind((own_address(router), 0))
+        for _ in range(SEARCHES):
+            # Search by unicast and by multicast. Many firewalls let in only answers to unicast, and some routers answer
+            # only to multicast.
+            for address in (router, _SSDP_GROUP):
+                udp.sendto(_SEARCH.encode(), (address, SSDP_PORT))
+            deadline = time.monotonic() + SEARCH_TIMEOUT
+            with suppress(TimeoutError):
+                for _ in range(_MAX_ANSWERS):
+                    udp.settimeout(seconds_until(deadline))
+                    answer, sender = udp.recvfrom(_MAX_BYTES)
+                    lines = (line.partition(":") for line in answer.decode("latin-1").splitlines())
+                    found = [value.strip() for name, _, value in lines if name.strip().lower() == "location"]
+                    if found and sender[0] == router:
+                        return found
+    return []
+
+
+def _request(
+    router: str,
+    method: str,
+    url: str,
+    deadline: float,
+    body: str | None = None,
+    headers: Mapping[str, str] | None = None,
+) -> tuple[int, ElementTree.Element]:
+    """The HTTP status and the XML of an answer. Raises `OSError`, also if the answer is malformed."""
+    try:
+        parts = urlsplit(url)
+        if parts.scheme != "http" or parts.hostname != router:
+            raise ConnectionError(f"{url} is not on the router")
+        connection = ConnectionWithDeadline(router, parts.port or 80, min(deadline, time.monotonic() + HTTP_TIMEOUT))
+        try:
+            connection.request(method, parts._replace(scheme="", netloc="").geturl() or "/", body, dict(headers or {}))
+            with connection.getresponse() as answer:
+                data = answer.read(_MAX_BYTES)
+        finally:
+            connection.close()
+        # The encoding that the XML declares is ignored, because routers name encodings that do not exist.
+        text = data.decode(detect_encoding(data), "replace")
+        if "<!DOCTYPE" in text:
+            # A document type could define entities that expand until memory is full. No router needs one.
+            raise ConnectionError("the router's answer has a document type")
+        return answer.status, ElementTree.fromstring(text)
+    except (HTTPException, ElementTree.ParseError, ValueError, OverflowError) as error:
+        raise ConnectionError(f"the router's answer is malformed: {error}") from error
+
+
+def _name(element: ElementTree.Element) -> str:
+    """The name of an element without its namespace."""
+    return element.tag.rpartition("}")[2]

@@ -1,0 +1,103 @@
+"""NAT64: how a host that has only IPv6 reaches IPv4 addresses.
+
+The network has a translator with an IPv6 prefix. A packet to an address that consists of this prefix and an IPv4
+address is forwarded to the IPv4 address (RFC 6052). To find the prefix, the host looks up a name that has only two
+well-known IPv4 addresses. If the resolver also returns IPv6 addresses for it, these begin with the prefix (RFC 7050).
+Otherwise the routers are asked for it (RFC 8781).
+"""
+
+from __future__ import annotations
+
+import socket
+import struct
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address, IPv6Network
+
+from smeg.documents.endpoints import is_private
+from smeg.edges.netlink.host_routes import default_routes
+from smeg.edges.system.sockets import accept_only_icmp6_type
+
+NAME = "ipv4only.arpa"
+ADDRESS_OF_NAME = "192.0.0.170"
+_ADDRESSES_OF_NAME = IPv4Address(ADDRESS_OF_NAME), IPv4Address("192.0.0.171")
+_LENGTHS = 96, 64, 56, 48, 40, 32
+"""The possible lengths of a prefix, in the order of their codes in a router advertisement."""
+_WELL_KNOWN = IPv6Network("64:ff9b::/96")
+"""The well-known prefix, which must not be used for private IPv4 addresses (RFC 6052, section 3.1)."""
+ADVERTISEMENT_TIMEOUT_SECONDS = 2.0
+_ALL_ROUTERS = "ff02::2"
+_SOLICITATION = 133
+_ADVERTISEMENT = 134
+_OPTIONS_FROM = 16
+"""The offset of the options in an advertisement."""
+_PREFIX_OPTION = 38
+_MAX_ADVERTISEMENTS = 64
+
+
+def prefixes(addresses: Iterable[str]) -> tuple[IPv6Network, ...]:
+    """The prefixes of the translators, computed from the addresses that the resolver returns for `NAME`."""
+    found: dict[IPv6Network, None] = {}
+    for text in addresses:
+        with suppress(ValueError):
+            address = IPv6Address(text)
+            for length in _LENGTHS:
+                prefix = IPv6Network((address, length), strict=False)
+                if any(translated(each, prefix) == address for each in _ADDRESSES_OF_NAME):
+                    found[prefix] = None
+    return tuple(found)
+
+
+def translated(address: IPv4Address, prefix: IPv6Network) -> IPv6Address:
+    """The IPv6 address for an IPv4 address behind a translator (RFC 6052, section 2.2)."""
+    octets = bytearray(prefix.network_address.packed)
+    # Bits 64 to 71 stay zero.
+    free = (position for position in range(prefix.prefixlen // 8, 16) if position != 8)
+    for position, octet in zip(free, address.packed, strict=False):
+        octets[position] = octet
+    return IPv6Address(bytes(octets))
+
+
+def reached_at(host: str, translators: Iterable[IPv6Network]) -> Iterator[str]:
+    """The IPv6 addresses at which the translators with these prefixes forward to `host`, a literal address. Empty
+    if `host` is not an IPv4 address."""
+    with suppress(ValueError):
+        address = IPv4Address(host)
+        usable = (prefix for prefix in translators if prefix != _WELL_KNOWN or not is_private(host))
+        yield from (str(translated(address, prefix)) for prefix in usable)
+
+
+def advertised_prefixes() -> tuple[IPv6Network, ...]:
+    """The NAT64 prefixes from the first router that advertises any. Only routers with a default route of this host are
+    asked. Empty if this process may not open a raw socket."""
+    with suppress(OSError), socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as one:
+        accept_only_icmp6_type(one, _ADVERTISEMENT)
+        # Routers ignore solicitations with another hop limit, because they may come from another network.
+        one.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
+        links = {socket.if_nametoindex(route.interface) for route in default_routes(6)}
+        for link in links:
+            one.sendto(bytes([_SOLICITATION]) + bytes(7), (_ALL_ROUTERS, 0, 0, link))
+        until = time.monotonic() + ADVERTISEMENT_TIMEOUT_SECONDS
+        for _ in range(_MAX_ADVERTISEMENTS if links else 0):
+            one.settimeout(max(0.001, until - time.monotonic()))
+            advertisement, (_, _, _, link) = one.recvfrom(2048)
+            found = tuple(read_prefixes(advertisement)) if link in links else ()
+            if found:
+                return found
+    return ()
+
+
+def read_prefixes(advertisement: bytes) -> Iterator[IPv6Network]:
+    """The NAT64 prefixes in a router advertisement, without expired ones."""
+    options = advertisement[_OPTIONS_FROM:]
+    while len(options) >= 2 and options[1]:
+        kind, size = options[0], options[1] * 8
+        if kind == _PREFIX_OPTION and size == 16 and len(options) >= size:
+            # 13 bits for the lifetime, in units of 8 seconds, and 3 bits for the prefix length.
+            (field,) = struct.unpack_from(">H", options, 2)
+            lifetime, length_code = divmod(field, 8)
+            if lifetime and length_code < len(_LENGTHS):
+                address = IPv6Address(options[4:size] + bytes(4))
+                yield IPv6Network((address, _LENGTHS[length_code]), strict=False)
+        options = options[size:]

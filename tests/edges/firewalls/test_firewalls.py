@@ -1,0 +1,276 @@
+"""Firewalls as people have them, and the packets that they let pass once smegmesh has opened them."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import sys
+from collections.abc import Iterator
+from contextlib import closing
+
+import pytest
+
+from smeg.replacing import replace
+from tests.edges.gateway import DNS_PORT, HOME, OFFICE, WORK, Gateway, network, opening
+from tests.left_out import need
+from tests.nodes import make_world, wait_for
+
+FORWARD = "type filter hook forward priority 0; policy"
+INPUT = "type filter hook input priority 0; policy"
+NEIGHBOURS = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept"
+
+
+def nft(*tables: str) -> str:
+    return "; ".join(f"nft '{table}'" for table in tables)
+
+
+def iptables(rules: str, variant: str = "") -> str:
+    commands = (f"$each{variant} {rule}" for rule in rules.split("; "))
+    return f"for each in iptables ip6tables; do {'; '.join(commands)}; done"
+
+
+INET = nft(f"table inet f {{ chain c {{ {FORWARD} drop; }}; }}")
+DOCKER = "-P FORWARD DROP; -N DOCKER-USER; -A FORWARD -j DOCKER-USER; -A FORWARD -i docker0 -j ACCEPT"
+OPEN = {
+    "nothing": "true",
+    "accepts": nft(f"table inet f {{ chain c {{ {FORWARD} accept; }}; }}"),
+    "only IPv4": nft(f"table ip f {{ chain c {{ {FORWARD} drop; }}; }}"),
+    "only bridges": nft(f"table bridge f {{ chain c {{ {FORWARD} drop; }}; }}"),
+    "only input": nft(f"table inet f {{ chain c {{ {INPUT} drop; }}; }}"),
+    "a blocklist": nft(f"table ip6 f {{ chain c {{ {FORWARD} accept; ip6 saddr 2001:db8::bad drop; }}; }}"),
+    "the owner has decided": nft(
+        f'table inet f {{ chain c {{ {FORWARD} drop; iifname "smeg-*" ip6 daddr fd00::1 accept; }}; }}'
+    ),
+}
+CLOSED = [
+    pytest.param(INET, id="one table for both families"),
+    pytest.param(iptables(DOCKER), id="Docker"),
+    pytest.param(iptables(DOCKER, "-legacy"), id="legacy iptables", marks=pytest.mark.long),
+    pytest.param(
+        nft(f"table inet f {{ chain c {{ {FORWARD} accept; tcp dport 22 accept; reject; }}; }}"),
+        id="a final reject",
+        marks=pytest.mark.long,
+    ),
+    pytest.param(
+        nft(
+            f"table ip f {{ chain c {{ {FORWARD} drop; }}; }}",
+            f"table inet g {{ chain d {{ counter drop; }}; chain c {{ {FORWARD} accept; "
+            "meta l4proto vmap { 1 : jump d, 58 : jump d }; }; }",
+        ),
+        id="two tables",
+        marks=pytest.mark.long,
+    ),
+]
+CLOSED_INPUT = [
+    pytest.param(
+        nft(f'table inet f {{ chain c {{ {INPUT} drop; {NEIGHBOURS}; iifname "{HOME}" tcp dport 22 accept; }}; }}'),
+        id="nftables",
+    ),
+    pytest.param(iptables("-P INPUT DROP; -A INPUT -p 58 -j ACCEPT"), id="iptables", marks=pytest.mark.long),
+]
+RELOADED_MEANWHILE = f"""
+import subprocess, sys
+from smeg.edges.firewalls.opening import Firewalls
+from smeg.model.openings import Opening
+
+left = int(sys.argv[1])
+def reload_before_a_command(event, _):
+    global left
+    if event == "subprocess.Popen" and (left := left - 1) == 0:
+        subprocess.run(["nft", "flush ruleset; table inet f {{ chain c {{ {FORWARD} drop; tcp dport 22 accept; }}; }}"])
+sys.addaudithook(reload_before_a_command)
+firewalls = Firewalls()
+request = [Opening("{HOME}", 6, between_members=True)], ["{HOME}"], True
+firewalls.ensure(*request)
+is_past, left = left > 0, 0
+print(len(firewalls.ensure(*request)), is_past)
+"""
+
+
+@pytest.fixture(scope="module")
+def shared_gateway() -> Iterator[Gateway]:
+    need("nft", "iptables", "ss")
+    with make_world() as world, closing(Gateway(world)) as made:
+        yield made
+
+
+@pytest.fixture
+def gateway(shared_gateway: Gateway) -> Gateway:
+    """A gateway without a firewall, and without memory of earlier tests."""
+    shared_gateway.sh("nft flush ruleset")
+    if shared_gateway.sh("cat /proc/net/ip_tables_names 2>/dev/null || true"):
+        shared_gateway.sh(iptables("-P FORWARD ACCEPT; -F; -X", "-legacy"))
+    shared_gateway.ensure(restarted=True)
+    return shared_gateway
+
+
+@pytest.fixture
+def unused_gateway() -> Iterator[Gateway]:
+    """A gateway on which legacy iptables was never loaded."""
+    need("nft", "iptables", "ss")
+    with make_world() as world, closing(Gateway(world)) as made:
+        yield made
+
+
+def set_up(gateway: Gateway, firewall: str) -> None:
+    if "-legacy" in firewall and gateway.sh("iptables-legacy -S >/dev/null && echo works || true") == "":
+        pytest.skip("legacy iptables does not work here")
+    gateway.sh(firewall)
+
+
+def rules(gateway: Gateway) -> str:
+    listed = gateway.sh("nft -s list ruleset; iptables-save; ip6tables-save; iptables-legacy-save || true")
+    return re.sub(r"(?m)^#.*|\[\d+:\d+\]", "", listed)
+
+
+def comments(gateway: Gateway) -> list[str]:
+    return sorted(re.findall(r'"smegmesh ([^"]*)"', gateway.sh("nft list ruleset")))
+
+
+@pytest.mark.slow_variations
+@pytest.mark.parametrize("firewall", OPEN.values(), ids=OPEN)
+def test_a_firewall_that_needs_no_opening_is_left_alone(gateway: Gateway, firewall: str) -> None:
+    gateway.sh(firewall)
+    wanted = opening(6, between_members=True, beyond=True)
+    assert gateway.ensure(wanted, manage=False) == gateway.ensure(wanted) == {}
+    assert comments(gateway) == []
+
+
+@pytest.mark.parametrize("firewall", CLOSED)
+def test_each_opening_lets_its_packets_pass_and_no_others(gateway: Gateway, firewall: str) -> None:
+    set_up(gateway, firewall)
+    before = rules(gateway)
+    share, relay = opening(4, beyond=True), opening(6, between_members=True)
+    assert gateway.ensure(share, relay) == {}
+    assert gateway.passes(HOME, OFFICE, 4)
+    assert gateway.passes(WORK, HOME, 6)
+    assert gateway.blocks(HOME, OFFICE, 6)
+    assert gateway.blocks(WORK, HOME, 4)
+    assert gateway.blocks(OFFICE, HOME, 4)
+
+    both_ways = replace(share, behind=(network(OFFICE, 4),))
+    assert gateway.ensure(both_ways) == {}
+    assert gateway.passes(OFFICE, HOME, 4)
+    assert gateway.blocks(WORK, HOME, 6)
+
+    opened = rules(gateway)
+    assert gateway.ensure(both_ways, restarted=True) == {}
+    assert rules(gateway) == opened
+    assert gateway.ensure(restarted=True) == {}
+    assert rules(gateway) == before
+
+
+@pytest.mark.parametrize("firewall", CLOSED)
+def test_the_owner_who_keeps_the_firewall_gets_commands_that_open_it(gateway: Gateway, firewall: str) -> None:
+    set_up(gateway, firewall)
+    before, wanted = rules(gateway), opening(4, beyond=True)
+    problem = gateway.ensure(wanted, manage=False)[wanted]
+    assert problem.code == "packet-filter"
+    assert rules(gateway) == before
+    gateway.sh(problem.hint.split("`")[1])
+    assert gateway.ensure(wanted, manage=False) == {}
+    assert gateway.passes(HOME, OFFICE, 4)
+
+
+@pytest.mark.parametrize("firewall", CLOSED_INPUT)
+def test_only_redirected_queries_of_members_are_let_in(unused_gateway: Gateway, firewall: str) -> None:
+    gateway = unused_gateway
+    gateway.serve_dns()
+    gateway.sh(firewall)
+    wanted = [opening(family, dns_port=DNS_PORT) for family in (4, 6)]
+    assert gateway.ensure(*wanted) == {}
+    assert gateway.answers(HOME, 4, 53, 30) == gateway.answers(HOME, 6, 53, 30) == ["udp", "tcp"]
+    assert gateway.answers(HOME, 4, DNS_PORT, 0.1) == gateway.answers(OFFICE, 4, 53, 0.1) == []
+
+    problem = gateway.ensure(wanted[0], manage=False)[wanted[0]]
+    assert "DNS queries" in problem.message
+    assert gateway.answers(HOME, 4, 53, 0.1) == []
+    gateway.sh(problem.hint.split("`")[1])
+    assert gateway.ensure(wanted[0], manage=False) == {}
+    assert gateway.answers(HOME, 4, 53, 30) == ["udp", "tcp"]
+
+
+def test_rules_of_an_earlier_daemon_go_after_the_new_ones_have_come(gateway: Gateway) -> None:
+    gateway.sh(INET)
+    for name in (HOME, WORK, "smeg-gone"):
+        gateway.sh(nft(f'add rule inet f c iifname "{name}" accept comment "smegmesh {name} out"'))
+    assert gateway.ensure(opening(4, beyond=True), interfaces=[HOME]) == {}
+    assert comments(gateway) == [f"{HOME} IPv4 answers", f"{HOME} IPv4 out", f"{WORK} out"]
+    changes = [command[1].split()[0] for command in gateway.started if " rule " in command[1]]
+    assert changes == ["insert", "insert", "delete", "delete"]
+
+
+def test_no_program_is_started_while_nothing_changes_or_nothing_is_needed(unused_gateway: Gateway) -> None:
+    gateway = unused_gateway
+    gateway.sh(INET)
+    gateway.ensure(opening(4, beyond=True))
+    gateway.ensure(opening(4, beyond=True))
+    assert gateway.started == []
+    gateway.ensure()
+    gateway.sh("nft add table ip another")
+    gateway.ensure()
+    assert gateway.started == []
+
+
+@pytest.mark.long
+def test_a_firewall_that_is_reloaded_at_any_moment_is_opened_again_and_keeps_its_rules(gateway: Gateway) -> None:
+    old = f'iifname "{HOME}" accept comment "smegmesh {HOME} out"'
+    for moment in range(1, 100):
+        gateway.sh(
+            nft("flush ruleset", f"table inet f {{ chain c {{ {FORWARD} drop; tcp dport 22 accept; {old}; }}; }}")
+        )
+        closed, is_past = gateway.host.run([sys.executable, "-c", RELOADED_MEANWHILE, str(moment)]).stdout.split()
+        assert closed == "0"
+        assert comments(gateway) == [f"{HOME} IPv6 from members", f"{HOME} IPv6 to members"]
+        assert "tcp dport 22 accept" in rules(gateway)
+        if is_past == "True":
+            break
+
+
+def test_tables_with_flags_are_read_and_a_refused_rule_is_reported(gateway: Gateway) -> None:
+    """nft 1.0.6 prints broken JSON for a table with flags. Only its owner can change a table with `flags owner`."""
+    with gateway.host.converse(["nft", "-i"]) as owner:
+        assert owner.stdin is not None
+        owner.stdin.write(b"add table inet smeg-exit.held { flags owner; }\nadd table inet held { flags owner; }\n")
+        owner.stdin.write(f"add chain inet held c {{ {FORWARD} drop; }}\n".encode())
+        owner.stdin.flush()
+        wait_for("the tables are there", lambda: "policy drop" in rules(gateway), 5)
+        gateway.sh(INET)
+        wanted = opening(4, beyond=True)
+        problem = gateway.ensure(wanted)[wanted]
+        assert "Operation not permitted" in problem.message
+        assert "inet held c" in problem.hint
+        assert comments(gateway) == [f"{HOME} IPv4 answers", f"{HOME} IPv4 out"]
+        assert len(gateway.failures) == 1
+        owner.communicate()
+    wait_for("the opening is complete", lambda: gateway.ensure(wanted) == {}, 5)
+    assert gateway.failures == []
+
+
+def open_without_iptables(gateway: Gateway, *guarded: str) -> str:
+    """Returns the hints of the problems."""
+    script = f"""
+from ipaddress import ip_network
+from smeg.edges.firewalls.opening import Firewalls
+from smeg.model.openings import Opening
+opening = Opening("{HOME}", 4, False, True, guarded=tuple(map(ip_network, {guarded})))
+for each in Firewalls().ensure([opening], ["{HOME}"], True).values(): print(each.hint)
+"""
+    hidden = f"mount --bind /dev/null $(realpath $(which iptables-save)); {shlex.join([sys.executable, '-c', script])}"
+    return gateway.sh(shlex.join(["unshare", "--mount", "sh", "-ec", hidden]))
+
+
+def test_without_the_program_iptables_a_share_gets_rules_that_iptables_can_read(gateway: Gateway) -> None:
+    set_up(gateway, iptables(DOCKER))
+    assert open_without_iptables(gateway, "192.168.7.0/24") == ""
+    assert f"-A FORWARD -s 192.168.7.0/24 -o {HOME}" in gateway.sh("iptables-save")
+
+
+def test_without_the_program_iptables_an_exit_changes_nothing_and_the_printed_commands_work(gateway: Gateway) -> None:
+    set_up(gateway, iptables(DOCKER))
+    before = rules(gateway)
+    hint = open_without_iptables(gateway)
+    assert rules(gateway) == before
+    gateway.sh(hint.split("`")[1])
+    assert f"-A FORWARD -i {HOME} -j ACCEPT" in rules(gateway)
+    assert open_without_iptables(gateway) == ""

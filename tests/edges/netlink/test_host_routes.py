@@ -1,0 +1,95 @@
+"""Whether a host reaches the networks that its node offers, and how directly."""
+
+from __future__ import annotations
+
+from ipaddress import IPv6Address, IPv6Network
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from smeg.edges.netlink.host_routes import Reach, reached
+from smeg.model.kernel_routing import ListedRoute
+from smeg.model.load_sharing import DEFAULT
+from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, OfferedNetworks
+from tests.builders import QUICK
+
+OFFICE, SITES = IPv6Network("2001:db8:7::/64"), IPv6Network("2001:db8::/32")
+UNREACHABLE, OWN_ADDRESS = "unreachable", "local"
+
+
+def route(prefix: str, device: str, kind: str = "unicast") -> ListedRoute:
+    return ListedRoute(IPv6Network(prefix), device, kind=kind)
+
+
+@pytest.mark.parametrize(
+    ("routes", "offered", "now", "if_linked"),
+    [
+        ([], OFFICE, Reach.NONE, Reach.NONE),
+        ([route("2001:db8:7::/64", "lan")], OFFICE, Reach.WHOLE, Reach.WHOLE),
+        ([route("2001:db8::/32", "lan")], OFFICE, Reach.WHOLE, Reach.WHOLE),
+        ([route("2001:db8:7::/64", "unplugged")], OFFICE, Reach.NONE, Reach.WHOLE),
+        ([route("2001:db8:7::/64", "smeg-home")], OFFICE, Reach.NONE, Reach.NONE),
+        ([route("2001:db8:7::/64", "lo", UNREACHABLE)], OFFICE, Reach.NONE, Reach.NONE),
+        ([route("2001:db8:7::1/128", "lan", OWN_ADDRESS)], OFFICE, Reach.BY_DEFAULT, Reach.BY_DEFAULT),
+        ([route("::/0", "eth0"), route("::/0", "lo", UNREACHABLE)], OFFICE, Reach.BY_DEFAULT, Reach.BY_DEFAULT),
+        ([route("::/0", "eth0"), route("2001:db8:7::/64", "unplugged")], OFFICE, Reach.BY_DEFAULT, Reach.WHOLE),
+        ([route("2001:db8:7::/64", "lan"), route("2001:db8:8::/64", "unplugged")], SITES, Reach.PARTLY, Reach.PARTLY),
+        ([route("::/0", "eth0")], DEFAULT, Reach.WHOLE, Reach.WHOLE),
+        ([route("2001:db8:7::/64", "lan")], DEFAULT, Reach.BY_DEFAULT, Reach.BY_DEFAULT),
+        ([route("fe80::/64", "eth0"), route("ff00::/8", "eth0")], DEFAULT, Reach.NONE, Reach.NONE),
+    ],
+)
+def test_only_routes_of_the_host_itself_count_and_only_where_there_is_a_link(
+    routes: list[ListedRoute], offered: IPv6Network, now: Reach, if_linked: Reach
+) -> None:
+    table = [*routes, route("2001:db8:9::/64", "eth1")] if offered == OFFICE else routes
+    found = reached(table, frozenset({offered}), {"unplugged": False, "lan": True})
+    assert found.get(offered, (Reach.NONE, Reach.NONE)) == (now, if_linked)
+
+
+prefixes = st.builds(
+    lambda bits, length: IPv6Network((IPv6Address(bits << 96), length), strict=False),
+    st.integers(0x20010DB0, 0x20010DBF),
+    st.integers(24, 32),
+)
+
+
+@QUICK
+@given(prefixes, st.lists(prefixes, max_size=5))
+def test_a_network_is_reached_whole_if_one_route_holds_all_of_it(
+    offered: IPv6Network, routes: list[IPv6Network]
+) -> None:
+    found = reached([route(str(each), "lan") for each in routes], frozenset({offered}), {})
+    whole = any(offered.subnet_of(each) for each in routes)
+    partly = any(each.overlaps(offered) for each in routes)
+    expected = Reach.WHOLE if whole else Reach.PARTLY if partly else Reach.NONE
+    assert found.get(offered, (Reach.NONE,))[0] == expected
+
+
+def test_a_network_is_lost_when_it_is_reached_less_directly_than_before_and_comes_back_after_a_while() -> None:
+    whole, default = (Reach.WHOLE, Reach.WHOLE), (Reach.BY_DEFAULT, Reach.BY_DEFAULT)
+    offered, now = OfferedNetworks([OFFICE, SITES]), 0.0
+
+    def lost_after(office: tuple[Reach, Reach], seconds: float = EVERY * LOST_AFTER) -> frozenset[IPv6Network]:
+        """The networks that are lost after this time. The other network is reached by the default route all the
+        time."""
+        nonlocal now
+        end = now + seconds
+        while now < end:
+            now += EVERY
+            offered.record({OFFICE: office, SITES: default}, now)
+        return offered.lost
+
+    assert lost_after(default) == frozenset()
+    assert lost_after(whole) == frozenset()
+    assert lost_after(default, EVERY) == frozenset(), "a route may be missing for a moment"
+    assert lost_after(default) == {OFFICE}
+    assert lost_after(whole, FOUND_AFTER - EVERY) == {OFFICE}
+    assert lost_after(whole) == frozenset()
+
+
+def test_a_host_that_starts_with_its_link_unplugged_offers_nothing_there() -> None:
+    offered = OfferedNetworks([OFFICE])
+    assert offered.record({OFFICE: (Reach.BY_DEFAULT, Reach.WHOLE)}, 0.0)
+    assert offered.lost == {OFFICE}

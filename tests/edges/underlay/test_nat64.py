@@ -1,0 +1,106 @@
+"""Which addresses stand for IPv4 ones behind a NAT64, and when a host uses them."""
+
+from __future__ import annotations
+
+import sys
+from ipaddress import IPv4Address, IPv6Address, IPv6Network
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from smeg.edges.underlay.nat64 import prefixes, read_prefixes, translated
+from tests.nodes import make_world, wait_for
+
+LENGTHS = 32, 40, 48, 56, 64, 96
+ASK = """
+import sys, threading, time
+from smeg.edges.underlay.resolver import CACHE_TIME, Resolver
+from smeg.documents.endpoints import parse_endpoint
+
+endpoints, later = tuple(map(parse_endpoint, sys.argv[1:])), 0.0
+resolver, known = Resolver(), threading.Event()
+resolver.listen(known.set)
+for prefix in ("2001:db8:64::", "2001:db8:65::"):
+    open("/etc/hosts", "w").write(f"{prefix}192.0.0.170 ipv4only.arpa\\n")
+    resolver.in_order(endpoints, time.monotonic() + later)
+    known.wait(10)
+    known.clear()
+    later += CACHE_TIME + 1
+    print(*resolver.in_order(endpoints, time.monotonic()))
+resolver.close()
+"""
+
+
+ROUTER = """
+import socket
+link = socket.if_nametoindex("eth0")
+one = socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6)
+one.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
+group = socket.inet_pton(socket.AF_INET6, "ff02::2") + link.to_bytes(4, "little")
+one.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, group)
+head = bytes([134, 0, 0, 0, 64, 0, 7, 8, *bytes(8)])
+prefix = bytes([38, 2, 7, 9]) + socket.inet_pton(socket.AF_INET6, "2001:db8:64::")[:12]
+print("ready", flush=True)
+while True:
+    if one.recv(2048)[0] == 133:
+        one.sendto(head + prefix, ("ff02::1", 0, 0, link))
+"""
+"""A router that advertises the NAT64 prefix 2001:db8:64::/64 for half an hour when it is asked."""
+
+
+@pytest.mark.parametrize(
+    ("prefix", "stands"),
+    [
+        ("2001:db8::/32", "2001:db8:c000:221::"),
+        ("2001:db8:100::/40", "2001:db8:1c0:2:21::"),
+        ("2001:db8:122::/48", "2001:db8:122:c000:2:2100::"),
+        ("2001:db8:122:300::/56", "2001:db8:122:3c0:0:221::"),
+        ("2001:db8:122:344::/64", "2001:db8:122:344:c0:2:2100::"),
+        ("2001:db8:122:344::/96", "2001:db8:122:344::192.0.2.33"),
+    ],
+)
+def test_addresses_are_those_of_rfc_6052(prefix: str, stands: str) -> None:
+    assert translated(IPv4Address("192.0.2.33"), IPv6Network(prefix)) == IPv6Address(stands)
+
+
+@given(st.integers(0, 2**64 - 1), st.sampled_from(LENGTHS), st.sampled_from(["192.0.0.170", "192.0.0.171"]))
+def test_a_prefix_of_any_length_is_found(bits: int, length: int, known: str) -> None:
+    prefix = IPv6Network((bits << 64, length), strict=False)
+    answers = ["192.0.0.170", "192.0.0.171", str(translated(IPv4Address(known), prefix))]
+    assert prefix in prefixes(answers)
+    assert not prefixes([*answers[:2], "2001:db8::1", "localhost"])
+
+
+def test_a_host_without_ipv4_follows_the_translator() -> None:
+    with make_world() as world:
+        host = world.host("phone")
+        host.run(["sh", "-c", "touch hosts && mount --bind hosts /etc/hosts && ip -4 address flush dev eth0"])
+        host.run(["ip", "route", "add", "default", "via", "fd77::9"])
+        output = host.run([sys.executable, "-c", ASK, "198.51.100.1:51800"]).stdout.splitlines()
+    assert output == [f"[2001:db8:{prefix}::c633:6401]:51800" for prefix in (64, 65)]
+
+
+def test_a_host_with_ipv4_needs_no_translator() -> None:
+    with make_world() as world:
+        host = world.host("phone")
+        host.run(["sh", "-c", "touch hosts && mount --bind hosts /etc/hosts"])
+        host.run(["ip", "route", "add", "default", "via", "10.77.0.9"])
+        ask = ASK.replace("known.wait(10)", "pass")
+        output = host.run([sys.executable, "-c", ask, "198.51.100.1:51800"]).stdout.splitlines()
+    assert output == ["198.51.100.1:51800"] * 2
+
+
+def test_a_router_tells_what_the_dns_server_does_not() -> None:
+    with make_world() as world:
+        host, router = world.host("phone"), world.host("router")
+        running = router.start([sys.executable, "-c", ROUTER])
+        wait_for("the router runs", lambda: "ready" in running.log.read_text(), 10)
+        host.run(["ip", "route", "add", "default", "via", "fd77::2"])
+        ask = "from smeg.edges.underlay.nat64 import advertised_prefixes; print(*advertised_prefixes())"
+        assert host.run([sys.executable, "-c", ask]).stdout.split() == ["2001:db8:64::/64"]
+
+
+@given(st.binary(max_size=200))
+def test_no_advertisement_does_harm(advertisement: bytes) -> None:
+    assert all(prefix.prefixlen in LENGTHS for prefix in read_prefixes(advertisement))
