@@ -3,10 +3,10 @@
 A command that only shows something is answered here, from the newest snapshots of the other actors
 (`smeg/answers/queries.py`). So `status` works even while another actor is stuck. Every other command goes to Node as a
 `Request` with a ticket, and the `Reply` with that ticket goes back to the client. Only `exit-check` goes to
-`exit_check.py` instead.
+`parts/exit_check.py` instead.
 
 This actor also writes the events of `smeg/answers/journal.py` to the log, and each change that a command makes. It
-feeds the watchdog of the service manager, unless an actor is stuck (`stuck_actors.py`).
+feeds the watchdog of the service manager, unless an actor is stuck (`parts/stuck_actors.py`).
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ from collections.abc import Iterable, Mapping
 
 from msgspec import Struct
 
-from actors import exit_check
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.runtime import Runtime
-from actors.stuck_actors import StuckActors
-from actors.wiring import short_name
+from actors.parts import exit_check
+from actors.parts.stuck_actors import StuckActors
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from actors.runtimes.wiring import short_name
 from smeg import messages as m
 from smeg.answers.change_log import change_fields
 from smeg.answers.dashboard import Dashboard

@@ -14,11 +14,11 @@ from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.outside_queries import OutsideQueries
-from actors.runtime import Runtime
-from actors.short_names import ShortNameKeeper
+from actors.parts.outside_queries import OutsideQueries
+from actors.parts.short_names import ShortNameKeeper
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix

@@ -27,9 +27,9 @@ import dns.message
 import dns.rcode
 from msgspec import Struct
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.runtime import Runtime
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.core import Message

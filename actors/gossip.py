@@ -14,16 +14,16 @@ from collections import Counter
 from collections.abc import Iterable
 from random import Random
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.beats import Beats
-from actors.catch_ups import CatchUps
-from actors.inbox_turn import InboxTurn
-from actors.outbox import Outbox
-from actors.own_addresses import OwnAddresses
-from actors.peer_search import PeerSearch
-from actors.runtime import Runtime
-from actors.send_queue import SendQueue
+from actors.parts.beats import Beats
+from actors.parts.catch_ups import CatchUps
+from actors.parts.inbox_turn import InboxTurn
+from actors.parts.outbox import Outbox
+from actors.parts.own_addresses import OwnAddresses
+from actors.parts.peer_search import PeerSearch
+from actors.parts.send_queue import SendQueue
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint

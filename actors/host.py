@@ -19,9 +19,9 @@ from functools import partial
 from ipaddress import ip_network
 from pathlib import Path
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.runtime import Runtime
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.host_setup.counter_check import CounterCheck

@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.runtime import Runtime
-from actors.short_names import ShortNameKeeper
+from actors.parts.short_names import ShortNameKeeper
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.dns.hosts_file import hosts_file_at

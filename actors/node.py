@@ -1,18 +1,21 @@
 """The root actor of a daemon: it starts the other actors, replaces those that fail, and stops all of them in order.
 
 **Start.** The Store reads the state folder. Then the other actors of the daemon start. When Gossip and Control have
-their sockets, the meshes start. If an actor fails before that, the daemon ends. `configured_join.py` then joins the
-mesh of a configured token.
+their sockets, the meshes start. If an actor fails before that, the daemon ends. `node_parts/configured_join.py` then
+joins the mesh of a configured token.
 
 **Failure.** An actor of the daemon is started again alone, after a wait that grows with each failure. The actors of a
-mesh are restarted together (`meshes.py`). A command that the failed actor has not answered gets an error.
+mesh are restarted together (`node_parts/meshes.py`). A command that the failed actor has not answered gets an error.
 
-**Commands** that change something arrive from Control. `node_commands.py` carries them out, or passes them on.
+**Commands** that change something arrive from Control. `node_parts/node_commands.py` carries them out, or passes them
+on.
 
-**End.** `stop_order.py` stops the actors in stages. If no other daemon follows, an ephemeral member leaves first.
+**End.** `node_parts/stop_order.py` stops the actors in stages. If no other daemon follows, an ephemeral member leaves
+first.
 
 Steps that have to wait for another actor are taken in `act`, which runs after the messages. `_publish_state` then tells
-the others what has changed. `supervision.py` knows which actors run, and `factory.py` constructs them.
+the others what has changed. `node_parts/supervision.py` knows which actors run, and `node_parts/factory.py` constructs
+them.
 """
 
 from __future__ import annotations
@@ -20,22 +23,22 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from math import inf
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.configured_join import ConfiguredJoin
-from actors.device_support import DeviceSupport
-from actors.environment import ActorEnvironment
-from actors.factory import ActorFactory
-from actors.giving_way import GivingWay
-from actors.mesh_entry import MeshEntry, MeshPhase, MeshProgress
-from actors.meshes import Meshes
-from actors.node_commands import Task, carry_out
-from actors.reloading import ReloadHandler
-from actors.runtime import Runtime
-from actors.stop_order import LEAVE_TIMEOUT_SECONDS, StagedStop
-from actors.supervision import DAY, NodeProblems, Supervisor
-from actors.switches import overridden_keys
-from actors.wiring import Directory
+from actors.node_parts.configured_join import ConfiguredJoin
+from actors.node_parts.device_support import DeviceSupport
+from actors.node_parts.environment import ActorEnvironment
+from actors.node_parts.factory import ActorFactory
+from actors.node_parts.giving_way import GivingWay
+from actors.node_parts.mesh_entry import MeshEntry, MeshPhase, MeshProgress
+from actors.node_parts.meshes import Meshes
+from actors.node_parts.node_commands import Task, carry_out
+from actors.node_parts.reloading import ReloadHandler
+from actors.node_parts.stop_order import LEAVE_TIMEOUT_SECONDS, StagedStop
+from actors.node_parts.supervision import DAY, NodeProblems, Supervisor
+from actors.node_parts.switches import overridden_keys
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from actors.runtimes.wiring import Directory
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem

@@ -11,9 +11,9 @@ from math import inf
 
 from msgspec import Struct
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.runtime import Runtime
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.backoff import Backoff
 from smeg.core import Message

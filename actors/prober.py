@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from ipaddress import IPv6Network
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.runtime import Runtime
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.config.values import PublicEndpoint
 from smeg.core import Message

@@ -54,7 +54,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool)
         refuse_replaced_files("actors", "smeg")
         split = UNSPLIT if check else give_up_root(ConfigSource(path, state_dir, environ), clean_up)
         with _without_collection():
-            from actors.config_file import ConfigFile
+            from actors.node_parts.config_file import ConfigFile
         file = ConfigFile(path, state_dir, environ)
         if check:
             for note in file.check():

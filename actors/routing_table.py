@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from actors.address import ActorKind
-from actors.base import CoreActor
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import CoreActor
 from smeg.errors import Problem
 from smeg.routing.core import RoutingTable
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from actors.address import ActorKind
-from actors.base import CoreActor
-from actors.runtime import Runtime
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import CoreActor
+from actors.runtimes.runtime import Runtime
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.host.rules_core import DryRunTables, Rules

@@ -18,9 +18,9 @@ from typing import Protocol
 
 from msgspec import Struct, field
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.runtime import Runtime
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.commands.node import Archive
 from smeg.commands.values import Changed

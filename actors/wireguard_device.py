@@ -10,9 +10,9 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.runtime import Runtime
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint

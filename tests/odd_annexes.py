@@ -11,10 +11,10 @@ from typing import Any
 
 import orjson
 
-from actors.address import ActorKind
-from actors.environment import ActorEnvironment, OptionalActor
+from actors.node_parts.environment import ActorEnvironment, OptionalActor
 from actors.rules import RulesActor
-from actors.virtual import WALL_START
+from actors.runtimes.address import ActorKind
+from actors.runtimes.virtual import WALL_START
 from scenarios.simulated.gossip import SimulatedGossip
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World

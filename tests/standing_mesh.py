@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from actors.address import ActorKind
+from actors.runtimes.address import ActorKind
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m

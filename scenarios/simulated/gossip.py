@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from random import Random
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.runtime import Runtime
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
 from scenarios.simulated.mesh_documents import GOSSIP_PORT
 from scenarios.simulated.network import Network, State, Station
 from scenarios.simulated.tcp_lines import Line

@@ -21,7 +21,7 @@ from random import Random
 from statistics import NormalDist
 from typing import Any, Protocol
 
-from actors.virtual import VirtualRuntime
+from actors.runtimes.virtual import VirtualRuntime
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.sealed_beats import KEY, NUMBER, name_of, seal

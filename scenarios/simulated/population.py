@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from actors.virtual import WALL_START
+from actors.runtimes.virtual import WALL_START
 from scenarios.simulated.mesh_documents import GOSSIP_PORT, WIREGUARD_PORT, MeshDocuments
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.certificates import Role as NodeRole

@@ -6,8 +6,8 @@ speed, and an actor gets its next message when it has paid. So one long piece of
 
 from __future__ import annotations
 
-from actors.address import Addressable
-from actors.virtual import VirtualRuntime
+from actors.runtimes.address import Addressable
+from actors.runtimes.virtual import VirtualRuntime
 from scenarios.simulated import costs
 from smeg.core import Message
 
@@ -18,7 +18,7 @@ LONGEST_WAIT = 0.1
 
 
 class Processor:
-    """See `actors.virtual.Processor`. Debts are in seconds of a whole core."""
+    """See `actors.runtimes.virtual.Processor`. Debts are in seconds of a whole core."""
 
     def __init__(self, runtime: VirtualRuntime) -> None:
         self._runtime = runtime

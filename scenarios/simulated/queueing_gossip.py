@@ -6,11 +6,11 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from math import ceil
 
-from actors.catch_ups import CatchUps
 from actors.gossip import BATCHES, LIMITS
-from actors.inbox_turn import InboxTurn
-from actors.runtime import Runtime
-from actors.send_queue import SendQueue
+from actors.parts.catch_ups import CatchUps
+from actors.parts.inbox_turn import InboxTurn
+from actors.parts.send_queue import SendQueue
+from actors.runtimes.runtime import Runtime
 from scenarios.simulated import costs
 from scenarios.simulated.gossip import LaterGossip, SimulatedGossip
 from scenarios.simulated.network import BEAT, Network, Station

@@ -8,11 +8,11 @@ from functools import partial
 from ipaddress import IPv6Address, IPv6Network
 from typing import Any
 
-from actors.address import ActorKind, Addressable
-from actors.base import Actor
-from actors.environment import ActorEnvironment, OptionalActor
-from actors.own_addresses import REFRESH_SOON
+from actors.node_parts.environment import ActorEnvironment, OptionalActor
+from actors.parts.own_addresses import REFRESH_SOON
 from actors.rules import RulesActor
+from actors.runtimes.address import ActorKind, Addressable
+from actors.runtimes.base import Actor
 from scenarios.simulated.gossip import LaterGossip, Moved, SimulatedGossip
 from scenarios.simulated.internet import Internet
 from scenarios.simulated.processor import Processor

@@ -11,11 +11,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from actors.address import Address
-from actors.base import Actor
-from actors.environment import ActorEnvironment
 from actors.node import Node
-from actors.virtual import WALL_START, VirtualHost, VirtualRuntime
+from actors.node_parts.environment import ActorEnvironment
+from actors.runtimes.address import Address
+from actors.runtimes.base import Actor
+from actors.runtimes.virtual import WALL_START, VirtualHost, VirtualRuntime
 from actors.wireguard_device import WireGuardDeviceActor
 from scenarios.simulated.gossip import Continued, SimulatedGossip
 from scenarios.simulated.network import Network, Station

@@ -10,7 +10,7 @@ from itertools import combinations
 from math import ceil, inf
 from typing import Any
 
-from actors.address import ActorKind
+from actors.runtimes.address import ActorKind
 from scenarios.playing.mesh_commands import MeshCommands, OnResult
 from scenarios.playing.stage import DaemonView, Limit, Observer, PacketPath, PlannedAct
 from scenarios.playing.traffic import Traffic

@@ -9,9 +9,9 @@ from ipaddress import IPv6Address
 from pathlib import Path
 from typing import Protocol
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.runtime import Runtime
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
 from actors.wireguard_device import WireGuardDeviceActor
 from smeg import messages as m
 from smeg.core import Message

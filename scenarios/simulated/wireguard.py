@@ -13,7 +13,7 @@ from ipaddress import IPv6Address
 from itertools import count
 from math import inf
 
-from actors.virtual import VirtualRuntime
+from actors.runtimes.virtual import VirtualRuntime
 from scenarios.simulated.internet import Internet
 from scenarios.simulated.packets import Packets
 from scenarios.simulated.tunnels import REKEY_TIMEOUT, SimulatedInterface

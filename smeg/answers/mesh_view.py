@@ -1,7 +1,7 @@
 """The state of one mesh, from the newest snapshot of each of its actors. Answers are made from it.
 
 To show a new snapshot, give it a field and a case in `MeshView.update`, and add Control to its receivers in
-`actors/wiring.py`.
+`actors/runtimes/wiring.py`.
 """
 
 from __future__ import annotations

@@ -4,9 +4,9 @@ To add a key:
 
 1. Add a field to `FileConfig`, with `kw_only=True` so that it shifts no argument. The reader, the environment variable,
    `smeg-cli config init` and `smeg-cli reload` follow from it. Set `restart=True` if a reload cannot apply it.
-2. Pass `config.<field>` to the code that needs it: in `actors/factory.py` for an actor of a mesh, or in
-   `actors/optional.py` for an actor that runs only if the configuration asks for it. There, also add the value to
-   `depends_on` of the `OptionalActor`, so that a reload replaces the actor when the value has changed.
+2. Pass `config.<field>` to the code that needs it: in `actors/node_parts/factory.py` for an actor of a mesh, or in
+   `actors/node_parts/optional.py` for an actor that runs only if the configuration asks for it. There, also add the
+   value to `depends_on` of the `OptionalActor`, so that a reload replaces the actor when the value has changed.
 3. Add the row that `smeg.config.configuration.table` returns for it to `docs/reference/configuration.md`. With
    `restart=True`, add the key to that page's list of keys that need a restart, too.
 4. Add a wrong value to `WRONG` in `tests/config/test_config.py`.

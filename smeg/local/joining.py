@@ -1,6 +1,7 @@
 """Joining a mesh by a token, from `smeg-cli join-mesh` to the first tunnel.
 
-For the command, the Node actor starts the actors of a new mesh (`actors/meshes.py`). Then, in the Mesh actor:
+For the command, the Node actor starts the actors of a new mesh (`actors/node_parts/meshes.py`). Then, in the Mesh
+actor:
 
 1. The joiner signs its own node certificate with the token's key.
 2. It sends the certificate to the token's contacts, one after another (`ContactAttempts`). Peers that are found at

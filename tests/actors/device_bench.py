@@ -6,12 +6,12 @@ from collections.abc import Iterable
 from functools import cache
 from ipaddress import IPv6Address
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.runtime import Runtime
-from actors.virtual import VirtualRuntime
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from actors.runtimes.virtual import VirtualRuntime
+from actors.runtimes.wiring import Directory
 from actors.wireguard_device import InterfaceSettings, WireGuardDeviceActor
-from actors.wiring import Directory
 from scenarios.simulated.stand_ins import LiteralUnderlay
 from smeg import messages as m
 from smeg.core import Message

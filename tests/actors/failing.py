@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.wiring import MESH_ACTORS
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.wiring import MESH_ACTORS
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.core import Message

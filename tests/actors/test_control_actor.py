@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 import zmq
 
-from actors.address import ActorKind, Work
 from actors.control import LOADING_TIMEOUT, ControlActor
-from actors.virtual import VirtualRuntime
-from actors.wiring import Directory
+from actors.runtimes.address import ActorKind, Work
+from actors.runtimes.virtual import VirtualRuntime
+from actors.runtimes.wiring import Directory
 from smeg import messages as m
 from smeg.config.configuration import defaults
 from smeg.core import Message

@@ -9,7 +9,7 @@ import dns.rcode
 import pytest
 
 from actors.exit_dns import ExitDnsActor
-from actors.threads import ThreadedRuntime
+from actors.runtimes.threads import ThreadedRuntime
 from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.edges.serving.exit_dns import RedirectedQuery

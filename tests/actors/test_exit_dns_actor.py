@@ -11,11 +11,11 @@ import dns.query
 import dns.rcode
 import pytest
 
-from actors.address import ActorKind
-from actors.base import Actor
 from actors.exit_dns import MAX_PENDING, ExitDnsActor
-from actors.threads import ThreadedRuntime
-from actors.wiring import LISTENERS, Directory
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.threads import ThreadedRuntime
+from actors.runtimes.wiring import LISTENERS, Directory
 from smeg import messages as m
 from smeg.core import Message
 from tests.edges.resolvers import giving, records, resolver_factory, silent

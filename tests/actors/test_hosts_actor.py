@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from actors.hosts import CHECK_INTERVAL, HostsActor
-from actors.threads import ThreadedRuntime
+from actors.runtimes.threads import ThreadedRuntime
 from smeg import messages as m
 from smeg.edges.dns.hosts_file import HostsFile
 from smeg.names.short_names import FORGET_AFTER, Meanings

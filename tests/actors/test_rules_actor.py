@@ -5,7 +5,7 @@ from __future__ import annotations
 from ipaddress import IPv6Network
 
 from actors.rules import RulesActor
-from actors.virtual import VirtualRuntime
+from actors.runtimes.virtual import VirtualRuntime
 from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import wireguard_text

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from actors.address import ActorKind
+from actors.runtimes.address import ActorKind
+from actors.runtimes.virtual import VirtualRuntime
 from actors.store import RETRY_INTERVAL, StoreActor
-from actors.virtual import VirtualRuntime
 from scenarios.simulated.stand_ins import MemoryDisk
 from smeg import messages as m
 from smeg.documents.signing import document_hash

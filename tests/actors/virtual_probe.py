@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from actors.address import ActorKind, Address
-from actors.base import Actor
-from actors.runtime import Runtime
-from actors.virtual import VirtualHost
-from actors.wiring import Directory
+from actors.runtimes.address import ActorKind, Address
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from actors.runtimes.virtual import VirtualHost
+from actors.runtimes.wiring import Directory
 from smeg.core import Message
 
 

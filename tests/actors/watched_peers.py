@@ -14,7 +14,7 @@ import pytest
 import zmq
 
 from actors.gossip import GossipActor
-from actors.threads import ThreadedRuntime
+from actors.runtimes.threads import ThreadedRuntime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint

@@ -10,8 +10,8 @@ from typing import Any, get_args, get_origin, is_typeddict
 
 import pytest
 
-from actors import node_commands
-from actors.switches import SWITCHES
+from actors.node_parts import node_commands
+from actors.node_parts.switches import SWITCHES
 from smeg.answers.queries import QUERIES
 from smeg.commands.catalogue import COMMANDS, find
 from smeg.commands.checking import Field, checked, fields_of

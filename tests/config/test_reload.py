@@ -18,11 +18,11 @@ from click.testing import CliRunner
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.address import ActorKind
 from actors.daemon import production
-from actors.factory import ActorFactory
-from actors.reloading import outdated_actors
-from actors.virtual import VirtualRuntime
+from actors.node_parts.factory import ActorFactory
+from actors.node_parts.reloading import outdated_actors
+from actors.runtimes.address import ActorKind
+from actors.runtimes.virtual import VirtualRuntime
 from smeg import messages as m
 from smeg.cli.main import main
 from smeg.config.configuration import KEYS, Config, defaults, parse

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from actors.config_file import ConfigFile
+from actors.node_parts.config_file import ConfigFile
 from smeg.errors import LocalError
 from tests.loopback import Daemon
 

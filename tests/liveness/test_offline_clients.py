@@ -2,7 +2,7 @@
 
 import pytest
 
-from actors.address import ActorKind
+from actors.runtimes.address import ActorKind
 from scenarios.simulated.gossip import Moved
 from tests.local.worlds import codes
 from tests.standing_mesh import StandingMesh

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 from typing import Any
 
-from actors.address import ActorKind
-from actors.environment import ActorEnvironment, OptionalActor
+from actors.node_parts.environment import ActorEnvironment, OptionalActor
 from actors.rules import RulesActor
+from actors.runtimes.address import ActorKind
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.signed_settings import Setting, newest, versions
 from smeg.host.dry_run import DryRunRulesTable

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from actors.address import ActorKind
-from actors.wiring import LISTENERS
+from actors.runtimes.address import ActorKind
+from actors.runtimes.wiring import LISTENERS
 from scenarios.simulated.simulation import Host
 from smeg import messages as m
 from smeg.core import Message

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.address import ActorKind
-from actors.virtual import WALL_START
+from actors.runtimes.address import ActorKind
+from actors.runtimes.virtual import WALL_START
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.membership.clocks import TOLERATED_SKEW, Clocks, time_payload

@@ -2,7 +2,7 @@
 
 import pytest
 
-from actors.address import ActorKind
+from actors.runtimes.address import ActorKind
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.model.path_state import LOCALHOST, is_by_tcp

@@ -11,8 +11,8 @@ from typing import Any
 import dns.message
 import dns.rdatatype
 
-from actors.switches import with_switches
-from actors.virtual import WALL_START
+from actors.node_parts.switches import with_switches
+from actors.runtimes.virtual import WALL_START
 from scenarios.simulated.simulation import Host, World
 from smeg.config.configuration import defaults
 from smeg.config.variables import with_variables

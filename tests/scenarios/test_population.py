@@ -7,7 +7,7 @@ from collections import Counter
 
 import pytest
 
-from actors.virtual import WALL_START
+from actors.runtimes.virtual import WALL_START
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import World
 from smeg.documents.certificates import Role

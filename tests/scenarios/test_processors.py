@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from actors.address import ActorKind
-from actors.base import Actor
-from actors.virtual import VirtualRuntime
-from actors.wiring import Directory
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.virtual import VirtualRuntime
+from actors.runtimes.wiring import Directory
 from scenarios.real.limits import Abilities, limits
 from scenarios.script.reading import parse
 from scenarios.simulated import costs

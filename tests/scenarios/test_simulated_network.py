@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 import pytest
 
-from actors.virtual import VirtualRuntime
+from actors.runtimes.virtual import VirtualRuntime
 from scenarios.simulated.network import HANDSHAKE, MEDIAN_LATENCY, OVERHEAD, STRAGGLE, Network, State, Station
 from smeg.documents.endpoints import Endpoint
 from smeg.messages import Channel

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from actors.virtual import WALL_START, VirtualRuntime
+from actors.runtimes.virtual import WALL_START, VirtualRuntime
 from scenarios.playing.mesh_commands import Invitations
 from scenarios.playing.traffic import Traffic
 from scenarios.playing.verdicts import Play

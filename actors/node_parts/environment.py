@@ -1,0 +1,87 @@
+"""The parts that differ between the daemon and the simulator: everything that touches the world.
+
+`actors/daemon.py` makes the environment of the daemon, and `scenarios/simulated/simulation.py` that of a simulated
+host.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from ipaddress import IPv4Network
+
+from msgspec import Struct, field
+
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.store import Disk
+from actors.wireguard_device import WireGuardDeviceActor
+from smeg.config.configuration import Config
+from smeg.documents.verifier import Verifier
+from smeg.edges.disk.configured_token import Marks
+from smeg.gossip_versions import VERSION
+from smeg.interface.interface import OpenBackend
+from smeg.interface.underlay import Underlay
+from smeg.local.settings import Keys
+from smeg.membership.ledger import Ledger
+from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
+
+MakeEdge = Callable[[Keys], Actor]
+"""Makes an actor that touches the outside world."""
+
+
+class OptionalActor(Struct, frozen=True):
+    """An actor of the daemon that only runs if the configuration asks for it."""
+
+    make: MakeEdge
+    depends_on: tuple[object, ...] = ()
+    """The values from the configuration that it is made with. A reload that changes one replaces the actor."""
+
+
+class ActorForDevices(OptionalActor, frozen=True, kw_only=True):
+    """An optional actor that runs only while this node has devices. Both functions raise `LocalError`."""
+
+    load_code: Callable[[], None]
+    check_interface: Callable[[str], None]
+    """Tests whether the actor could listen at the interface with this name."""
+
+
+def new_ledger(mesh: str) -> Ledger:
+    return Ledger(mesh, Verifier())
+
+
+class ActorEnvironment(Struct, frozen=True):
+    config: Config
+    open_disk: Callable[[], Disk]
+    gossip: MakeEdge
+    control: MakeEdge
+    open_backend: OpenBackend
+    underlay: Callable[[], Underlay]
+    verifier: Callable[[], Verifier] = Verifier
+    """Makes a verifier for each actor that verifies documents. In the simulator, all nodes share one."""
+    ledger: Callable[[str], Ledger] = new_ledger
+    """Makes the first ledger of a mesh from the mesh id. In the simulator, it has what all nodes of the mesh know."""
+    device: type[WireGuardDeviceActor] = WireGuardDeviceActor
+    optional: Mapping[ActorKind, OptionalActor] = field(default_factory=dict)
+    handshake_interval: float = 0.0
+    """Seconds between two polls of WireGuard. 0 for a backend without handshakes."""
+    fast_detection: bool = True
+    """Whether members watch each other by heartbeats. This is only off in simulations, and then for all nodes."""
+    protocol: int = VERSION
+    """The version of gossip that this node's records name. Only simulations of older releases set another."""
+    routed: Callable[[], Collection[IPv4Network]] = tuple
+    """Returns the IPv4 networks that this host reaches, and that a new mesh therefore avoids."""
+    ml_kem: MlKem | None = INSTALLED
+    """For preshared keys. None if the installed `cryptography` has no ML-KEM."""
+    notify_ready: Callable[[Collection[str]], None] = lambda interfaces: None
+    """Tells the service manager that the daemon works, as soon as these interfaces have their addresses."""
+    remove_later: Callable[[], None] = lambda: None
+    """Removes the interfaces that an ending daemon leaves, after a while and unless another daemon runs by then."""
+    read_config: Callable[[], Config] | None = None
+    """Reads the configuration file again. Raises `LocalError`."""
+    for_config: Callable[[Config], ActorEnvironment] | None = None
+    """Makes the environment for a changed configuration, and applies its settings for the log. Raises `LocalError`.
+    None in the simulator, whose configuration never changes."""
+    marks: Marks | None = None
+    """The meshes that a configured token must not join again. None in the simulator."""
+    check_exit_use: Callable[[], None] = lambda: None
+    """Raises `LocalError` if this host cannot begin to use an exit."""

@@ -1,0 +1,107 @@
+"""Chooses the actors of a daemon that its configuration asks for, at the start and for every reload.
+
+Those that few hosts use are imported only here. With dnspython and the clients for routers, they would make every
+daemon a tenth larger and slower to start.
+"""
+
+from __future__ import annotations
+
+from hashlib import blake2b
+from importlib import import_module
+from ipaddress import ip_address
+
+from actors.host import HostActor
+from actors.node_parts.environment import ActorForDevices, OptionalActor
+from actors.node_parts.factory import host_settings
+from actors.prober import ProberActor
+from actors.rules import RulesActor
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from smeg.config.configuration import Config
+from smeg.documents.keys import node_key
+from smeg.edges.disk import short_names_file
+from smeg.edges.system.late_imports import late_imports
+from smeg.host.dry_run import DryRunRulesTable
+from smeg.local.settings import Keys
+from smeg.model.ipv4 import mapped
+
+
+def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
+    """Raises `LocalError` if their code cannot be loaded."""
+    with late_imports():
+        if config.routes.uses_exit or config.exit.paused_until:
+            # These are needed when the exit fails, and by then an upgrade may have replaced their files.
+            import_module("smeg.edges.dns.direct_lookups")
+            import_module("smeg.edges.underlay.exit_probe")
+        return _configured(config, runtime)
+
+
+def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
+    actors = {}
+    networks = config.routes.behind | {mapped(share.network) for share in config.shared_in_force.ipv4}
+    if config.exit_probe or networks:
+        # Without an interface, no packets come for these networks.
+        probed = (config.exit_probe, networks if config.has_interfaces else frozenset())
+        actors[ActorKind.PROBER] = OptionalActor(lambda _: ProberActor(runtime, *probed), probed)
+    if config.port_mapping:
+        from actors.port_mapping import PortMappingActor
+
+        actors[ActorKind.PORT_MAPPING] = OptionalActor(lambda keys: PortMappingActor(runtime, _mapping_nonce(keys)))
+    if config.dns_address:
+        from actors.dns import DnsActor
+
+        # Without an interface, there is nothing to register with systemd-resolved.
+        registers = config.dns_resolved and config.has_interfaces
+        dns = (config.dns_address, config.dns_port, registers, config.dns_zone, config.metered)
+        meanings = config.state_dir / (short_names_file.SECOND_FILE if config.hosts_file else short_names_file.FILE)
+        actors[ActorKind.DNS] = OptionalActor(lambda _: DnsActor(runtime, meanings, *dns), (*dns, meanings))
+    if config.metrics_listen:
+        from actors.metrics import MetricsActor
+
+        (endpoint,) = config.metrics_listen
+        metrics = (ip_address(endpoint.host), endpoint.port or 0)
+        actors[ActorKind.METRICS] = OptionalActor(lambda _: MetricsActor(runtime, *metrics), metrics)
+    if config.hosts_file:
+        from actors.hosts import HostsActor
+
+        hosts = (config.state_dir / short_names_file.FILE, config.hosts_file, config.dns_zone, config.metered)
+        actors[ActorKind.HOSTS] = OptionalActor(lambda _: HostsActor(runtime, *hosts), hosts)
+    if config.has_interfaces:
+        actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
+        actors[ActorKind.EXIT_DNS] = _exit_dns(runtime, config)
+    table = None if config.has_interfaces else DryRunRulesTable
+    actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
+    return actors
+
+
+def _exit_dns(runtime: Runtime, config: Config) -> OptionalActor:
+    """An exit always has this actor. Any other node has it only for devices."""
+    is_exit = bool(config.exit_in_force.offer)
+    device_server = next(((each.host, each.port) for each in config.device_dns if each.port), None)
+    settings = (config.dns_zone, is_exit, device_server)
+
+    def make(keys: Keys) -> Actor:
+        from actors.exit_dns import make_exit_dns
+
+        return make_exit_dns(runtime, keys, *settings)
+
+    if not is_exit:
+        return ActorForDevices(make, settings, load_code=_load_exit_dns, check_interface=_check_dns_port)
+    _load_exit_dns()
+    return OptionalActor(make, settings)
+
+
+def _load_exit_dns() -> None:
+    with late_imports():
+        import_module("actors.exit_dns")
+
+
+def _check_dns_port(interface: str) -> None:
+    with late_imports():
+        from actors.exit_dns import check_port
+    check_port(interface)
+
+
+def _mapping_nonce(keys: Keys) -> bytes:
+    return blake2b(b"port-mapping", key=keys.identity.reveal(), digest_size=12).digest()

@@ -1,0 +1,73 @@
+"""The short names of members, for the DNS and Hosts actors: asks the resolver, decides, saves and reports."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from ipaddress import ip_network
+from pathlib import Path
+
+from actors.runtimes.base import Actor
+from smeg import messages as m
+from smeg.edges.disk.short_names_file import read_meanings, write_meanings
+from smeg.edges.dns.short_names import ShortNames
+from smeg.errors import LocalError, Problem
+from smeg.names.short_names import Decision, Meanings, MemberName
+from smeg.names.zone import Zone
+
+
+class ShortNameKeeper:
+    def __init__(self, actor: Actor, zone: Zone, path: Path, overrules_resolver: bool, is_metered: bool) -> None:
+        """`actor` gets `Resolved` when the resolver has answered. `path` is the file with the meanings."""
+        self._source = actor.kind.value
+        self._zone = zone
+        self._path = path
+        self._resolver = ShortNames(lambda: actor.address.tell(m.Resolved()), is_metered=is_metered)
+        self._saved: dict[str, str] = {}
+        try:
+            self._saved = read_meanings(path)
+        except LocalError as error:
+            actor.runtime.log("warning", "the meanings of short names are lost", problem=str(error.problem))
+        self._meanings = Meanings(self._saved, overrules_resolver)
+        self._unsaved: Problem | None = None
+        self._last: tuple[object, Decision] | None = None
+        """The last decision, after the revision of the zone for which it was made."""
+        self.awaits_resolver = False
+        """Whether the last decision left out a new name because its lookup is still running."""
+
+    def decide(self, now: float) -> Decision:
+        """The short names for the members that the zone has now."""
+        is_settled = self._meanings.is_settled and self._unsaved is None and self._resolver.is_current(now)
+        if self._last is None or self._last[0] != self._zone.revision or not is_settled:
+            self._last = self._zone.revision, self._decide_anew(now)
+        return self._last[1]
+
+    def report(self, clashes: Iterable[m.ShortNameClash]) -> list[m.ShortNamesDecided]:
+        """The message for `status`. Call this when the names are in force."""
+        return [m.ShortNamesDecided(self._source, tuple(clashes), self._unsaved)]
+
+    def close(self) -> None:
+        self._resolver.close()
+
+    def _decide_anew(self, now: float) -> Decision:
+        zone = self._zone
+        apex, ids = ".".join(zone.apex), zone.mesh_ids()
+        entries, meshes = list(zone.host_entries()), zone.zones_by_network()
+        names = [MemberName(label, ids[mesh], f"{label}.{mesh}.{apex}") for label, mesh, _ in entries]
+        labels = {name.label for name in names}
+        # It is no clash if the resolver of an office knows its printer by the name that an admin has given it.
+        machines = {ip_network(addresses[0]) for _, _, addresses in entries if addresses[0].version == 4}
+        lookups = self._resolver.lookups(labels, [*meshes, *machines], now)
+        decision = self._meanings.decide(names, lookups, now)
+        self.awaits_resolver = bool(labels - lookups.keys() - self._meanings.remembered.keys())
+        self._save()
+        return decision
+
+    def _save(self) -> None:
+        meanings = self._meanings.remembered
+        try:
+            if meanings != self._saved:
+                write_meanings(self._path, meanings)
+                self._saved = dict(meanings)
+            self._unsaved = None
+        except LocalError as error:
+            self._unsaved = error.problem

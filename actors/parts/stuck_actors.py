@@ -1,0 +1,80 @@
+"""Finds the actors that are stuck in one message. Control names them in `status`, and leaves the rest to the watchdog.
+
+The kernel counts the processor time of each thread. That time grows whenever a call returns, so it tells a slow actor
+from an actor that is blocked. Waiting is measured by counting checks, and not by a clock: while the whole machine is
+suspended, there is no check either.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from actors.runtimes.address import Address, Work
+from actors.runtimes.wiring import Slot, short_name
+from smeg.schedule import Schedule
+
+CHECK_SECONDS = 15.0
+MAX_WAIT_SECONDS = 60.0
+"""For one call. The longest legitimate wait is the 45 s that `nft` has to load a table."""
+MAX_PROCESSOR_SECONDS = 300.0
+"""For one message. This limit finds endless loops. A large peer may need several seconds even on a fast machine."""
+MAX_IDLE_SECONDS = 600.0
+"""For one message. This limit finds endless loops that mostly sleep."""
+IDLE_SHARE = 0.01
+"""A thread is idle between two checks if it has used less than this share of a processor."""
+
+
+@dataclass(slots=True)
+class _Watched:
+    """One message of one actor, since the first check that has seen it."""
+
+    first: Work
+    last: Work
+    idle_seconds: float = 0.0
+    waited_seconds: float = 0.0
+    """The time since the actor's thread has last run."""
+
+    def update(self, work: Work) -> None:
+        used_seconds = work.processor_seconds - self.last.processor_seconds
+        self.waited_seconds = 0.0 if used_seconds else self.waited_seconds + CHECK_SECONDS
+        if used_seconds < IDLE_SHARE * CHECK_SECONDS:
+            self.idle_seconds += CHECK_SECONDS
+        self.last = work
+
+    @property
+    def symptom(self) -> str:
+        """Empty unless the actor is stuck."""
+        if self.waited_seconds >= MAX_WAIT_SECONDS:
+            return f"it has waited for more than {MAX_WAIT_SECONDS:g} s"
+        if self.last.processor_seconds - self.first.processor_seconds >= MAX_PROCESSOR_SECONDS:
+            return f"it has computed for more than {MAX_PROCESSOR_SECONDS:g} s"
+        if self.idle_seconds >= MAX_IDLE_SECONDS:
+            return f"it has hardly run for {MAX_IDLE_SECONDS:g} s"
+        return ""
+
+
+class StuckActors:
+    def __init__(self) -> None:
+        self._check_at = 0.0
+        self._watched: dict[tuple[Slot, int, int], _Watched] = {}
+        """By the slot and the id of the actor, and the number of the message."""
+        self.found: list[str] = []
+        """A sentence about each actor that was stuck at the last check."""
+
+    def act(self, actors: Mapping[Slot, Address], schedule: Schedule) -> None:
+        if not schedule.is_due(self._check_at):
+            return
+        self._check_at = schedule.now + CHECK_SECONDS
+        before, self._watched = self._watched, {}
+        for slot, address in actors.items():
+            if (work := address.work) is not None:
+                key = slot, address.actor_id, work.number
+                if key in before:
+                    before[key].update(work)
+                self._watched[key] = before.get(key) or _Watched(work, work)
+        self.found = [
+            f"the actor {short_name(slot)} is stuck in the message {each.last.message}: {each.symptom}"
+            for (slot, _, _), each in self._watched.items()
+            if each.symptom
+        ]

@@ -1,0 +1,181 @@
+"""The base class of all actors. It hands each message to the actor's logic, and sends the results to the others.
+
+`CoreActor` passes the messages to a core (`smeg/core.py`). The other subclasses have the same methods themselves, and
+each handles a part of the outside world: a socket, an interface, a disk. Actors never call each other, and never wait.
+They know nothing about threads: a runtime calls `receive` with one message after another.
+
+An actor that raises an exception is closed and reported to Node, which starts a new one (`actors/node.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from actors.runtimes.address import ActorKind, Address
+from actors.runtimes.runtime import Runtime
+from actors.runtimes.wiring import STATES, UNCOMPARED, Directory, StateKey, state_key
+from smeg.core import Core, Message
+from smeg.errors import Problem, SmegError
+from smeg.messages import ActorFailed, ActorStopped, MeshStopped, ProblemsChanged, Release, Reply, Stop
+from smeg.schedule import Scheduled
+
+
+class Actor(Scheduled):
+    kind: ActorKind
+    supervisor: Address | None = None
+    """The address of Node, which gets `ActorFailed` or `ActorStopped` when this actor ends."""
+
+    def __init__(self, runtime: Runtime, mesh: str = "") -> None:
+        """`mesh`: the id of its mesh. Empty for the daemon's own actors."""
+        self.runtime = runtime
+        self.mesh = mesh
+        self.name = f"{self.kind.value}@{mesh}" if mesh else self.kind.value
+        self.address = runtime.address(self)
+        self._directory: Directory | None = None
+        self._early: list[Message] = []
+        """Messages that came before the first directory."""
+        self._states: dict[StateKey, Message] = {}
+        """The newest state of each kind that this actor has sent."""
+
+    # Subclasses override these methods, and `act` and `problems`.
+
+    def begin(self, now: float) -> Iterable[Message]:
+        """Called once, before `handle` and `act`, when the actor can reach the others."""
+        return ()
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        raise NotImplementedError
+
+    def problems_by_mesh(self) -> Mapping[str, Iterable[Problem]]:
+        """An actor of the daemon whose problems belong to single meshes overrides this instead of `problems`."""
+        return {self.mesh: self.problems()}
+
+    def release(self) -> None:
+        """Remove what the actor holds outside this process. A second call does no harm."""
+
+    def close(self) -> None:
+        """Close what the actor holds inside this process. Called once, also after a failure."""
+
+    # The runtime calls `receive`, which calls the rest.
+
+    def receive(self, message: Message) -> None:
+        """Handle one message. The runtime calls this until the actor has ended."""
+        try:
+            self._receive(message, self.runtime.now())
+        except Exception as failure:
+            self.runtime.failed(self.name, failure)
+            self.fail(failure)
+
+    def _receive(self, message: Message, now: float) -> None:
+        match message:
+            case Stop():
+                self.end()
+                return
+            case Directory():
+                self._use_directory(message, now)
+            case Release():
+                self.release()
+            case _ if self._directory is None:
+                # The sender was started earlier than this actor, which cannot send any answers yet.
+                self._early.append(message)
+            case _:
+                self._deliver(message, now)
+        if self._directory is not None:
+            if not self.address.waiting:
+                out = self.settle(now)
+                self._report_problems()
+                self.emit(out)
+            self.address.arm(self.next_deadline())
+
+    def _deliver(self, message: Message, now: float) -> None:
+        if isinstance(message, MeshStopped):
+            # The listeners forget the states of this mesh. If the node joins it again, equal ones are news.
+            self._states = {key: state for key, state in self._states.items() if key[1] != message.mesh}
+        self.emit(self.handle(message, now))
+
+    def end(self) -> None:
+        """The actor was told to end, and has handled all earlier messages."""
+        self._finish(ActorStopped(self.name, self.address.actor_id))
+
+    def fail(self, failure: Exception) -> None:
+        """The actor has raised an exception, and ends."""
+        if isinstance(failure, SmegError):
+            problem = failure.problem
+        else:
+            text = f"{self.name} failed: {type(failure).__name__}: {failure}"
+            problem = Problem("actor-failed", text, "it is started again")
+        self._finish(ActorFailed(self.name, self.address.actor_id, problem))
+
+    def _finish(self, report: Message) -> None:
+        self.address.alive = False
+        try:
+            self.close()
+        except Exception as failure:
+            self.runtime.failed(self.name, failure)
+        if self.supervisor is not None:
+            self.supervisor.tell(report)
+
+    # Delivery.
+
+    def emit(self, messages: Iterable[Message]) -> None:
+        """Send each message to all actors that listen to its type. A state is only sent if it has changed."""
+        directory = self._directory
+        for message in messages:
+            if type(message) in STATES:
+                key = state_key(message)
+                if type(message) not in UNCOMPARED and message == self._states.get(key):
+                    continue
+                self._states[key] = message
+            elif type(message) is Reply:
+                # The user may ask for `status` next.
+                self._report_problems()
+            if directory is not None:
+                for address in directory.addresses(message):
+                    address.tell(message)
+
+    def _report_problems(self) -> None:
+        source = self.kind.value
+        self.emit([ProblemsChanged(mesh, source, tuple(found)) for mesh, found in self.problems_by_mesh().items()])
+
+    def _use_directory(self, directory: Directory, now: float) -> None:
+        """Use a newer directory. Actors that are new in it get the states that they missed."""
+        before = self._directory
+        if before is not None and directory.version <= before.version:
+            return
+        self._directory = directory
+        if before is None:
+            self.emit(self.begin(now))
+            early, self._early = self._early, []
+            for message in early:
+                self._deliver(message, now)
+            return
+        for message in self._states.values():
+            for slot in directory.listeners(message):
+                address = directory.slots.get(slot)
+                if address is not None and address is not before.slots.get(slot):
+                    address.tell(message)
+
+
+class CoreActor(Actor):
+    """An actor that owns a core, and only passes messages to it and from it."""
+
+    def __init__(self, runtime: Runtime, mesh: str, core: Core, kind: ActorKind | None = None) -> None:
+        """`kind` is needed unless a subclass has one."""
+        self.kind = kind or self.kind
+        super().__init__(runtime, mesh)
+        self.core = core
+
+    def begin(self, now: float) -> Iterable[Message]:
+        return self.core.begin(now)
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        return self.core.handle(message, now)
+
+    def settle(self, now: float) -> Iterable[Message]:
+        return self.core.settle(now)
+
+    def next_deadline(self) -> float | None:
+        return self.core.next_deadline()
+
+    def problems(self) -> Iterable[Problem]:
+        return self.core.problems()

@@ -1,0 +1,387 @@
+"""The runtime of the simulator: it runs all actors of all hosts on one thread, in virtual time, and in an order drawn
+from a seed.
+
+Equal seeds give equal traces, in any process and under any hash seed. If an actor fails, the run fails, unless the run
+is about failures.
+"""
+
+from __future__ import annotations
+
+import gc
+import itertools
+import math
+from collections.abc import Callable
+from dataclasses import fields, is_dataclass
+from hashlib import blake2b
+from heapq import heappop, heappush
+from random import Random
+from typing import Any, Protocol
+
+from msgspec import Struct
+from msgspec.structs import astuple
+
+from actors.runtimes.address import Address, Addressable
+from actors.runtimes.inbox import WaitingMessages
+from smeg.core import Message
+from smeg.messages import FactsChanged, Tick
+
+WALL_START = 1_800_000_000
+"""Seconds since 1970 at virtual time 0."""
+
+
+MAX_EVENTS_AT_ONCE = 1_000_000
+"""Events at one instant after which a run is given up. The limit is high, because ten thousand nodes may start at
+once."""
+
+
+class Processor(Protocol):
+    """Decides how much virtual time the actors of one host need for their messages."""
+
+    def handled(self, actor: Addressable, message: Message) -> None:
+        """The actor begins to handle this message."""
+
+    def wait_of(self, actor: Addressable) -> float:
+        """The seconds after which to ask again. 0 if the actor can handle its next message."""
+
+
+class VirtualInbox:
+    """The messages and the timer of one actor. See `address.Address`."""
+
+    __slots__ = (
+        "_deadline",
+        "_host",
+        "_is_busy",
+        "_is_tick_waiting",
+        "_scheduled",
+        "_timer",
+        "_waiting",
+        "actor",
+        "actor_id",
+        "alive",
+        "peak",
+    )
+
+    def __init__(self, host: VirtualHost, actor: Addressable) -> None:
+        self.actor = actor
+        self.actor_id = 0
+        self.alive = True
+        self.peak = 0
+        """The largest number of messages that ever waited."""
+        self._host = host
+        self._deadline: float | None = None
+        """When the actor wants a `Tick`, by the host's clock."""
+        self._timer: float | None = None
+        """When the runtime next calls `_fire` for this inbox, by the same clock."""
+        self._scheduled = False
+        """Whether this inbox is in the runtime's list of those that have messages."""
+        self._is_busy = False
+        """Whether the actor waits for the processor of its host."""
+        self._is_tick_waiting = False
+        """Only tracked on a host with a processor. Elsewhere no timer fires before the last tick is handled."""
+        self._waiting = WaitingMessages()
+
+    @property
+    def waiting(self) -> int:
+        return len(self._waiting)
+
+    @property
+    def dropped(self) -> int:
+        return self._waiting.dropped
+
+    @property
+    def work(self) -> None:
+        """No simulated actor hangs in a message."""
+
+    def tell(self, message: Message) -> None:
+        if not self.alive or not self._waiting.put(message):
+            return
+        self.peak = max(self.peak, len(self._waiting))
+        if not self._scheduled:
+            self._schedule()
+
+    def _schedule(self) -> None:
+        if not self._is_busy and not self._host.stopped:
+            self._scheduled = True
+            self._host.runtime._ready.append(self)
+
+    def _wait_for(self, processor: Processor) -> None:
+        wait = processor.wait_of(self.actor)
+        self._is_busy = wait > 0
+        if self._is_busy:
+            self._host.runtime.call(self._host.runtime.time + wait, self._wait_for, processor)
+        elif not self._scheduled and self._waiting:
+            self._schedule()
+
+    def arm(self, deadline: float | None) -> None:
+        # If the deadline moves to a later time, the old timer stays, and checks the deadline when it fires.
+        if deadline == self._deadline:
+            return
+        self._deadline = deadline
+        if deadline is not None and (self._timer is None or deadline < self._timer):
+            self._set_timer(deadline)
+
+    def _set_timer(self, deadline: float) -> None:
+        self._timer = deadline
+        runtime = self._host.runtime
+        runtime.call(max(self._host.when(deadline), runtime.time), self._fire, deadline)
+
+    def _fire(self, timer: float) -> None:
+        if self._timer != timer:
+            return
+        self._timer = None
+        deadline = self._deadline
+        if deadline is None or not self.alive:
+            return
+        if deadline > self._host.now():
+            self._set_timer(deadline)
+            return
+        self._deadline = None
+        if not self._is_tick_waiting:
+            self._is_tick_waiting = self._host.processor is not None
+            self.tell(Tick())
+
+    def reset_timer(self) -> None:
+        """The host's clock runs at another rate now, so set the timer again."""
+        if self._deadline is not None:
+            self._set_timer(self._deadline)
+
+    def watch(self, descriptors: tuple[int, ...]) -> None:
+        raise AssertionError("nothing can be read in virtual time")
+
+    def step(self) -> None:
+        """Let the actor handle one message."""
+        if self.alive:
+            message = self._waiting.take()
+            if self._host.runtime.tracing:
+                self._host.runtime._add_to_trace(self._host.name, self.actor.name, message)
+            if self._host.runtime.recorder is not None:
+                self._host.runtime.recorder(self._host.name, self.actor.name, message)
+            if (processor := self._host.processor) is None:
+                self.actor.receive(message)
+            else:
+                self._is_tick_waiting &= type(message) is not Tick
+                processor.handled(self.actor, message)
+                self.actor.receive(message)
+                self._wait_for(processor)
+        if not self.alive:
+            self._waiting.clear()
+
+
+class VirtualHost:
+    """The runtime as one simulated machine sees it. See `runtime.Runtime`."""
+
+    def __init__(self, runtime: VirtualRuntime, name: str) -> None:
+        self.runtime = runtime
+        self.name = name
+        self.offset = 0.0
+        """Virtual time at which this host's monotonic clock was 0."""
+        self.rate = 1.0
+        """The seconds that this clock counts in one second. See `drift`."""
+        self.wall_error = 0.0
+        """The seconds by which the host's wall clock is ahead."""
+        self.stopped = False
+        """Whether the host's actors are paused. See `stop`."""
+        self.processor: Processor | None = None
+        """None if messages take no virtual time."""
+        self._inboxes: list[VirtualInbox] = []
+        self._entropy: Random | None = None
+        self._generators = 0
+        """The number of random generators made so far. It gives each a seed of its own."""
+
+    def now(self) -> float:
+        return (self.runtime.time - self.offset) * self.rate
+
+    def when(self, now: float) -> float:
+        """The first virtual time at which this host's clock says `now`."""
+        at = now / self.rate + self.offset
+        while (at - self.offset) * self.rate < now:
+            # With a time that was rounded down, a timer would fire too early, again and again.
+            at = math.nextafter(at, math.inf)
+        return at
+
+    def wall(self) -> int:
+        return WALL_START + math.floor(self.runtime.time + self.wall_error)
+
+    def random(self, name: str) -> Random:
+        self._generators += 1
+        return Random(f"{self.runtime.seed}/{self.name}/{name}/{self._generators}")
+
+    def entropy(self, size: int) -> bytes:
+        if self._entropy is None:
+            self._entropy = Random(f"{self.runtime.seed}/{self.name}/entropy")
+        return self._entropy.randbytes(size)
+
+    def address(self, actor: Addressable) -> VirtualInbox:
+        inbox = VirtualInbox(self, actor)
+        self._inboxes.append(inbox)
+        return inbox
+
+    def start(self, actor: Addressable) -> Address:
+        return actor.address
+
+    def failed(self, name: str, failure: Exception) -> None:
+        if not self.runtime.tolerant:
+            self.runtime.failures.append((f"{name} on {self.name}", failure))
+
+    def log(self, level: str, event: str, **fields: object) -> None:
+        pass
+
+    @property
+    def deepest_inbox(self) -> int:
+        """The most messages that ever waited for one actor, since the start or the last crash."""
+        return max((inbox.peak for inbox in self._inboxes), default=0)
+
+    @property
+    def actors(self) -> list[Addressable]:
+        """The actors that have not ended."""
+        return [inbox.actor for inbox in self._inboxes if inbox.alive]
+
+    def drift(self, rate: float) -> None:
+        """Let the host's monotonic clock count `rate` seconds in a second from now on. The clock does not jump."""
+        now = self.now()
+        self.rate = rate
+        self.offset = self.runtime.time - now / rate
+        for inbox in self._inboxes:
+            inbox.reset_timer()
+
+    def stop(self) -> None:
+        """Pause all actors, like SIGSTOP. Their messages wait, and so does at most one tick for each. No actor may call
+        this."""
+        self.stopped = True
+        for inbox in self._inboxes:
+            inbox._scheduled = False
+        self.runtime._ready[:] = [inbox for inbox in self.runtime._ready if inbox._host is not self]
+
+    def resume(self) -> None:
+        """Continue, like SIGCONT."""
+        self.stopped = False
+        for inbox in self._inboxes:
+            if inbox._waiting and not inbox._scheduled:
+                inbox._schedule()
+
+    def crash(self) -> None:
+        """End all actors at once. No hook runs, and nothing is sent."""
+        for inbox in self._inboxes:
+            inbox.alive = False
+        self._inboxes.clear()
+        self.stopped = False
+
+
+class VirtualRuntime:
+    """The virtual clock, the order of events and the random numbers of a whole run."""
+
+    def __init__(self, seed: int) -> None:
+        self.seed = seed
+        self.time = 0.0
+        self.tracing = True
+        """Whether every delivery is added to `trace`. Runs are faster without it."""
+        self.recorder: Callable[[str, str, Message], None] | None = None
+        """Is called with the host, the actor and the message of every delivery."""
+        self.tolerant = False
+        """Whether actors may fail. For runs that test supervision."""
+        self.failures: list[tuple[str, Exception]] = []
+        self.delivered = 0
+        self._random = Random(f"{seed}/order").random
+        self._ready: list[VirtualInbox] = []
+        self._events: list[tuple[float, int, Callable[[Any], None], Any]] = []
+        """A heap: the time, a number that grows with every event, a function, and its argument."""
+        self._event_numbers = itertools.count()
+        self._trace = blake2b(digest_size=16)
+
+    def host(self, name: str) -> VirtualHost:
+        return VirtualHost(self, name)
+
+    def at(self, time: float, event: Callable[[], None]) -> None:
+        """Call `event` at this virtual time. Events with the same time run in the order in which they were added."""
+        self.call(max(time, self.time), _call, event)
+
+    def call(self, time: float, event: Callable[[Any], None], argument: Any) -> None:
+        """Call `event(argument)` at this virtual time, which must not be in the past. Unlike `at`, this needs no
+        closure."""
+        heappush(self._events, (time, next(self._event_numbers), event, argument))
+
+    def run(self, until: float, stop: Callable[[], bool] | None = None) -> bool:
+        """Run until the virtual time `until`, or until `stop()` is true between two instants. Returns whether it was
+        true.
+
+        Raises an exception for the first failure of an actor, and if timers keep firing while no time passes.
+        """
+        collecting = gc.isenabled()
+        # Hardly any object here is in a reference cycle, and searching for cycles takes as long as everything else.
+        gc.disable()
+        try:
+            return self._run(until, stop)
+        finally:
+            if collecting:
+                gc.enable()
+
+    def _run(self, until: float, stop: Callable[[], bool] | None) -> bool:
+        events, ready = self._events, self._ready
+        rounds = 0
+        while True:
+            if ready:
+                self._drain()
+            if stop is not None and stop():
+                return True
+            if not events or events[0][0] > until:
+                self.time = max(self.time, until)
+                return stop is not None and stop()
+            time, _, call, argument = heappop(events)
+            if time > self.time:
+                self.time = time
+                rounds = 0
+            else:
+                rounds += 1
+                if rounds > MAX_EVENTS_AT_ONCE:
+                    raise RuntimeError(
+                        f"time stands still at {self.time:.3f} s, seed {self.seed}: a deadline lies in the past"
+                    )
+            call(argument)
+
+    def _drain(self) -> None:
+        """Deliver all waiting messages. Chance decides which actor is next."""
+        ready, random = self._ready, self._random
+        while ready:
+            count = len(ready)
+            at = int(random() * count) if count > 1 else 0
+            inbox = ready[at]
+            inbox.step()
+            self.delivered += 1
+            if inbox._is_busy or not inbox._waiting:
+                inbox._scheduled = False
+                ready[at] = ready[-1]
+                ready.pop()
+            if self.failures:
+                name, failure = self.failures.pop()
+                raise RuntimeError(f"{name} failed at {self.time:.3f} s, seed {self.seed}") from failure
+
+    def _add_to_trace(self, host: str, actor: str, message: object) -> None:
+        self._trace.update(f"{self.time:.9f} {host} {actor} {describe(message)}\n".encode())
+
+    @property
+    def trace(self) -> str:
+        """A digest of all deliveries so far, with their receivers and times."""
+        return self._trace.hexdigest()
+
+
+def _call(event: Callable[[], None]) -> None:
+    event()
+
+
+def describe(message: object) -> str:
+    """A message as text that is the same in every process. Sets and maps are sorted, and secrets are left out."""
+    if isinstance(message, FactsChanged):
+        # The members are in `MembersChanged`, and which facts have been derived so far makes no difference.
+        return describe((message.facts.wall, message.facts.annexes, message.facts.settings))
+    if is_dataclass(message) and not isinstance(message, type):
+        parts = ",".join(describe(getattr(message, item.name)) for item in fields(message) if item.repr)
+        return f"{type(message).__name__}({parts})"
+    if isinstance(message, Struct):
+        return f"{type(message).__name__}({','.join(map(describe, astuple(message)))})"
+    if isinstance(message, (set, frozenset)):
+        return "{" + ",".join(sorted(map(describe, message))) + "}"
+    if isinstance(message, (tuple, list)):
+        return "[" + ",".join(map(describe, message)) + "]"
+    if hasattr(message, "items"):
+        return "{" + ",".join(sorted(f"{describe(key)}:{describe(value)}" for key, value in message.items())) + "}"
+    return repr(message)

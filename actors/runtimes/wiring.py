@@ -1,0 +1,345 @@
+"""Which actors listen to which message: the one table by which all messages are delivered.
+
+An actor emits a message without knowing who listens. A `Directory` has the addresses of all actors. `Node` sends a new
+one to all actors whenever an actor starts, fails or is told to stop.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from actors.runtimes.address import ActorKind, Address
+from smeg import messages as m
+from smeg.core import Message
+
+Slot = tuple[ActorKind, str]
+"""A kind of actor, and a mesh id that is empty for the daemon's own actors. A slot has one actor at a time."""
+
+MESH_ACTORS = (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.MEMBERSHIP, ActorKind.HEARTBEAT, ActorKind.MESH)
+"""The actors that every mesh has, in the order in which they are started."""
+
+_ZONE_KEEPERS = (ActorKind.DNS, ActorKind.HOSTS, ActorKind.EXIT_DNS)
+"""The actors that know the names and networks of the meshes."""
+NAME_SERVICES = (ActorKind.DNS, ActorKind.HOSTS)
+"""The actors that make names known on this host."""
+
+LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
+    m.SendMember: (ActorKind.GOSSIP,),
+    m.Spread: (ActorKind.GOSSIP,),
+    m.CatchUp: (ActorKind.GOSSIP,),
+    m.OverloadChanged: (ActorKind.CONTROL, ActorKind.MEMBERSHIP),
+    m.PeersLate: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS),
+    m.CaughtUp: (ActorKind.HEARTBEAT,),
+    m.BeatsReceived: (ActorKind.HEARTBEAT,),
+    m.SendStranger: (ActorKind.GOSSIP,),
+    m.SendToHolders: (ActorKind.GOSSIP,),
+    m.WitnessesChosen: (ActorKind.NODE,),
+    m.TwinGaveWay: (ActorKind.MESH, ActorKind.WIREGUARD_DEVICE),
+    m.TwinWasRestored: (ActorKind.MESH,),
+    m.Dial: (ActorKind.GOSSIP,),
+    m.QueryKeys: (ActorKind.GOSSIP,),
+    m.KeyQueried: (ActorKind.MESH,),
+    m.ListenAt: (ActorKind.GOSSIP,),
+    m.MembersFoundAt: (ActorKind.GOSSIP, ActorKind.WIREGUARD_DEVICE, ActorKind.CONTROL),
+    m.DialBack: (ActorKind.GOSSIP,),
+    m.DialledBack: (ActorKind.MESH,),
+    m.PortsOpened: (ActorKind.MESH,),
+    m.DialBacksExpected: (ActorKind.WIREGUARD_DEVICE,),
+    m.MembersChanged: (ActorKind.HEARTBEAT, ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.GOSSIP),
+    m.FactsChanged: (
+        ActorKind.ROUTING,
+        # Control comes before Mesh, whose answer to `new-mesh` or `join-mesh` must not overtake the members.
+        ActorKind.CONTROL,
+        ActorKind.MESH,
+        ActorKind.HOST,
+        ActorKind.RULES,
+        *_ZONE_KEEPERS,
+    ),
+    m.LivenessChanged: (
+        ActorKind.MEMBERSHIP,
+        ActorKind.ROUTING,
+        ActorKind.WIREGUARD_DEVICE,
+        ActorKind.PATHS,
+        ActorKind.MESH,
+        ActorKind.CONTROL,
+        *_ZONE_KEEPERS,
+    ),
+    m.TunnelsSeen: (ActorKind.PATHS, ActorKind.MESH),
+    m.PathStates: (ActorKind.CONTROL,),
+    m.PathsChanged: (ActorKind.WIREGUARD_DEVICE, ActorKind.MESH, ActorKind.GOSSIP),
+    m.TcpTunnels: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS),
+    m.PairMoved: (ActorKind.WIREGUARD_DEVICE,),
+    m.DeathsDated: (ActorKind.CONTROL,),
+    m.HearingChanged: (ActorKind.CONTROL, ActorKind.GOSSIP),
+    m.PeersDialled: (ActorKind.CONTROL,),
+    m.FirstContact: (ActorKind.CONTROL, ActorKind.MESH),
+    m.EpochSeen: (ActorKind.CONTROL,),
+    m.ReplicasCompared: (ActorKind.CONTROL,),
+    m.DetectionTimes: (ActorKind.CONTROL,),
+    m.Watched: (ActorKind.GOSSIP, ActorKind.MESH),
+    m.LinkRefused: (ActorKind.HEARTBEAT,),
+    m.LinkSilent: (ActorKind.HEARTBEAT,),
+    m.LinkRestored: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.MESH, ActorKind.NODE),
+    m.DigestChanged: (ActorKind.HEARTBEAT, ActorKind.CONTROL),
+    m.RoleReason: (ActorKind.CONTROL,),
+    m.RecordUpkeep: (ActorKind.MESH,),
+    m.DateChanged: (ActorKind.MESH,),
+    m.DigestDiffers: (ActorKind.MEMBERSHIP,),
+    m.StaticClientsServed: (ActorKind.NODE, ActorKind.EXIT_DNS, ActorKind.WIREGUARD_DEVICE, ActorKind.HOST),
+    m.DevicesSeen: (ActorKind.MESH,),
+    m.AdvertisementsChanged: (ActorKind.MESH, ActorKind.CONTROL, ActorKind.EXIT_DNS),
+    m.OwnCertificates: (ActorKind.ROUTING, ActorKind.CONTROL),
+    m.Reconfigured: (ActorKind.ROUTING, ActorKind.CONTROL),
+    m.SelfConfigured: (ActorKind.MESH,),
+    m.RulesEnforced: (ActorKind.MESH,),
+    m.HistoryAsked: (ActorKind.MEMBERSHIP,),
+    m.DocumentsLost: (ActorKind.MEMBERSHIP,),
+    m.HistoryKnown: (ActorKind.MESH,),
+    m.InterfaceConfigured: (ActorKind.WIREGUARD_DEVICE,),
+    m.RoutesChanged: (
+        ActorKind.WIREGUARD_DEVICE,
+        ActorKind.MESH,
+        ActorKind.CONTROL,
+        ActorKind.HOST,
+        *_ZONE_KEEPERS,
+    ),
+    m.ForwardingNeeded: (ActorKind.HOST,),
+    m.FilterWanted: (ActorKind.HOST,),
+    m.FilterLoaded: (ActorKind.RULES,),
+    m.InterfaceGuarded: (ActorKind.WIREGUARD_DEVICE,),
+    m.OffersChecked: (ActorKind.ROUTING,),
+    m.ExitImpaired: (ActorKind.ROUTING,),
+    m.ClosedToUsers: (ActorKind.EXIT_DNS,),
+    m.ExitDnsServed: (ActorKind.HOST,),
+    m.HostForDevices: (ActorKind.NODE, ActorKind.EXIT_DNS),
+    m.UplinkChanged: (ActorKind.ROUTING, ActorKind.CONTROL),
+    m.NetworksLost: (ActorKind.ROUTING, ActorKind.CONTROL),
+    m.NamesAccepted: (ActorKind.CONTROL, *_ZONE_KEEPERS),
+    m.AcceptanceApplied: (ActorKind.CONTROL,),
+    m.NamesServed: (ActorKind.CONTROL,),
+    m.ShortNamesDecided: (ActorKind.CONTROL,),
+    m.MetricsServed: (ActorKind.CONTROL,),
+    m.MetricsAsked: (ActorKind.CONTROL,),
+    m.MetricsPage: (ActorKind.METRICS,),
+    m.InterfaceReady: (
+        ActorKind.NODE,
+        ActorKind.MESH,
+        ActorKind.GOSSIP,
+        ActorKind.CONTROL,
+        ActorKind.PORT_MAPPING,
+        ActorKind.HOST,
+        ActorKind.EXIT_DNS,
+        ActorKind.RULES,
+    ),
+    m.InterfaceApplied: (ActorKind.PATHS, ActorKind.CONTROL),
+    m.InterfaceFailed: (ActorKind.MESH, ActorKind.CONTROL),
+    m.EndpointsWorked: (ActorKind.STORE,),
+    m.PeerStatsNeeded: (ActorKind.WIREGUARD_DEVICE,),
+    m.HostProbeNeeded: (ActorKind.WIREGUARD_DEVICE,),
+    m.PeerMissed: (ActorKind.WIREGUARD_DEVICE,),
+    m.HostProbeAnswered: (ActorKind.HEARTBEAT,),
+    m.PeerStatsRead: (ActorKind.PATHS, ActorKind.CONTROL),
+    m.TunnelsUsed: (ActorKind.PATHS,),
+    m.PathsInherited: (ActorKind.PATHS,),
+    m.PathsMeasured: (ActorKind.PATHS, ActorKind.CONTROL),
+    m.PresharedWanted: (ActorKind.WIREGUARD_DEVICE,),
+    m.PresharedApplied: (ActorKind.PATHS,),
+    m.PresharedKeys: (ActorKind.CONTROL,),
+    m.SendTestStep: (ActorKind.PATHS,),
+    m.TestStepReceived: (ActorKind.WIREGUARD_DEVICE,),
+    m.TunnelDoubted: (ActorKind.WIREGUARD_DEVICE,),
+    m.RestartTunnel: (ActorKind.WIREGUARD_DEVICE,),
+    m.ProblemsChanged: (ActorKind.CONTROL,),
+    m.Learned: (ActorKind.STORE,),
+    m.SaveMesh: (ActorKind.STORE,),
+    m.SaveOwn: (ActorKind.STORE,),
+    m.ForgetMesh: (ActorKind.STORE,),
+    m.LoadMesh: (ActorKind.STORE,),
+    m.SetStateAside: (ActorKind.STORE,),
+    m.StateSetAside: (ActorKind.NODE,),
+    m.TakeBackup: (ActorKind.STORE,),
+    m.NoteBackup: (ActorKind.STORE,),
+    m.NoteExport: (ActorKind.STORE,),
+    m.KeysOnlyHere: (ActorKind.CONTROL,),
+    m.Loaded: (ActorKind.NODE,),
+    m.MeshLoaded: (ActorKind.NODE,),
+    m.MeshForgotten: (ActorKind.NODE,),
+    m.DiskFailed: (ActorKind.NODE,),
+    m.Saved: (ActorKind.MESH,),
+    m.SaveFailed: (ActorKind.MESH,),
+    m.Publish: (ActorKind.MEMBERSHIP,),
+    m.Published: (ActorKind.MESH,),
+    m.MayAdmit: (ActorKind.MEMBERSHIP,),
+    m.MeshStarted: (
+        ActorKind.NODE,
+        ActorKind.CONTROL,
+        ActorKind.ROUTING,
+        ActorKind.RULES,
+        ActorKind.HOST,
+        *_ZONE_KEEPERS,
+    ),
+    m.MeshStopped: (
+        ActorKind.NODE,
+        ActorKind.CONTROL,
+        ActorKind.ROUTING,
+        ActorKind.GOSSIP,
+        ActorKind.PORT_MAPPING,
+        ActorKind.HOST,
+        ActorKind.EXIT_DNS,
+        ActorKind.RULES,
+        *NAME_SERVICES,
+    ),
+    m.MeshAnnounced: (ActorKind.CONTROL,),
+    m.MeshRekeyed: (ActorKind.NODE,),
+    m.Request: (ActorKind.NODE,),
+    m.Reply: (ActorKind.CONTROL,),
+    m.SupervisorReport: (ActorKind.CONTROL,),
+    m.GossipReady: (ActorKind.NODE, ActorKind.CONTROL, ActorKind.PORT_MAPPING, ActorKind.HOST, ActorKind.RULES),
+    m.AddressesFound: (ActorKind.NODE, ActorKind.PORT_MAPPING),
+    m.SleptOrMoved: (
+        ActorKind.CONTROL,
+        ActorKind.MEMBERSHIP,
+        ActorKind.DNS,
+        ActorKind.EXIT_DNS,
+        ActorKind.HEARTBEAT,
+        ActorKind.WIREGUARD_DEVICE,
+        ActorKind.PATHS,
+        ActorKind.HOST,
+    ),
+    m.ControlReady: (ActorKind.NODE,),
+    m.GossipCounted: (ActorKind.CONTROL,),
+    m.LinkFailed: (ActorKind.MESH, ActorKind.CONTROL),
+    m.ContactReached: (ActorKind.MESH,),
+    m.LinkAccepted: (ActorKind.MESH,),
+    m.LinesMeasured: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.HEARTBEAT, ActorKind.MESH),
+    m.HostsReached: (ActorKind.WIREGUARD_DEVICE,),
+}
+
+BY_CHANNEL: Mapping[m.Channel, ActorKind] = {
+    m.Channel.MEMBERSHIP: ActorKind.MEMBERSHIP,
+    m.Channel.HEARTBEAT: ActorKind.HEARTBEAT,
+    m.Channel.PATHS: ActorKind.PATHS,
+    m.Channel.DIAL_BACK: ActorKind.MESH,
+    m.Channel.JOIN: ActorKind.MEMBERSHIP,
+    m.Channel.WELCOME: ActorKind.MESH,
+    m.Channel.TWINS: ActorKind.NODE,
+}
+
+STATES = frozenset(
+    {
+        m.MembersChanged,
+        m.LivenessChanged,
+        m.DeathsDated,
+        m.FirstContact,
+        m.HearingChanged,
+        m.PeersDialled,
+        m.CatchUp,
+        m.OverloadChanged,
+        m.PeersLate,
+        m.Watched,
+        m.WitnessesChosen,
+        m.DigestChanged,
+        m.RoleReason,
+        m.ReplicasCompared,
+        m.RoutesChanged,
+        m.TunnelsSeen,
+        m.PathsChanged,
+        m.PathStates,
+        m.TcpTunnels,
+        m.HostsReached,
+        m.MembersFoundAt,
+        m.LinesMeasured,
+        m.PathsMeasured,
+        m.PresharedWanted,
+        m.PresharedApplied,
+        m.PresharedKeys,
+        m.StaticClientsServed,
+        m.DevicesSeen,
+        m.FactsChanged,
+        m.RulesEnforced,
+        m.AdvertisementsChanged,
+        m.OwnCertificates,
+        m.ForwardingNeeded,
+        m.FilterWanted,
+        m.InterfaceGuarded,
+        m.OffersChecked,
+        m.ExitImpaired,
+        m.ClosedToUsers,
+        m.ExitDnsServed,
+        m.HostForDevices,
+        m.UplinkChanged,
+        m.NetworksLost,
+        m.NamesAccepted,
+        m.AcceptanceApplied,
+        m.NamesServed,
+        m.ShortNamesDecided,
+        m.MetricsServed,
+        m.InterfaceReady,
+        m.InterfaceApplied,
+        m.ProblemsChanged,
+        m.SupervisorReport,
+        m.MeshStarted,
+        m.GossipReady,
+        m.PortsOpened,
+        m.KeysOnlyHere,
+        m.GossipCounted,
+        m.EpochSeen,
+        m.DialBacksExpected,
+        m.AddressesFound,
+    }
+)
+"""Messages that describe a state completely. An actor may emit one as often as it likes: it is sent if it differs from
+the last one of its kind, and again to an actor that replaces another. No inbox drops one (`inbox.py`)."""
+UNCOMPARED = frozenset(
+    {
+        *(m.MembersChanged, m.FactsChanged, m.InterfaceApplied),
+        *(m.InterfaceReady, m.PathsChanged, m.CatchUp),
+    }
+)
+"""States that are sent whenever they are emitted. The first three grow with the mesh, so comparing them would cost too
+much. The others are also news if they are equal: the interface was opened again, or an answer is needed again."""
+
+StateKey = tuple[type[Message], str, str]
+
+
+def state_key(state: Message) -> StateKey:
+    """The kind of a state: its type, its mesh, and its `source` if several actors send this type."""
+    return type(state), getattr(state, "mesh", ""), getattr(state, "source", "")
+
+
+def short_name(slot: Slot) -> str:
+    """The name of an actor in `status` and in the metrics."""
+    kind, mesh = slot
+    return f"{kind.value}@{mesh[:8]}" if mesh else kind.value
+
+
+@dataclass(frozen=True, slots=True)
+class Directory:
+    """The addresses of all actors. The newest version counts."""
+
+    version: int
+    slots: Mapping[Slot, Address] = field(repr=False)
+    _cache: dict[tuple[object, ...], tuple[Address, ...]] = field(
+        default_factory=dict, init=False, repr=False, compare=False
+    )
+    """The results of `addresses`, by everything that they depend on."""
+
+    def listeners(self, message: Message) -> list[Slot]:
+        """The slots that listen to `message`, in the order of the table. A message without a mesh concerns all."""
+        meshes = [message.mesh] if hasattr(message, "mesh") else sorted({mesh for _, mesh in self.slots if mesh})
+        kinds = (BY_CHANNEL[message.channel],) if isinstance(message, m.Received) else LISTENERS[type(message)]
+        return [(kind, mesh) for kind in kinds for mesh in (meshes if kind in MESH_ACTORS else [""])]
+
+    def addresses(self, message: Message) -> tuple[Address, ...]:
+        """The addresses of the running actors that listen to `message`."""
+        channel = message.channel if isinstance(message, m.Received) else None
+        # `SaveMesh` has the whole mesh instead of its id.
+        mesh = "" if isinstance(message, m.SaveMesh) else getattr(message, "mesh", "")
+        key = (type(message), mesh, channel)
+        found = self._cache.get(key)
+        if found is None:
+            slots = self.listeners(message)
+            found = tuple(self.slots[slot] for slot in slots if slot in self.slots)
+            self._cache[key] = found
+        return found
