@@ -13,8 +13,8 @@ Some code serves older members without asking for their version:
 | releases 1, 2 | A record may lack a report of presence. | `smeg/membership/presence.py` |
 | release 2 | A dial-back that has given up too early does not count. | `smeg/local/own/dial_backs.py` |
 | release 3 | The setting that counts is signed again with the highest number. | `smeg/local/admin/setting_copies.py` |
-| release 3 | Merged tags are signed again. | `smeg/model/tags.py` |
-| release 3 | It is inferred which settings an admin had seen. | `smeg/model/setting_versions.py` |
+| release 3 | Merged tags are signed again. | `smeg/model/settings/tags.py` |
+| release 3 | It is inferred which settings an admin had seen. | `smeg/model/settings/setting_versions.py` |
 | release 3 | An exit answers DNS queries to any address. | `smeg/host/packet_path.py` |
 | release 3 | The test of an exit accepts answers from the exit's DNS server. | `smeg/edges/underlay/exit_probe.py` |
 | release 4 | The eviction of a device is also published in an annex. | `smeg/local/admin/evicting_devices.py` |

@@ -5,8 +5,8 @@ from __future__ import annotations
 from smeg import messages as m
 from smeg.model.members import Members
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings_in_force import SettingsInForce
-from smeg.model.standing import NO_CLOCK
+from smeg.model.settings.settings_in_force import SettingsInForce
+from smeg.model.settings.standing import NO_CLOCK
 from tests.builders import WALL
 
 

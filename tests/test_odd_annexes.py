@@ -12,8 +12,8 @@ import pytest
 
 from smeg.documents.annex_readers import READERS
 from smeg.foreign_json import MAX_DEPTH, parse_json
-from smeg.model.tag_merging import write_tags
-from smeg.model.tags import of_member
+from smeg.model.settings.tag_merging import write_tags
+from smeg.model.settings.tags import of_member
 from smeg.rules.signed_rules import unpack
 from tests.odd_annexes import RULES, MeshWithLiar, odd_bodies
 from tests.odd_values import DEEP, variants

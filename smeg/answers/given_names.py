@@ -13,9 +13,9 @@ from smeg.documents.addresses import node_id
 from smeg.domains import outermost
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
-from smeg.model.given_names import GivenName, Machine, full_name
-from smeg.model.name_merging import SETTING, merge
 from smeg.model.naming import names_of
+from smeg.model.settings.given_names import GivenName, Machine, full_name
+from smeg.model.settings.name_merging import SETTING, merge
 from smeg.names.hosts_file import may_be_written
 from smeg.names.outside import OutsideNames
 from smeg.problems.names import NAME_GIVEN, NAMES_NEED_DNS, NAMES_NOT_ACCEPTED, NAMES_UNREADABLE

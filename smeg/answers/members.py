@@ -25,8 +25,8 @@ from smeg.model.devices.static_clients import StaticClient, spare_of
 from smeg.model.interface import PeerStats
 from smeg.model.ipv4 import plain
 from smeg.model.role_reasons import role_reason
+from smeg.model.settings.tags import tags_of_device
 from smeg.model.shares import Share
-from smeg.model.tags import tags_of_device
 from smeg.model.versions import version_of
 
 

@@ -30,7 +30,7 @@ from smeg.model.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, unknown_node
 from smeg.model.path_state import PathState
-from smeg.model.rules_value import summary
+from smeg.model.settings.rules_value import summary
 from smeg.paths.relays import Relays
 
 V = TypeVar("V")

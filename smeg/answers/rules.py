@@ -14,7 +14,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting
 from smeg.gossip_versions import Since
 from smeg.model.enforced_rules import read_body
-from smeg.model.standing import Rival
+from smeg.model.settings.standing import Rival
 from smeg.rules.access import Access, indexes
 from smeg.rules.based_on import objection_to_base
 from smeg.rules.differences import differences

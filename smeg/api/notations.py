@@ -27,8 +27,8 @@ from smeg.documents.profile import MAX_DESCRIPTION_BYTES, MAX_TEXT, MAX_TEXTS
 from smeg.errors import LocalError
 from smeg.local.codes.short_codes import is_code
 from smeg.model.ipv4 import read_range
+from smeg.model.settings.tags import MAX_TAGS
 from smeg.model.shared_here import read_network
-from smeg.model.tags import MAX_TAGS
 from smeg.replacing import replace
 from smeg.rules.reading import MAX_TEXT as MAX_TEXT_OF_RULES
 from smeg.steps.ipv4 import NO_IPV4

@@ -1,4 +1,5 @@
-"""Settings that admins sign for the whole mesh, such as its rules. `smeg.model.standing` says which version counts.
+"""Settings that admins sign for the whole mesh, such as its rules. `smeg.model.settings.standing` says which version
+counts.
 
 A long setting has several parts, which count only together. While the parts of a new version arrive, the version before
 is still complete. An empty value stands for no setting.

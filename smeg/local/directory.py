@@ -28,7 +28,7 @@ from smeg.membership.retired_tokens import RetiredTokens
 from smeg.model.former_members import FormerMembers
 from smeg.model.members import Members
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.standing import Standing
+from smeg.model.settings.standing import Standing
 
 D = TypeVar("D", bound=AdminDocument)
 

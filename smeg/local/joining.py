@@ -46,7 +46,7 @@ from smeg.local.own.own_role import OwnRole
 from smeg.local.via import ViaSearch, readable
 from smeg.membership.chain import Chain, MissingDocuments
 from smeg.model.ipv4 import plain
-from smeg.model.tags import merged_tags, tags_of_invitation
+from smeg.model.settings.tags import merged_tags, tags_of_invitation
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack

@@ -18,7 +18,7 @@ from smeg.membership.shown_members import ShownMembers
 from smeg.model.arrival import Arrival
 from smeg.model.members import Members
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings_in_force import SettingsInForce
+from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

@@ -34,11 +34,11 @@ from smeg.documents.signed_settings import versions
 from smeg.documents.signing import document_hash
 from smeg.membership.ledger import Ledger
 from smeg.model.ipv4 import plain
-from smeg.model.setting_kinds import kind_of_setting
+from smeg.model.settings.setting_kinds import kind_of_setting
 
 
 class HistoryEvent(StrEnum):
-    """The events of settings are in `smeg/model/setting_kinds.py`."""
+    """The events of settings are in `smeg/model/settings/setting_kinds.py`."""
 
     ADMITTED = "admitted"
     CHANGED = "changed"

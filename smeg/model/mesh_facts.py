@@ -21,10 +21,10 @@ from smeg.model.devices.numbers import device_addresses
 from smeg.model.devices.static_clients import Listing
 from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.model.members import Members
-from smeg.model.settings_in_force import SettingsInForce
+from smeg.model.settings.settings_in_force import SettingsInForce
+from smeg.model.settings.standing import NO_CLOCK
 from smeg.model.shares import Share, is_ipv4_wanted, shares
 from smeg.model.sites import Sites
-from smeg.model.standing import NO_CLOCK
 from smeg.replacing import replace
 
 

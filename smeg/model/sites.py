@@ -8,7 +8,7 @@ from ipaddress import IPv4Address, IPv4Network
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
-from smeg.model.given_names import Machine
+from smeg.model.settings.given_names import Machine
 from smeg.model.shares import Location, Share, first_sites, held_range, holders
 
 

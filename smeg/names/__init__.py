@@ -7,8 +7,8 @@ A member takes the alias `web`, and a program on another one looks it up:
 2. `dns_messages.py` decodes the query for `web.home.smeg`. `zone.py` finds the mesh, and `index.py` the member.
 3. `web` alone leads there only if it meant nothing else on this host before (`short_names.py`).
 
-Admins give further names (`smeg/model/given_names.py`, `docs/reference/given-names.md`). `outside.py` decides which of
-them count outside the mesh's zone, and `forwarding.py` which other server is asked there.
+Admins give further names (`smeg/model/settings/given_names.py`, `docs/reference/given-names.md`). `outside.py` decides
+which of them count outside the mesh's zone, and `forwarding.py` which other server is asked there.
 
 Where names are kept in /etc/hosts, `actors/hosts.py` has a zone, too, and `hosts_file.py` makes lines of it.
 """

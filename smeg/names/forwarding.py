@@ -33,7 +33,7 @@ from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
 from smeg.domains import is_within
-from smeg.model.given_names import Machine
+from smeg.model.settings.given_names import Machine
 from smeg.names.dns_messages import empty_response, labels_of, max_answer_size
 from smeg.names.named_mesh import NamedMesh
 from smeg.names.zone import Zone

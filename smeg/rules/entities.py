@@ -17,8 +17,8 @@ from smeg.model.devices.static_clients import spare_of
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.naming import MIN_BEGINNING, Named, Naming
+from smeg.model.settings.tags import tags_of_device
 from smeg.model.shares import Share, first_sites, held_range, holders
-from smeg.model.tags import tags_of_device
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes, networks_behind

@@ -23,7 +23,7 @@ from smeg.documents.signed_settings import LONGEST, Setting
 from smeg.errors import LocalError
 from smeg.foreign_json import parse_json
 from smeg.model.enforced_rules import SETTING
-from smeg.model.rules_value import end_of_trial
+from smeg.model.settings.rules_value import end_of_trial
 from smeg.public_addresses import has_public
 from smeg.replacing import replace
 from smeg.rules.access import Access, Names, indexes

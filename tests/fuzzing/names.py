@@ -7,7 +7,7 @@ from itertools import count
 import dns.message
 import dns.rrset
 
-from smeg.model.given_names import GivenName
+from smeg.model.settings.given_names import GivenName
 from smeg.names.dns_messages import Responder, asked_name, ordinary_query
 from smeg.names.exit_queries import final_answer, other_meshes, query_for_exit, read_query
 from smeg.names.forwarding import destination

@@ -13,8 +13,8 @@ from actors.runtimes.address import ActorKind
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.signed_settings import Setting, newest, versions
 from smeg.host.dry_run import DryRunRulesTable
-from smeg.model import tags
-from smeg.model.tag_merging import read_tags
+from smeg.model.settings import tags
+from smeg.model.settings.tag_merging import read_tags
 from smeg.replacing import replace
 from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_in

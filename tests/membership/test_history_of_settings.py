@@ -14,10 +14,10 @@ import pytest
 from smeg.cli.history import verify_history
 from smeg.documents.signed_settings import seal_setting
 from smeg.membership.history import entries
-from smeg.model import name_merging
 from smeg.model.devices.evictions import setting_name
-from smeg.model.name_merging import Decision
-from smeg.model.setting_kinds import KINDS
+from smeg.model.settings import name_merging
+from smeg.model.settings.name_merging import Decision
+from smeg.model.settings.setting_kinds import KINDS
 from tests.builders import WALL, MadeMesh, NodeLedger
 from tests.local.admins_world import AdminsWorld
 from tests.released import programs

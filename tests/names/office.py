@@ -12,10 +12,10 @@ from smeg.documents.lineage import Lineage
 from smeg.documents.records import OwnRecord
 from smeg.documents.signed_settings import seal_setting
 from smeg.model import shares
-from smeg.model.given_names import GivenName, Machine
 from smeg.model.ipv4 import derived_network
 from smeg.model.members import Members
-from smeg.model.name_merging import SETTING, Decision, pack
+from smeg.model.settings.given_names import GivenName, Machine
+from smeg.model.settings.name_merging import SETTING, Decision, pack
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import APEX
 from tests.builders import WALL, NodeLedger, annex_of, grant, remove_of

@@ -9,7 +9,7 @@ import dns.rrset
 import pytest
 
 from smeg import messages as m
-from smeg.model.given_names import GivenName
+from smeg.model.settings.given_names import GivenName
 from smeg.names.forwarding import ToUpstream, destination
 from smeg.names.zone import Zone
 from tests.names.named_meshes import HOME

@@ -24,9 +24,9 @@ from smeg.local.admin.name_targets import find_target, refused_askers
 from smeg.local.carrying_out import method_carries_out
 from smeg.local.context import MeshContext
 from smeg.local.saving import Change
-from smeg.model.given_names import MAX_NAMES, WILDCARD, GivenName, GivenNames, full_name, key_of
-from smeg.model.name_merging import SETTING, Decision, merge, names_in, pack
 from smeg.model.naming import names_of
+from smeg.model.settings.given_names import MAX_NAMES, WILDCARD, GivenName, GivenNames, full_name, key_of
+from smeg.model.settings.name_merging import SETTING, Decision, merge, names_in, pack
 from smeg.names.outside import endpoint_names
 
 _MAKE_ROOM = "remove some with `smeg-cli name remove`; a wildcard can replace many names"

@@ -43,7 +43,7 @@ from smeg.local.carrying_out import carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
-from smeg.model import tags
+from smeg.model.settings import tags
 from smeg.schedule import Schedule
 
 ID_LENGTH = 12

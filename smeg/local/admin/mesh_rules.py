@@ -21,7 +21,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.model import enforced_rules
 from smeg.model.enforced_rules import SETTING
-from smeg.model.standing import Rival, Standing
+from smeg.model.settings.standing import Rival, Standing
 from smeg.replacing import replace
 from smeg.rules.based_on import HINT, check_base, later_version
 from smeg.rules.entities import known_entities

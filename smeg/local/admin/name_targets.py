@@ -10,7 +10,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.lookup import find_member
-from smeg.model.given_names import Machine
+from smeg.model.settings.given_names import Machine
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_of

@@ -14,8 +14,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, InviteEnd, NodeEviction, SettingPart
 from smeg.local.directory import MemberDirectory
-from smeg.model import tags
-from smeg.model.setting_kinds import Importance, kind_of_setting
+from smeg.model.settings import tags
+from smeg.model.settings.setting_kinds import Importance, kind_of_setting
 
 MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
 """The most documents of a removed admin that can stay valid."""

@@ -10,10 +10,10 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.saving import Change
-from smeg.model import tags
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import choose_address
 from smeg.model.devices.static_clients import StaticClient, listed_by_anybody
+from smeg.model.settings import tags
 from smeg.replacing import replace
 
 

@@ -14,11 +14,11 @@ from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import change_tags, with_address
-from smeg.model import tags
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import device_addresses
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.enforced_rules import SETTING
+from smeg.model.settings import tags
 from smeg.replacing import replace
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
 

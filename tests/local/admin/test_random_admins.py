@@ -13,7 +13,7 @@ import pytest
 
 from smeg.documents.lineage import ChangeId
 from smeg.errors import LocalError
-from smeg.model import tags
+from smeg.model.settings import tags
 from tests.local.admins_world import EVERYTHING, AdminsWorld, Member, port_in
 from tests.local.worlds import DAY
 from tests.variations import long_cases

@@ -8,8 +8,8 @@ from random import Random
 import pytest
 
 from smeg.documents.signed_settings import LONGEST
-from smeg.model.given_names import MAX_NAMES, GivenName
-from smeg.model.name_merging import MAX_REMOVED, Decision, pack, unpack
+from smeg.model.settings.given_names import MAX_NAMES, GivenName
+from smeg.model.settings.name_merging import MAX_REMOVED, Decision, pack, unpack
 from tests.builders import WALL
 
 

@@ -11,10 +11,11 @@ from msgspec import Struct
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.documents.removes import AdminDocument
-from smeg.model import enforced_rules, ipv4, name_merging, tags
+from smeg.model import enforced_rules, ipv4
 from smeg.model.devices.evictions import evicted_by_settings
-from smeg.model.given_names import GivenNames
-from smeg.model.standing import SettingsClock, Standing, standing_of, standings
+from smeg.model.settings import name_merging, tags
+from smeg.model.settings.given_names import GivenNames
+from smeg.model.settings.standing import SettingsClock, Standing, standing_of, standings
 
 
 class SettingsInForce(Struct, frozen=True, eq=False, dict=True):

@@ -1,11 +1,11 @@
-"""The example in the description of `smeg/model/setting_versions.py`."""
+"""The example in the description of `smeg/model/settings/setting_versions.py`."""
 
 from __future__ import annotations
 
 from smeg.documents.lineage import Lineage
 from smeg.documents.signed_settings import Setting
-from smeg.model.setting_versions import seen_in
-from smeg.model.standing import NO_CLOCK, Standing
+from smeg.model.settings.setting_versions import seen_in
+from smeg.model.settings.standing import NO_CLOCK, Standing
 
 ANN, BOB = b"ann", b"bob"
 

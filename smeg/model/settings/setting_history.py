@@ -13,11 +13,12 @@ from msgspec import Struct
 
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.signed_settings import Setting
-from smeg.model import ipv4, tags
+from smeg.model import ipv4
 from smeg.model.devices.evictions import evicted_key, name_and_reason
-from smeg.model.given_names import Machine
-from smeg.model.name_merging import Decision, unpack
-from smeg.model.tag_merging import signed_tags
+from smeg.model.settings import tags
+from smeg.model.settings.given_names import Machine
+from smeg.model.settings.name_merging import Decision, unpack
+from smeg.model.settings.tag_merging import signed_tags
 
 MemberName = Callable[[NodeKey], str]
 """Returns the name of a node, or its id if the name is not known."""

@@ -22,8 +22,8 @@ from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.errors import LocalError
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.standing import Standing
-from smeg.model.tag_merging import Merged, merge, read_tags, write_tags
+from smeg.model.settings.standing import Standing
+from smeg.model.settings.tag_merging import Merged, merge, read_tags, write_tags
 
 PREFIX = "tags:"
 """The beginning of the names of all settings with tags."""

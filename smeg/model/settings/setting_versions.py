@@ -52,7 +52,7 @@ from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.removes import AdminChange
 from smeg.documents.signed_settings import Setting
 from smeg.documents.signing import parse
-from smeg.model.rules_value import summary
+from smeg.model.settings.rules_value import summary
 from smeg.replacing import replace
 
 

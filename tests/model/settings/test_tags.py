@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.errors import LocalError
-from smeg.model import tags
+from smeg.model.settings import tags
 
 
 @pytest.mark.parametrize(("written", "meant"), [("tag:server", "server"), ("tag:Web 1", "web-1"), ("Web_1", "web-1")])
