@@ -1,4 +1,4 @@
-"""Lookups that releases offered in `smeg.local.directory`. The daemon itself uses `lookup.py`."""
+"""Lookups that releases offered in `smeg.local.directory`. The daemon itself uses `smeg/local/lookup.py`."""
 
 from __future__ import annotations
 
