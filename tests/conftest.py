@@ -20,8 +20,13 @@ if TYPE_CHECKING:
     from scenarios.real.hosts import World
 
 pytest_plugins = (
-    "tests.alone", "tests.left_out", "tests.seeds", "tests.evidence", "tests.kernel.interfaces", "tests.variations",
-)  # fmt: skip
+    "tests.helpers.alone",
+    "tests.helpers.left_out",
+    "tests.helpers.seeds",
+    "tests.helpers.evidence",
+    "tests.kernel.interfaces",
+    "tests.helpers.variations",
+)
 
 LONGEST = (
     "all_versions", "random_networks", "random_hosts", "mixed_versions", "restart", "bad_links", "backends",
@@ -74,7 +79,7 @@ def browser() -> Iterator[Browser]:
 def world() -> Iterator[World]:
     """Makes hosts that have networks of their own."""
     # Most tests do not need this module, and it loads slowly.
-    from tests.nodes import make_world
+    from tests.helpers.nodes import make_world
 
     with make_world() as made:
         yield made

@@ -11,7 +11,7 @@ from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.authority import Authority, create_mesh
 from smeg.model.devices.static_clients import with_client
-from tests.builders import VERIFIER, WALL, secret
+from tests.helpers.builders import VERIFIER, WALL, secret
 
 KEYS = (secret("identity"), secret("curve"), secret("wireguard"))
 

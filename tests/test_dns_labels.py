@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.dns_labels import is_label, label, label_or_text, readable
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 LABELS = {
     "paris-1": "paris-1",

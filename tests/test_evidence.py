@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.nodes import make_world
+from tests.helpers.nodes import make_world
 
 pytestmark = pytest.mark.slow
 
@@ -18,8 +18,8 @@ ROOT = Path(__file__).parents[1]
 TESTS = """
 import pytest
 
-from tests.loopback import daemon_factory
-from tests.nodes import Node, make_world
+from tests.helpers.loopback import daemon_factory
+from tests.helpers.nodes import Node, make_world
 
 
 def describe(name, ask):
@@ -56,7 +56,7 @@ def test_in_a_world(node):
 
 def report_of(folder: Path, seed: int, test: str = "") -> str:
     (folder / "test_failing.py").write_text(TESTS)
-    plugins = ["-p", "tests.seeds", "-p", "tests.evidence"]
+    plugins = ["-p", "tests.helpers.seeds", "-p", "tests.helpers.evidence"]
     variables = os.environ | {"SMEG_SEED": str(seed), "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     variables.pop("PYTEST_ADDOPTS", None)
     argv = [sys.executable, "-m", "pytest", *plugins, f"--basetemp={folder}/{seed}-{len(test)}", "-k", test]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.pasting import ROOT, printed_as_shown
+from tests.helpers.pasting import ROOT, printed_as_shown
 
 LIST = ROOT / "docs/guides/recipes.md"
 GUIDES = sorted(set(LIST.parent.glob("*.md")) - {LIST})

@@ -20,7 +20,7 @@ from smeg.config.values import endpoint, listening_endpoint, prefix, read_prefix
 from smeg.dns_labels import label
 from smeg.edges.system import argument_types
 from smeg.notation import duration, duration_text, number, read_boolean, seconds, size, whole_number
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 DURATIONS = {
     "0": 0,

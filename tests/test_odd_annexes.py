@@ -15,8 +15,8 @@ from smeg.foreign_json import MAX_DEPTH, parse_json
 from smeg.model.settings.tag_merging import write_tags
 from smeg.model.settings.tags import of_member
 from smeg.rules.signed_rules import unpack
-from tests.odd_annexes import RULES, MeshWithLiar, odd_bodies
-from tests.odd_values import DEEP, variants
+from tests.helpers.odd_annexes import RULES, MeshWithLiar, odd_bodies
+from tests.helpers.odd_values import DEEP, variants
 
 ROOT = Path(__file__).parents[1]
 OUTSIDE = ("api", "cli", "edges", "steps")
@@ -34,7 +34,7 @@ def mesh() -> MeshWithLiar:
 
 def example(mesh: MeshWithLiar, declared: str) -> tuple[str, bytes]:
     found = [each for each in sorted(mesh.examples.items()) if each[0].startswith(declared)]
-    assert found, f"tests/odd_annexes.py has no example of the annex {declared}"
+    assert found, f"tests/helpers/odd_annexes.py has no example of the annex {declared}"
     return found[0]
 
 

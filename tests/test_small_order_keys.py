@@ -19,7 +19,7 @@ from smeg.model.members import Members
 from smeg.paths.view import View
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.builders import WALL, grant, secret
+from tests.helpers.builders import WALL, grant, secret
 from tests.local.via_token import GONE, KEYS, TOKEN
 from tests.paths.sample_members import MESH, NOBODY, everybody
 from tests.paths.udp_bench import OTHERS, OWN, Node

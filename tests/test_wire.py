@@ -20,7 +20,7 @@ from smeg.membership.range_digest import DIGEST_BYTES, FAN_OUT
 from smeg.membership.switchboard import Switchboard
 from smeg.messages import Channel
 from smeg.wire import MAX_ITEMS, MAX_PAYLOAD, PayloadKind, chunks, expect, pack, unpack
-from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, Node
+from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, Node
 from tests.membership.universe import universe
 
 ITEMS = st.lists(st.binary(max_size=80), max_size=20)

@@ -4,8 +4,8 @@ A reader takes the bytes of a body, and never raises an exception: a body that d
 absent. The annex itself is stored and passed on all the same, because a later release may be able to read it.
 
 To add an annex, give its module a `LABEL` and a function that is marked with `@reads_json` or `@reads_bytes`. Then add
-an example to `tests/odd_annexes.py`, from which the tests make odd bodies. Only a body that is itself a document needs
-no reader, because it passes the checks of all documents.
+an example to `tests/helpers/odd_annexes.py`, from which the tests make odd bodies. Only a body that is itself a
+document needs no reader, because it passes the checks of all documents.
 """
 
 from __future__ import annotations

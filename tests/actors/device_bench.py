@@ -32,7 +32,7 @@ from smeg.model.interface import (
 )
 from smeg.model.members import Members
 from smeg.replacing import replace
-from tests.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")
 OWN, OTHER = HOME.founder("own"), HOME.founder("other", serial=2)

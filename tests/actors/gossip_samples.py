@@ -5,7 +5,7 @@ from __future__ import annotations
 from smeg import messages as m
 from smeg.liveness.beat import Beat
 from smeg.wire import PayloadKind, pack
-from tests.builders import MadeMesh
+from tests.helpers.builders import MadeMesh
 
 HEARTBEAT, MEMBERSHIP = m.Channel.HEARTBEAT, m.Channel.MEMBERSHIP
 _HOME = MadeMesh("home")

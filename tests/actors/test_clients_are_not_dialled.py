@@ -20,9 +20,9 @@ from smeg.edges.gossip.routers import open_monitor
 from smeg.edges.system.sockets import is_readable
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, Observer, Processes, at, members
 from tests.actors.watched_peers import processes as processes
-from tests.builders import MadeMesh, Node, grant, secret
 from tests.edges.transports import HOST, free_port
-from tests.nodes import GENEROUS
+from tests.helpers.builders import MadeMesh, Node, grant, secret
+from tests.helpers.nodes import GENEROUS
 
 DEMOTED = HOME.founder("peer", serial=2, given=grant(Role.CLIENT))
 """`PEER` after an admin has taken its role."""

@@ -28,7 +28,7 @@ from smeg.model.members import Members
 from smeg.paths.view import View
 from smeg.replacing import replace
 from smeg.requests import Command, decode_reply, encode_request
-from tests.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")
 OWN = HOME.founder("own")

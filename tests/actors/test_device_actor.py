@@ -44,8 +44,8 @@ from tests.actors.device_bench import (
     Bench,
     members,
 )
-from tests.builders import older
-from tests.variations import long_cases
+from tests.helpers.builders import older
+from tests.helpers.variations import long_cases
 
 # The pause between two plans.
 

@@ -15,8 +15,8 @@ from smeg.documents.addresses import overlay_address
 from smeg.edges.serving.exit_dns import RedirectedQuery
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.static_clients import NEVER, StaticClient
-from tests.builders import MadeMesh
 from tests.edges.resolvers import giving, resolver_factory
+from tests.helpers.builders import MadeMesh
 
 MESH = MadeMesh("home").id
 KEY = b"p" * 32

@@ -20,8 +20,8 @@ from smeg import messages as m
 from smeg.core import Message
 from tests.edges.resolvers import giving, records, resolver_factory, silent
 from tests.edges.transports import free_port
-from tests.loopback import fresh_address
-from tests.nodes import GENEROUS, wait_for, wait_for_value
+from tests.helpers.loopback import fresh_address
+from tests.helpers.nodes import GENEROUS, wait_for, wait_for_value
 
 MESH = "a" * 26
 READY = m.InterfaceReady(MESH, "lo", "kernel", 51820)

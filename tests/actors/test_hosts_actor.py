@@ -16,8 +16,8 @@ from smeg import messages as m
 from smeg.edges.dns.hosts_file import HostsFile
 from smeg.names.short_names import FORGET_AFTER, Meanings
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, members
-from tests.mesh_facts import facts_changed
-from tests.nodes import GENEROUS, wait_for
+from tests.helpers.mesh_facts import facts_changed
+from tests.helpers.nodes import GENEROUS, wait_for
 
 
 class Names:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from tests.loopback import PROGRAMS
+from tests.helpers.loopback import PROGRAMS
 
 
 def test_clean_up_creates_no_state_folder(tmp_path: Path) -> None:

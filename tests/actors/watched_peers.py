@@ -23,9 +23,9 @@ from smeg.documents.records import OwnRecord
 from smeg.edges.gossip.routers import Limits
 from smeg.local.settings import Keys
 from smeg.model.members import Members
-from tests.builders import MadeMesh, Node, NodeLedger
 from tests.edges.transports import HOST, fill
-from tests.nodes import GENEROUS
+from tests.helpers.builders import MadeMesh, Node, NodeLedger
+from tests.helpers.nodes import GENEROUS
 
 LIMITS = Limits(handshake=0.5, answer=1.0, connect=3.0, retry_first=0.05, retry_max=2.0)
 """`connect` is long because the machine may stall this process. With a shorter limit, a host that refuses connections

@@ -15,7 +15,7 @@ from smeg.model.interface import PeerStats
 from smeg.model.route_policy import RoutePolicy
 from smeg.paths.states import path_states
 from smeg.paths.view import View
-from tests.builders import MadeMesh, Node, NodeLedger
+from tests.helpers.builders import MadeMesh, Node, NodeLedger
 from tests.paths.agreements import agreed
 
 HOME = MadeMesh("home")

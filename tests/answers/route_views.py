@@ -10,8 +10,8 @@ from smeg.answers.mesh_view import MeshView
 from smeg.answers.route_reports import RouteReports
 from smeg.answers.why import Tracer
 from smeg.model.route_policy import RoutePolicy
-from tests.builders import WALL
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import WALL
+from tests.helpers.mesh_facts import facts_changed
 from tests.routing.routed_meshes import PLAIN, Daemon, Meshes
 
 

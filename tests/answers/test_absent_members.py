@@ -16,8 +16,8 @@ from smeg.model import shares
 from smeg.model.devices import static_clients
 from smeg.model.route_policy import RoutePolicy
 from smeg.problems.host import NO_DEFAULT_ROUTE
-from tests.builders import MadeMesh, NodeLedger, annex_of, grant
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import MadeMesh, NodeLedger, annex_of, grant
+from tests.helpers.mesh_facts import facts_changed
 
 HOME = MadeMesh("home")
 NODES = {

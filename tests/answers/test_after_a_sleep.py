@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.standing_mesh import StandingMesh
+from tests.helpers.standing_mesh import StandingMesh
 
 
 @pytest.mark.slow

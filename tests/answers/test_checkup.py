@@ -21,8 +21,8 @@ from smeg.config.configuration import Config, defaults, parse
 from smeg.edges.host_facts import facts
 from smeg.errors import Problem
 from smeg.replacing import replace
-from tests.canned_daemon import CannedDaemon, canned_daemon
-from tests.typed import typed
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.typed import typed
 
 CONFIG = defaults("host", True, {})
 TCP, UDP = ("tcp", 51800), ("udp", 51820)

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from scenarios.simulated.simulation import Host, World
 from smeg.answers.convergence import convergence
 from smeg.steps.pings import parse_ping_summary
-from tests.canned_daemon import CannedDaemon, canned_daemon
-from tests.typed import typed
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.typed import typed
 
 
 def converge(host: Host) -> dict[str, Any]:

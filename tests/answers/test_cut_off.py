@@ -9,7 +9,7 @@ from smeg.documents.records import OwnRecord
 from smeg.messages import DialResult
 from smeg.model.route_policy import RoutePolicy
 from smeg.problems.host import NO_DEFAULT_ROUTE
-from tests.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")
 OWN, SERVER = HOME.founder("own", serial=1), HOME.founder("server", serial=2)

@@ -18,8 +18,8 @@ from smeg.answers.graph import Graph, Kind, Link, graph_of
 from smeg.answers.graph_text import dot, mermaid
 from smeg.errors import LocalError
 from smeg.steps import graphs
-from tests.canned_daemon import CannedDaemon, canned_daemon
-from tests.typed import typed
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.typed import typed
 
 MESHES = [{"id": "aaaa", "name": "paris"}, {"id": "bbbb", "name": "lyon"}]
 EVIL = 'x"]; evil [label="\\" <b> --> | # ;\n end'

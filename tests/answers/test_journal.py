@@ -18,9 +18,9 @@ from smeg.answers.journal import MAX_EVENTS, MAX_PER_CHANGE, Journal
 from smeg.answers.mesh_view import MeshView
 from smeg.documents.addresses import node_id
 from smeg.errors import Problem
-from tests.builders import MadeMesh, Node, NodeLedger
-from tests.canned_daemon import CannedDaemon, canned_daemon
-from tests.typed import typed
+from tests.helpers.builders import MadeMesh, Node, NodeLedger
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.typed import typed
 
 
 @pytest.fixture(scope="module")

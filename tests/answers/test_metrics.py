@@ -27,9 +27,9 @@ from smeg.answers.metrics import DROPPED, FAMILIES, Process, Queue, table
 from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST_BYTES, MetricsServer
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
-from tests.builders import QUICK
-from tests.loopback import daemon_factory, form_mesh
-from tests.nodes import wait_for
+from tests.helpers.builders import QUICK
+from tests.helpers.loopback import daemon_factory, form_mesh
+from tests.helpers.nodes import wait_for
 
 DOCS = Path(__file__).parents[2] / "docs"
 Samples = dict[tuple[str, tuple[tuple[str, str], ...]], float]

@@ -13,7 +13,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
 from smeg.model.route_policy import RoutePolicy
 from smeg.replacing import replace
-from tests.builders import MadeMesh, NodeLedger, grant, older, secret
+from tests.helpers.builders import MadeMesh, NodeLedger, grant, older, secret
 
 PLAIN = RoutePolicy()
 

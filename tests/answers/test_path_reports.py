@@ -16,7 +16,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.model.interface import Quality
 from smeg.model.path_state import Cause, Diagnosis, PathState
 from tests.answers.fed_dashboard import ENDPOINT, GOSSIP, HOME, LOCAL, NOW, OTHERS, OWN, WALL, FedDashboard
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 NAMES = [node.label for node in OTHERS]
 Nodes = set[Any]

@@ -16,7 +16,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
 from tests.answers.route_views import reports, views, why
-from tests.builders import WALL, grant
+from tests.helpers.builders import WALL, grant
 from tests.routing.routed_meshes import BRIDGE, Meshes, chain
 
 LAN = IPv6Network("2001:db8:1::/48")

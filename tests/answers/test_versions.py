@@ -11,7 +11,7 @@ from smeg.answers.mesh_view import MeshView
 from smeg.answers.notes import all_notes
 from smeg.documents.records import MAX_RECORD_BYTES, OwnRecord
 from smeg.model.route_policy import RoutePolicy
-from tests.builders import WALL, MadeMesh, NodeLedger
+from tests.helpers.builders import WALL, MadeMesh, NodeLedger
 
 MESH = MadeMesh("versions")
 OWN, OTHER = MESH.founder("own"), MESH.founder("other", serial=2)

@@ -26,8 +26,8 @@ from smeg.api.guard import AccessPolicy, Guard
 from smeg.api.main import known_hosts, local_names
 from smeg.api.serving import listen, make_server
 from smeg.documents.keys import Secret
-from tests.loopback import PROGRAMS, TRACEBACK
-from tests.nodes import PATIENCE, wait_for
+from tests.helpers.loopback import PROGRAMS, TRACEBACK
+from tests.helpers.nodes import PATIENCE, wait_for
 
 # The import comes before the change of user, because the other user may not be able to read the modules.
 AS_ANOTHER = """

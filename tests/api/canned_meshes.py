@@ -9,7 +9,7 @@ from math import sin
 from random import Random
 from typing import Any
 
-from tests.canned_daemon import CannedDaemon
+from tests.helpers.canned_daemon import CannedDaemon
 
 PLACES = (
     "paris", "tokyo", "lagos", "lima", "oslo", "delhi", "quito", "cairo", "seoul", "porto", "turin", "perth", "miami",

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from tests.api.api_service import Service
-from tests.nodes import GENEROUS, wait_for
+from tests.helpers.nodes import GENEROUS, wait_for
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Locator, Page

@@ -13,8 +13,8 @@ import pytest
 
 from smeg.errors import LocalError
 from tests.api.api_service import Service, api_program, api_service
-from tests.loopback import Daemon, daemon_factory, form_mesh
-from tests.nodes import wait_for
+from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
+from tests.helpers.nodes import wait_for
 
 MESH = "/api/v2/meshes/paris"
 RULES = f"{MESH}/rules"

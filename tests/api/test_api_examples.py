@@ -11,8 +11,8 @@ import pytest
 
 from smeg.api.main import main
 from tests.api.api_service import api_program
-from tests.loopback import daemon_factory
-from tests.nodes import PATIENCE
+from tests.helpers.loopback import daemon_factory
+from tests.helpers.nodes import PATIENCE
 
 DOCS = Path(__file__).parents[2] / "docs"
 PAGE = (DOCS / "reference/api.md").read_text()

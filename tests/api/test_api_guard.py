@@ -22,8 +22,8 @@ from smeg.api.main import known_hosts, local_names
 from smeg.api.serving import MAX_CONNECTIONS
 from smeg.documents.keys import Secret
 from tests.api.api_service import Service, api_program, api_service
-from tests.canned_daemon import CannedDaemon, canned_daemon
-from tests.nodes import PATIENCE
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.nodes import PATIENCE
 
 TOKEN = "t" * 43
 POLICY = AccessPolicy(

@@ -13,8 +13,8 @@ from smeg.api import query
 from smeg.api.token_file import read_or_make_token
 from smeg.errors import LocalError
 from tests.api.api_service import Service, api_service
-from tests.canned_daemon import CannedDaemon, canned_daemon
-from tests.loopback import PROGRAMS
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.loopback import PROGRAMS
 
 MESH = "/api/v2/meshes/paris"
 

@@ -22,7 +22,7 @@ from schemathesis.core.result import Ok
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from tests.api.api_service import Service, api_service
-from tests.loopback import daemon_factory
+from tests.helpers.loopback import daemon_factory
 
 pytestmark = pytest.mark.slow
 EXAMPLES = 4

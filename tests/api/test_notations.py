@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.api.api_service import Service, api_service
-from tests.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 
 SERVICE = "PUT /meshes/paris/services/https"
 INVITE = "POST /meshes/paris/invites"

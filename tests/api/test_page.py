@@ -20,10 +20,10 @@ from smeg.errors import LocalError, Problem
 from tests.api.api_service import Service, api_service
 from tests.api.canned_meshes import alone, many, node_id, twenty
 from tests.api.pages import open_menu, open_rules, opened, press, row, rules_text, until, wait_for_message
-from tests.canned_daemon import CannedDaemon, canned_daemon
-from tests.loopback import Daemon, daemon_factory, form_mesh
-from tests.nodes import wait_for
-from tests.qr_codes import scanned
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
+from tests.helpers.nodes import wait_for
+from tests.helpers.qr_codes import scanned
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scenarios.real.hosts import World
-from tests import nodes
 from tests.api.api_service import Service, api_service
 from tests.api.pages import open_menu, opened, press, row, until, wait_for_message
-from tests.loopback import Daemon, daemon_factory, form_mesh
-from tests.nodes import wait_for, wait_for_value
+from tests.helpers import nodes
+from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
+from tests.helpers.nodes import wait_for, wait_for_value
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page

@@ -10,7 +10,7 @@ import pytest
 from tests.api.api_service import api_service
 from tests.api.canned_meshes import Meshes, node_id
 from tests.api.pages import opened, until
-from tests.canned_daemon import canned_daemon
+from tests.helpers.canned_daemon import canned_daemon
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from scenarios.real.hosts import World
-from tests.left_out import need
-from tests.nodes import PATIENCE, Node, start_mesh, wait_for_value
+from tests.helpers.left_out import need
+from tests.helpers.nodes import PATIENCE, Node, start_mesh, wait_for_value
 from tests.random_hosts.network import FIXED, OFFICE, build, shell
 
 PRINTER, PRINTER_6, FAR = FIXED["printer", 4], FIXED["printer", 6], FIXED["far", 4]

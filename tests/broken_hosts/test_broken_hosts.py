@@ -8,7 +8,7 @@ import pytest
 
 from tests.broken_hosts.faults import FAULTS, Fault
 from tests.broken_hosts.office import Office
-from tests.nodes import Node, make_world, wait_for_value
+from tests.helpers.nodes import Node, make_world, wait_for_value
 from tests.random_hosts.network import shell
 
 pytestmark = pytest.mark.slow

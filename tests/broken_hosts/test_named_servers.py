@@ -5,7 +5,7 @@ import sys
 import pytest
 
 from tests.broken_hosts.office import FAR, SITES, Office
-from tests.nodes import wait_for_value
+from tests.helpers.nodes import wait_for_value
 from tests.random_hosts.network import FIXED, shell
 
 pytestmark = pytest.mark.slow

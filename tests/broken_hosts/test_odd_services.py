@@ -7,7 +7,7 @@ from ipaddress import ip_network
 import pytest
 
 from tests.broken_hosts.office import PRINTER, Office
-from tests.nodes import wait_for_value
+from tests.helpers.nodes import wait_for_value
 from tests.random_hosts.network import OFFICE, shell
 
 pytestmark = pytest.mark.slow

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.broken_hosts.office import SITES, Office
-from tests.nodes import make_world, wait_for_value
+from tests.helpers.nodes import make_world, wait_for_value
 from tests.random_hosts.network import FIXED, RESOLVER, shell
 
 pytestmark = pytest.mark.slow

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from scenarios.real.hosts import World
 from tests.budgets.judging import check
-from tests.nodes import GENEROUS, ask_daemon, control_socket, wait_for
+from tests.helpers.nodes import GENEROUS, ask_daemon, control_socket, wait_for
 
 HEADROOM = 0.01
 VERBOSE = {"PYTHONVERBOSE": "1"}

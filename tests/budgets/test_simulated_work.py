@@ -12,7 +12,7 @@ from smeg.core import Message
 from smeg.messages import FactsChanged, InterfaceApplied, Learned, MembersChanged, Received, Request, Tick
 from smeg.wire import PayloadKind
 from tests.budgets.judging import check
-from tests.variations import long_cases
+from tests.helpers.variations import long_cases
 
 SEED = 1
 HEADROOM = 0.05

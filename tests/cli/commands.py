@@ -14,7 +14,7 @@ from click.testing import CliRunner, Result
 
 from smeg.cli.main import main
 from smeg.cli.sections import subcommands
-from tests.canned_daemon import CannedDaemon
+from tests.helpers.canned_daemon import CannedDaemon
 
 ROOT = Path(__file__).parents[2]
 ALL_COMMANDS = subcommands(main)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 
 
 @pytest.fixture

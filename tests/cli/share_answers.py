@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from smeg.errors import Problem
-from tests.canned_daemon import CannedDaemon
+from tests.helpers.canned_daemon import CannedDaemon
 
 OFFICE = "192.168.1.0/24"
 

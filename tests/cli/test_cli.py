@@ -27,9 +27,9 @@ from smeg.cli.main import main
 from smeg.cli.sections import first_sentence, subcommands
 from smeg.cli.service import service
 from smeg.errors import Problem
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import ALL_COMMANDS, LONG, MEMBER, ROOT, STATUS, TOKEN, process, run
-from tests.variations import long_cases
+from tests.helpers.canned_daemon import CannedDaemon
+from tests.helpers.variations import long_cases
 
 NOBODY = 65534
 SLOW = (

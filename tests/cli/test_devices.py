@@ -21,9 +21,9 @@ from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text, x25
 from smeg.errors import LocalError
 from smeg.model.devices.files import best_endpoint
 from smeg.steps.devices import new_device
-from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh, fresh_address
-from tests.nodes import GENEROUS, wait_for, wait_for_value
-from tests.qr_codes import BLACK, WHITE, draw_terminal, scanned
+from tests.helpers.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh, fresh_address
+from tests.helpers.nodes import GENEROUS, wait_for, wait_for_value
+from tests.helpers.qr_codes import BLACK, WHITE, draw_terminal, scanned
 
 COLUMNS = 80
 KEY = wireguard_text(x25519_public(Secret(b"k" * 32)))

@@ -10,8 +10,8 @@ import pytest
 
 from smeg.errors import Problem
 from tests.api.api_service import api_service
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import STATUS, process, run
+from tests.helpers.canned_daemon import CannedDaemon
 
 OWN, OSLO, ROME = STATUS["node"], "o" * 52, "r" * 52
 WORKS = {"works": True, "notes": []}

@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
 from smeg.interface.wg_quick import wg_quick
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import run
+from tests.helpers.canned_daemon import CannedDaemon
 
 KEY = Secret(bytes(range(32)))
 PEER = {"name": "lyon", "public_key": "PEER=", "endpoint": "[2001:db8::1]:51820", "allowed_ips": ["fd00::2/128"],

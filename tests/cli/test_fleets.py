@@ -11,8 +11,8 @@ import pytest
 import yaml
 
 from smeg.errors import Problem
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import run
+from tests.helpers.canned_daemon import CannedDaemon
 
 
 def row(number: int, name: str, **fields: object) -> dict[str, Any]:

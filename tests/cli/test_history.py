@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import run
+from tests.helpers.canned_daemon import CannedDaemon
 
 ENTRY = {
     "at": 1766500000,

@@ -13,8 +13,8 @@ import pytest
 
 from smeg.cli import up
 from smeg.cli.config_update import update_config
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import LONG, STATUS, WHY, run
+from tests.helpers.canned_daemon import CannedDaemon
 
 
 @pytest.mark.parametrize("typed", ["xn--zrich-kva", "Zürich", "zürich", "bbb"])

@@ -6,8 +6,8 @@ import click
 import pytest
 from click.testing import Result
 
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import ALL_COMMANDS, run
+from tests.helpers.canned_daemon import CannedDaemon
 
 MORE = {
     "cancel-token": ["k3n5dzyt"],

@@ -10,8 +10,8 @@ import pytest
 
 from smeg import __version__
 from smeg.problems.first_checked import CODES_BY_VERSION, OWN_FAILURES, was_overlooked
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import STATUS, run
+from tests.helpers.canned_daemon import CannedDaemon
 
 
 @pytest.mark.parametrize(

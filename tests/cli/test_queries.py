@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 from smeg.cli.old_names import ARGUMENTS, GONE, modernised
 from smeg.errors import LocalError, Problem
 from smeg.steps.queries import search
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import ALL_COMMANDS, run
+from tests.helpers.canned_daemon import CannedDaemon
 
 MEMBERS: list[dict[str, Any]] = [
     {"name": "one", "role": "peer", "state": "alive", "address": "fd00::1", "wireguard": "KEY1", "endpoints": ["a:1"]},

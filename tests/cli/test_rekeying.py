@@ -7,8 +7,8 @@ import json
 import pytest
 
 from smeg.cli import rekeying
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import run
+from tests.helpers.canned_daemon import CannedDaemon
 
 
 @pytest.mark.parametrize(("role", "opens"), [("peer", True), ("client", False)])

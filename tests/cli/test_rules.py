@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from smeg.cli.main import main
-from tests.loopback import PROGRAMS, Daemon, daemon_factory
+from tests.helpers.loopback import PROGRAMS, Daemon, daemon_factory
 
 pytestmark = pytest.mark.slow
 

@@ -11,9 +11,9 @@ import pytest
 
 from smeg.model.kernel_routing import ListedRoute
 from smeg.steps.share_warnings import share_warnings
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import LONG, process, read_terminal, run
 from tests.cli.share_answers import OFFICE, answer, asked, row
+from tests.helpers.canned_daemon import CannedDaemon
 
 OFFICE_6 = "fd07::/64"
 

@@ -7,9 +7,9 @@ import pytest
 from smeg.cli.network_parameters import mesh_range
 from smeg.errors import Problem
 from smeg.steps import sharing
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import run
 from tests.cli.share_answers import OFFICE, answer, asked, row
+from tests.helpers.canned_daemon import CannedDaemon
 
 
 @pytest.mark.parametrize("written", [OFFICE, "192.168.1.7/24", " 192.168.1.0/24 "])

@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 from smeg.cli.main import main
 from smeg.cli.sections import subcommands
 from smeg.cli.shells import SHELLS, manual_page
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import ALL_COMMANDS
+from tests.helpers.canned_daemon import CannedDaemon
 
 
 @pytest.fixture

@@ -14,9 +14,9 @@ from click.testing import CliRunner
 
 from smeg.cli.main import main
 from smeg.errors import Problem
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import LONG, MADE, TOKEN, process, read_terminal, run
 from tests.documents.vectors import vectors
+from tests.helpers.canned_daemon import CannedDaemon
 
 
 def test_an_invitation_is_by_default_for_one_peer_and_one_day(daemon: CannedDaemon) -> None:

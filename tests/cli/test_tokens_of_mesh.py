@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import run
+from tests.helpers.canned_daemon import CannedDaemon
 
 TOKEN = {"id": "abcd", "state": "valid", "made": 0, "expires": 2**31, "uses": 3, "used_by": ["web", "lab"]}
 

@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 from smeg.cli import members, meshes, routes, status
 from smeg.cli.tables import clean
 from smeg.decoding import without_shaping
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import LONG, MADE, MEMBER, ROUTE, STATUS, WHY, process, read_terminal, run
+from tests.helpers.canned_daemon import CannedDaemon
 
 
 def test_status_shows_problems_and_hides_healthy_actors(daemon: CannedDaemon) -> None:

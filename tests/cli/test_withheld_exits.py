@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from smeg.steps.exits import refuse_withheld
-from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import run
+from tests.helpers.canned_daemon import CannedDaemon
 
 PARIS = {"node": "p" * 52, "name": "paris", "mesh": "home", "state": "alive", "reason": "nft is missing", "uses": []}
 OSLO = {"node": "o" * 52, "name": "oslo", "mesh": "home", "state": "alive", "ipv4": True}

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from smeg.commands.catalogue import COMMANDS
-from tests.loopback import Daemon
-from tests.nodes import wait_for
+from tests.helpers.loopback import Daemon
+from tests.helpers.nodes import wait_for
 
 KEY = b64encode(b"k" * 32).decode()
 

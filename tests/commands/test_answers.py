@@ -13,8 +13,8 @@ from smeg.commands.declaration import Command
 from smeg.edges.serving.control_client import call
 from smeg.errors import LocalError
 from tests.commands.sample_requests import requests
-from tests.loopback import Daemon, daemon_factory
-from tests.nodes import wait_for
+from tests.helpers.loopback import Daemon, daemon_factory
+from tests.helpers.nodes import wait_for
 
 NOTHING_LEFT_TO_DO = {
     "admin-remove": "not-an-admin", "delete-service": "unknown-service", "delete-static": "unknown-static",

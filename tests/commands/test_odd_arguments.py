@@ -16,9 +16,9 @@ from smeg.commands.checking import fields_of
 from smeg.errors import Problem
 from smeg.requests import decode_reply
 from tests.commands.sample_requests import requests
-from tests.loopback import TRACEBACK, Daemon, daemon_factory, form_mesh
-from tests.nodes import GENEROUS, wait_for
-from tests.odd_values import DEEP, variants
+from tests.helpers.loopback import TRACEBACK, Daemon, daemon_factory, form_mesh
+from tests.helpers.nodes import GENEROUS, wait_for
+from tests.helpers.odd_values import DEEP, variants
 
 Send = Callable[[str, bytes], dict[str, Any] | Problem]
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.api.api_service import api_service
-from tests.loopback import daemon_factory, form_mesh
-from tests.nodes import wait_for
+from tests.helpers.loopback import daemon_factory, form_mesh
+from tests.helpers.nodes import wait_for
 
 
 @pytest.mark.long

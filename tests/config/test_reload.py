@@ -32,10 +32,10 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
-from tests.builders import QUICK
 from tests.config.samples import ALL
-from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh
-from tests.nodes import wait_for
+from tests.helpers.builders import QUICK
+from tests.helpers.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh
+from tests.helpers.nodes import wait_for
 from tests.routing.routed_meshes import BRIDGE, PLAIN, Meshes
 
 DOCS = Path(__file__).parents[2] / "docs"

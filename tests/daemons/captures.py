@@ -10,7 +10,7 @@ from scenarios.real.hosts import Host, Process
 from smeg.edges.underlay.pings import IDENTIFIER
 from tests.daemons import capture
 from tests.daemons.capture import READY, Seen
-from tests.nodes import wait_for
+from tests.helpers.nodes import wait_for
 
 
 class Captures:

@@ -7,7 +7,7 @@ from itertools import permutations
 
 from scenarios.real.hosts import World
 from tests.daemons.natted import Nat
-from tests.nodes import PATIENCE, Node, all_at_once, wait_for
+from tests.helpers.nodes import PATIENCE, Node, all_at_once, wait_for
 
 MESH = "oslo"
 

@@ -11,8 +11,8 @@ from typing import Any
 
 from scenarios.real.hosts import Host, World
 from tests.daemons.fresh import fresh
-from tests.left_out import need
-from tests.nodes import GENEROUS, PATIENCE, ask_daemon
+from tests.helpers.left_out import need
+from tests.helpers.nodes import GENEROUS, PATIENCE, ask_daemon
 
 _DNSMASQ = "dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --bind-interfaces --address=/#/"
 _TOOLS = """

@@ -14,7 +14,7 @@ from smeg.edges.gossip.routers import Limits
 from smeg.messages import Channel
 from smeg.wire import PayloadKind, pack
 from tests.edges.transports import Outside, until
-from tests.loopback import Daemon
+from tests.helpers.loopback import Daemon
 
 
 def payloads(rng: random.Random) -> Iterator[bytes]:

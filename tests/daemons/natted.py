@@ -7,7 +7,7 @@ import pytest
 from scenarios.real import nat
 from scenarios.real.hosts import Host, World
 from smeg.errors import LocalError
-from tests.left_out import need
+from tests.helpers.left_out import need
 
 
 class Nat(nat.Nat):

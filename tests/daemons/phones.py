@@ -7,8 +7,8 @@ from typing import Any
 from scenarios.real.hosts import World
 from tests.daemons.fresh import fresh
 from tests.daemons.natted import Nat
-from tests.left_out import need
-from tests.nodes import GENEROUS, PATIENCE, Node
+from tests.helpers.left_out import need
+from tests.helpers.nodes import GENEROUS, PATIENCE, Node
 
 _INTERFACE = "wg0"
 _RESOLVCONF = r"""

@@ -7,7 +7,7 @@ import time
 from itertools import count
 
 from scenarios.real.hosts import Host
-from tests.nodes import PATIENCE, wait_for
+from tests.helpers.nodes import PATIENCE, wait_for
 
 LATE = 20.0 * PATIENCE
 """Seconds after which a ping without an answer counts as lost."""

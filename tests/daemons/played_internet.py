@@ -6,7 +6,7 @@ import sys
 
 from scenarios.real.hosts import Host, World
 from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, sh
-from tests.left_out import need
+from tests.helpers.left_out import need
 
 WEB_4, WEB_6, NOWHERE = "198.51.100.80", "2001:db8:80::80", "fd99::1"
 SERVER = """

@@ -9,8 +9,8 @@ from itertools import permutations
 from types import MappingProxyType
 
 from scenarios.real.hosts import World
-from tests.left_out import need
-from tests.nodes import PATIENCE, Node, all_at_once, wait_for, wait_for_value
+from tests.helpers.left_out import need
+from tests.helpers.nodes import PATIENCE, Node, all_at_once, wait_for, wait_for_value
 
 SOON = 5.0
 """Seconds from a failure until traffic goes another way."""

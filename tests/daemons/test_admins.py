@@ -10,7 +10,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from smeg.errors import LocalError
-from tests.nodes import Node, start_mesh, wait_for
+from tests.helpers.nodes import Node, start_mesh, wait_for
 
 pytestmark = pytest.mark.slow
 

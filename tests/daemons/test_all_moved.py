@@ -7,7 +7,7 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from tests.nodes import Node, form_mesh, make_world, wait_for
+from tests.helpers.nodes import Node, form_mesh, make_world, wait_for
 
 MESH = "home"
 

@@ -16,7 +16,7 @@ from scenarios.real.nat import INSIDE
 from tests.daemons.firewall_rules import FORWARD
 from tests.daemons.natted import Nat
 from tests.daemons.pings import Pings
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
+from tests.helpers.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ import pytest
 
 from actors.node_parts.config_file import ConfigFile
 from smeg.errors import LocalError
-from tests.loopback import Daemon
+from tests.helpers.loopback import Daemon
 
 
 def test_every_mistake_in_the_file_is_named_with_its_line_and_key(tmp_path: Path) -> None:

@@ -10,8 +10,8 @@ import pytest
 
 from scenarios.real.hosts import Process, World
 from smeg.errors import LocalError
-from tests.loopback import TRACEBACK, arguments_and_environment, check_refusal, secrets_of
-from tests.nodes import Node, all_at_once, wait_for
+from tests.helpers.loopback import TRACEBACK, arguments_and_environment, check_refusal, secrets_of
+from tests.helpers.nodes import Node, all_at_once, wait_for
 
 NO_RIGHTS = ["setpriv", "--bounding-set", "-net_admin", "--inh-caps", "-net_admin"]
 HOLD = """

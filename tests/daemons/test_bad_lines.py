@@ -16,8 +16,8 @@ from typing import NamedTuple
 import pytest
 
 from scenarios.real.hosts import World
-from tests.left_out import need
-from tests.nodes import Node, start_mesh, wait_for, wait_for_value, wait_until_all_alive
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, start_mesh, wait_for, wait_for_value, wait_until_all_alive
 
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(4000)]
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value, wait_until_all_alive
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for, wait_for_value, wait_until_all_alive
 
 MESH = "home"
 NO_UDP = """

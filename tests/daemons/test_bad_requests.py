@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from smeg.documents.tokens import read_token
-from tests.loopback import Daemon, daemon_factory, form_mesh
-from tests.nodes import all_at_once, wait_for
+from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
+from tests.helpers.nodes import all_at_once, wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.daemons.token_secrets import of_token
-from tests.loopback import secrets_of
-from tests.nodes import Node, wait_for
+from tests.helpers.loopback import secrets_of
+from tests.helpers.nodes import Node, wait_for
 
 PASSWORD = "correct-horse-battery"
 

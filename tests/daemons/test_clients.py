@@ -13,7 +13,7 @@ import pytest
 
 from scenarios.real.nat import GATEWAY, INSIDE
 from tests.daemons.clients import MESH, Clients
-from tests.nodes import Node, make_world, wait_for, wait_for_value
+from tests.helpers.nodes import Node, make_world, wait_for, wait_for_value
 
 MOVED = "192.168.7.3"
 SOON = 5.0

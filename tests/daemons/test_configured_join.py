@@ -9,7 +9,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from smeg.errors import LocalError
-from tests.nodes import Node, make_world, wait_for, wait_for_value
+from tests.helpers.nodes import Node, make_world, wait_for, wait_for_value
 
 TOKEN_FILE = "/run/home/token"
 

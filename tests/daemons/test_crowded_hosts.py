@@ -10,7 +10,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from tests.daemons.lans import plug
-from tests.nodes import Node, start_mesh, wait_for, wait_for_value
+from tests.helpers.nodes import Node, start_mesh, wait_for, wait_for_value
 from tests.random_hosts.network import shell
 
 pytestmark = pytest.mark.slow

@@ -17,8 +17,8 @@ from scenarios.real.hosts import Host
 from scenarios.real.nat import GATEWAY
 from tests.daemons.machines import Machines, serve_names, use_resolver
 from tests.daemons.natted import Nat
-from tests.nodes import PATIENCE, make_world, wait_for
-from tests.pasting import blocks
+from tests.helpers.nodes import PATIENCE, make_world, wait_for
+from tests.helpers.pasting import blocks
 
 pytestmark = pytest.mark.slow
 

@@ -22,7 +22,7 @@ from smeg.documents.keys import Secret, x25519_public
 from smeg.model.interface import DIRECT_MARK
 from tests.daemons.interface_on_host import GOSSIP_PORT
 from tests.daemons.internet_routes import FAR, SITE, WEB, interface_to, ip, pings
-from tests.nodes import make_world, wait_for
+from tests.helpers.nodes import make_world, wait_for
 
 ROOT = Path(__file__).parents[2]
 OVERLAY, NEAR_INSIDE, FAR_INSIDE = "fd00:1::/64", "fd00:1::1", "fd00:1::2"

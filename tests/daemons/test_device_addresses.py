@@ -16,7 +16,7 @@ from scenarios.real.hosts import Host, World
 from tests.daemons.lans import plug
 from tests.daemons.natted import Nat
 from tests.daemons.phones import Phone
-from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
 from tests.released import programs
 
 pytestmark = pytest.mark.long

@@ -20,7 +20,7 @@ from tests.daemons.lans import plug
 from tests.daemons.natted import Nat
 from tests.daemons.phones import Phone
 from tests.daemons.played_internet import NOWHERE, WEB_4, WEB_6, make_internet, route_to_internet, serve
-from tests.nodes import Node, all_at_once, wait_for, wait_for_value
+from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value
 
 pytestmark = pytest.mark.long
 

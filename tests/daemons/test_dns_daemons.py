@@ -12,8 +12,8 @@ import pytest
 from click.testing import CliRunner
 
 from smeg.cli.main import main
-from tests.loopback import Daemon, daemon_factory, form_mesh, fresh_address
-from tests.nodes import all_at_once, wait_for
+from tests.helpers.loopback import Daemon, daemon_factory, form_mesh, fresh_address
+from tests.helpers.nodes import all_at_once, wait_for
 
 pytestmark = pytest.mark.slow
 

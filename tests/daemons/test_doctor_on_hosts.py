@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.nodes import Node, make_world, start_mesh, wait_for
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 
 pytestmark = pytest.mark.slow
 

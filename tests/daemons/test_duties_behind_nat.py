@@ -8,7 +8,7 @@ from scenarios.real.hosts import Host, World
 from scenarios.real.nat import INSIDE
 from tests.daemons.firewall_rules import FORWARD
 from tests.daemons.natted import Nat
-from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
 
 pytestmark = pytest.mark.slow
 

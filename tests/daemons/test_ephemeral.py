@@ -10,7 +10,7 @@ import pytest
 from scenarios.real.hosts import World
 from scenarios.real.wrong_clocks import SITECUSTOMIZE
 from smeg.documents.presence_reports import DAY
-from tests.nodes import Node, all_at_once, make_world, wait_for, wait_for_value
+from tests.helpers.nodes import Node, all_at_once, make_world, wait_for, wait_for_value
 
 pytestmark = pytest.mark.long
 QUICK = {"hideAfter": 2, "restartGrace": 1, "repairInterval": 1}

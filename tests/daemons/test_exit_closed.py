@@ -21,8 +21,8 @@ from smeg.edges.wireguard.routes import PROTOCOL
 from tests.daemons import busy_user
 from tests.daemons.internet_routes import WEB, ip, pings
 from tests.daemons.lans import plug
-from tests.left_out import need
-from tests.nodes import Node, left_over, start_mesh, wait_for, wait_for_value
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, left_over, start_mesh, wait_for, wait_for_value
 
 pytestmark = pytest.mark.slow
 

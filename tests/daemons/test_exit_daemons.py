@@ -12,7 +12,7 @@ import pytest
 from scenarios.real.hosts import Host, World
 from smeg.edges.wireguard.routes import PROTOCOL
 from tests.daemons.internet_routes import WEB, interface_to, ip, pings
-from tests.nodes import PATIENCE, Node, all_at_once, left_over, wait_for
+from tests.helpers.nodes import PATIENCE, Node, all_at_once, left_over, wait_for
 
 pytestmark = pytest.mark.slow
 

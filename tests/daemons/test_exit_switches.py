@@ -8,7 +8,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from smeg.host.packet_path import KEEPING_IN
-from tests.nodes import Node, all_at_once, start_mesh
+from tests.helpers.nodes import Node, all_at_once, start_mesh
 
 pytestmark = pytest.mark.slow
 

@@ -13,8 +13,8 @@ import pytest
 from scenarios.real.hosts import Host, World
 from smeg.model.exits import ANY_DNS_SERVER, DNS_PORT
 from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, set_resolvers, sh
-from tests.left_out import need
-from tests.nodes import Node, start_mesh, wait_for
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, start_mesh, wait_for
 
 pytestmark = pytest.mark.long
 

@@ -16,7 +16,7 @@ from smeg.model.load_sharing import rendezvous, shards
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT
 from tests.daemons.real_meshes import SETTLES, SOON
 from tests.daemons.two_uplinks import EXITS, MESH, NEAR, SHARD_BITS, SITES, TwoUplinks
-from tests.nodes import make_world, wait_for, wait_for_value, wait_until_all_alive
+from tests.helpers.nodes import make_world, wait_for, wait_for_value, wait_until_all_alive
 
 pytestmark = pytest.mark.long
 

@@ -8,7 +8,7 @@ import re
 import pytest
 
 from scenarios.real.underlay import Underlay
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
+from tests.helpers.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 
 MESH = "home"
 ONE_WAY = 0.75

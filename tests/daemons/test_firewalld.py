@@ -19,7 +19,7 @@ import pytest
 from scenarios.real.hosts import Host
 from smeg.replacing import replace
 from tests.edges.gateway import DNS_PORT, HOME, OFFICE, WORK, Gateway, address, network, opening
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
+from tests.helpers.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 
 pytestmark = pytest.mark.long
 MESH = "home"

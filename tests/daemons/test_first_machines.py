@@ -15,8 +15,8 @@ from scenarios.real.nat import GATEWAY
 from tests.daemons.machines import Machines
 from tests.daemons.natted import Nat
 from tests.daemons.port_mapping_router import OUTSIDE, OpeningRouter
-from tests.nodes import ask_daemon, make_world, wait_for
-from tests.pasting import recipes, with_code
+from tests.helpers.nodes import ask_daemon, make_world, wait_for
+from tests.helpers.pasting import recipes, with_code
 
 pytestmark = pytest.mark.slow
 

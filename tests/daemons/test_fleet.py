@@ -13,7 +13,7 @@ from scenarios.real.hosts import Host
 from scenarios.real.processes import Process
 from smeg.errors import LocalError
 from tests.daemons.natted import Nat
-from tests.nodes import GENEROUS, Node, all_at_once, ask_daemon, form_mesh, make_world, wait_for, wait_for_value
+from tests.helpers.nodes import GENEROUS, Node, all_at_once, ask_daemon, form_mesh, make_world, wait_for, wait_for_value
 
 CONFIGURATION = """
 stateDir: /run/home/state

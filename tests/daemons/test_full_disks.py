@@ -10,7 +10,7 @@ from scenarios.real import hosts
 from smeg.errors import LocalError
 from tests.daemons.refusals import refuse
 from tests.daemons.simulated import world as simulated_world
-from tests.nodes import Node, start_mesh, wait_for
+from tests.helpers.nodes import Node, start_mesh, wait_for
 
 pytestmark = pytest.mark.slow
 

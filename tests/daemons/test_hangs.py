@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.left_out import need
-from tests.nodes import Node, start_mesh, wait_for
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, start_mesh, wait_for
 
 pytestmark = pytest.mark.slow
 

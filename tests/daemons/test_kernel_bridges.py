@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.daemons.real_meshes import SETTLES, SOON, Meshes
-from tests.nodes import PATIENCE, make_world, wait_for_value
+from tests.helpers.nodes import PATIENCE, make_world, wait_for_value
 
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(800)]
 CHAIN = {

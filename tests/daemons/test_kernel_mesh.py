@@ -7,7 +7,7 @@ from itertools import permutations
 
 import pytest
 
-from tests.nodes import Node, all_at_once, form_mesh, left_over, make_world, showconf, wait_for
+from tests.helpers.nodes import Node, all_at_once, form_mesh, left_over, make_world, showconf, wait_for
 
 MESH = "rome"
 

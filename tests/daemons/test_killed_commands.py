@@ -21,8 +21,8 @@ from typing import Any
 import pytest
 
 from smeg.errors import LocalError
-from tests.loopback import Daemon, daemon_factory, form_mesh
-from tests.nodes import PATIENCE, all_at_once, wait_for
+from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
+from tests.helpers.nodes import PATIENCE, all_at_once, wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -10,7 +10,7 @@ from smeg.errors import LocalError
 from smeg.membership.core import Membership
 from smeg.replacing import replace
 from tests.daemons.simulated import HB, core, problems, world
-from tests.standing_mesh import StandingMesh
+from tests.helpers.standing_mesh import StandingMesh
 
 
 def test_a_node_that_was_evicted_while_it_was_down_ends_its_mesh_when_it_hears_of_it() -> None:

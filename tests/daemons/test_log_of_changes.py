@@ -3,7 +3,7 @@
 import json
 
 from smeg import __version__
-from tests.loopback import daemon_factory
+from tests.helpers.loopback import daemon_factory
 
 
 def test_the_log_has_the_start_each_change_and_the_stop(tmp_path):

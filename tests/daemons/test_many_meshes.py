@@ -11,7 +11,7 @@ from scenarios.simulated.packets import End, Packets
 from smeg.model.interface import InterfaceState, WgPeer
 from smeg.routing import path_vector
 from tests.daemons.bridged_world import SETTLING, BridgedWorld, Topology, joined, random_topology, try_topology
-from tests.variations import long_cases
+from tests.helpers.variations import long_cases
 
 WIDE = IPv6Network("fd00::/16")
 

@@ -7,7 +7,7 @@ from typing import Literal
 
 import pytest
 
-from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
 
 pytestmark = pytest.mark.slow
 

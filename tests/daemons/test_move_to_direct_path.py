@@ -14,7 +14,7 @@ from tests.daemons.captures import Captures
 from tests.daemons.clients import MESH, Clients
 from tests.daemons.firewall_rules import NOTHING_FROM
 from tests.daemons.pings import Pings
-from tests.nodes import Node, make_world, wait_for, wait_for_value
+from tests.helpers.nodes import Node, make_world, wait_for, wait_for_value
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import pytest
 
 from scenarios.real.hosts import Host
 from tests.daemons.natted import Nat
-from tests.nodes import Node, form_mesh, make_world, wait_for
+from tests.helpers.nodes import Node, form_mesh, make_world, wait_for
 
 MESH = "home"
 NAME = "home.example.net"

@@ -17,7 +17,7 @@ import pytest
 
 from scenarios.real.hosts import Host, Process, World
 from tests.daemons.fresh import fresh
-from tests.nodes import PATIENCE, Node, start_mesh, wait_for, wait_until_all_alive
+from tests.helpers.nodes import PATIENCE, Node, start_mesh, wait_for, wait_until_all_alive
 
 MESH = "home"
 PAGE = (Path(__file__).parents[2] / "docs" / "reference/dns.md").read_text()

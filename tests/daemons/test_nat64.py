@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from scenarios.real.hosts import Host, Process, World
-from tests.nodes import Node, make_world, start_mesh, wait_for
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
 TAYGA = """

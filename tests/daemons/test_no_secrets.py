@@ -6,8 +6,8 @@ from __future__ import annotations
 import pytest
 
 from tests.daemons.token_secrets import of_token
-from tests.loopback import Daemon, arguments_and_environment, daemon_factory, form_mesh, secrets_of
-from tests.nodes import wait_for
+from tests.helpers.loopback import Daemon, arguments_and_environment, daemon_factory, form_mesh, secrets_of
+from tests.helpers.nodes import wait_for
 
 
 @pytest.fixture(scope="module")

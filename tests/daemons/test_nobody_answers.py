@@ -23,8 +23,8 @@ from smeg.edges.disk.keyfiles import read_secret
 from smeg.errors import LocalError, Problem
 from smeg.local.authority import Authority, create_mesh
 from smeg.local.joining import JOIN_GIVE_UP_AFTER as JOIN_PATIENCE
-from tests.loopback import TRACEBACK, Daemon, check_refusal, daemon_factory, form_mesh, fresh_address
-from tests.nodes import PATIENCE, wait_for
+from tests.helpers.loopback import TRACEBACK, Daemon, check_refusal, daemon_factory, form_mesh, fresh_address
+from tests.helpers.nodes import PATIENCE, wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -12,8 +12,8 @@ from smeg.errors import LocalError
 from tests.daemons.fresh import fresh
 from tests.daemons.lans import plug
 from tests.daemons.phones import Phone
-from tests.left_out import need
-from tests.nodes import Node, all_at_once, wait_for, wait_for_value
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value
 
 pytestmark = pytest.mark.long
 

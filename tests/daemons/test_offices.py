@@ -7,7 +7,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from tests.daemons.lans import plug
-from tests.nodes import Node, all_at_once, wait_for, wait_for_value
+from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value
 
 pytestmark = pytest.mark.long
 

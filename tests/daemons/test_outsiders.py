@@ -8,8 +8,8 @@ import sys
 import pytest
 
 from scenarios.real.hosts import Host
-from tests.left_out import need
-from tests.nodes import Node, all_at_once, left_over, make_world, wait_for
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, all_at_once, left_over, make_world, wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ import pytest
 from smeg.paths.agreements.direct_paths import PROBE_TIMEOUT
 from tests.daemons.clients import MESH, Clients
 from tests.daemons.firewall_rules import NOTHING_FROM
-from tests.nodes import make_world, wait_for
+from tests.helpers.nodes import make_world, wait_for
 
 pytestmark = pytest.mark.long
 INTERFACE = f"smeg-{MESH}"

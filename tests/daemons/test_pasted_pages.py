@@ -17,8 +17,8 @@ from tests.daemons.lans import plug
 from tests.daemons.machines import Machines, serve_names, use_resolver
 from tests.daemons.natted import Nat
 from tests.daemons.phones import Phone
-from tests.nodes import make_world, wait_for, wait_for_value
-from tests.pasting import EXAMPLE, blocks, recipes, with_code
+from tests.helpers.nodes import make_world, wait_for, wait_for_value
+from tests.helpers.pasting import EXAMPLE, blocks, recipes, with_code
 
 pytestmark = pytest.mark.long
 

@@ -16,8 +16,8 @@ from scenarios.real.hosts import Host, Process, World
 from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, sh
 from tests.daemons.lans import plug
 from tests.daemons.phones import Phone
-from tests.left_out import need
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for, wait_for_value
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, all_at_once, form_mesh, make_world, wait_for, wait_for_value
 
 pytestmark = pytest.mark.long
 

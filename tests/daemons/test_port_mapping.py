@@ -8,7 +8,7 @@ import pytest
 
 from tests.daemons.natted import Nat
 from tests.daemons.port_mapping_router import OUTSIDE, PROTOCOLS, OpeningRouter
-from tests.nodes import Node, make_world, start_mesh, wait_for
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
 DATAGRAMS = f"""

@@ -12,8 +12,8 @@ from itertools import permutations
 import pytest
 
 from scenarios.real.hosts import World
-from tests.left_out import need
-from tests.nodes import GENEROUS, Node, all_at_once, left_over, showconf, start_mesh, wait_for, wait_for_value
+from tests.helpers.left_out import need
+from tests.helpers.nodes import GENEROUS, Node, all_at_once, left_over, showconf, start_mesh, wait_for, wait_for_value
 
 MESH = "paris"
 

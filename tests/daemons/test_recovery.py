@@ -14,8 +14,8 @@ import pytest
 
 from smeg.errors import LocalError
 from tests.daemons.malformed import curve_key, send_malformed
-from tests.loopback import Daemon, daemon_factory, form_mesh
-from tests.nodes import PATIENCE, all_at_once, wait_for
+from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
+from tests.helpers.nodes import PATIENCE, all_at_once, wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from smeg.errors import LocalError
-from tests.loopback import daemon_factory, form_mesh
-from tests.nodes import wait_for
+from tests.helpers.loopback import daemon_factory, form_mesh
+from tests.helpers.nodes import wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from tests.daemons.pings import Pings
-from tests.nodes import PATIENCE, Node, start_mesh, wait_for, wait_until_all_alive
+from tests.helpers.nodes import PATIENCE, Node, start_mesh, wait_for, wait_until_all_alive
 
 pytestmark = [pytest.mark.slow, pytest.mark.alone]
 

@@ -15,7 +15,7 @@ from tests.daemons.capture import OURS
 from tests.daemons.captures import Captures
 from tests.daemons.pings import Pings
 from tests.daemons.real_meshes import SETTLES, SOON, Meshes
-from tests.nodes import make_world, wait_for, wait_for_value
+from tests.helpers.nodes import make_world, wait_for, wait_for_value
 
 pytestmark = pytest.mark.slow
 

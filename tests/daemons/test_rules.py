@@ -11,7 +11,7 @@ import pytest
 
 from scenarios.real.hosts import HOME, Process
 from scenarios.real.installed import path
-from tests.nodes import Node, make_world, start_mesh, wait_for
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from scenarios.real.nat import INSIDE
 from tests.daemons.fresh import fresh
 from tests.daemons.natted import Nat
 from tests.daemons.typing_up import cli
-from tests.nodes import ask_daemon, make_world, wait_for, wait_for_value
+from tests.helpers.nodes import ask_daemon, make_world, wait_for, wait_for_value
 
 pytestmark = pytest.mark.slow
 

@@ -10,7 +10,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from smeg.edges.system.service_notice import notify
-from tests.nodes import PATIENCE, Node
+from tests.helpers.nodes import PATIENCE, Node
 
 MANAGER = """
 import os, signal, socket, subprocess, sys

@@ -14,8 +14,8 @@ from scenarios.real.hosts import Host, World
 from smeg.errors import LocalError
 from tests.daemons.lans import plug
 from tests.daemons.natted import Nat
-from tests.left_out import need
-from tests.nodes import Node, make_world, start_mesh, wait_for
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -10,7 +10,7 @@ import pytest
 
 from smeg.edges.dns.short_names import search_domains
 from tests.daemons.fresh import fresh
-from tests.nodes import Node, make_world, start_mesh, wait_for
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
 DNSMASQ = """no-resolv

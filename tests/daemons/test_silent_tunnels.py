@@ -9,8 +9,8 @@ import pytest
 
 from smeg.documents.keys import Secret, x25519_public
 from smeg.paths.evidence.initiation import ENTROPY, initiation
-from tests.left_out import need
-from tests.nodes import Node, make_world, start_mesh, wait_for
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 
 pytestmark = pytest.mark.slow
 MESH = "home"

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.daemons.phones import Phone
-from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
 
 pytestmark = pytest.mark.long
 

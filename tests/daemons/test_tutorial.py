@@ -13,9 +13,9 @@ from scenarios.real.hosts import Host, World
 from tests.daemons.machines import Machines, serve_names, use_resolver
 from tests.daemons.natted import Nat
 from tests.daemons.phones import Phone
-from tests.nodes import make_world, wait_for, wait_for_value
-from tests.pasting import printed_as_shown, transcript, with_code
-from tests.qr_codes import BLACK, draw_terminal, scanned
+from tests.helpers.nodes import make_world, wait_for, wait_for_value
+from tests.helpers.pasting import printed_as_shown, transcript, with_code
+from tests.helpers.qr_codes import BLACK, draw_terminal, scanned
 
 RESOLVER = "203.0.113.53"
 COLUMNS = 200

@@ -9,7 +9,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from tests.daemons.natted import Nat
-from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
 
 pytestmark = pytest.mark.slow
 MESH = "fleet"

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.left_out import need
-from tests.loopback import PROGRAMS
+from tests.helpers.left_out import need
+from tests.helpers.loopback import PROGRAMS
 
 EXAMPLES = Path(__file__).parents[2] / "docs" / "examples"
 UNITS = ("smeg-node", "smeg-api")

@@ -10,7 +10,7 @@ import pytest
 from scenarios.real.hosts import World
 from tests.daemons.fresh import fresh
 from tests.daemons.typing_up import cli
-from tests.nodes import ask_daemon, make_world, wait_for
+from tests.helpers.nodes import ask_daemon, make_world, wait_for
 
 pytestmark = pytest.mark.slow
 

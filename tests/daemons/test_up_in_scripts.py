@@ -11,7 +11,7 @@ import pytest
 
 from scenarios.real.hosts import Host, World
 from tests.daemons.fresh import fresh
-from tests.nodes import GENEROUS, Node, ask_daemon, make_world, wait_for
+from tests.helpers.nodes import GENEROUS, Node, ask_daemon, make_world, wait_for
 
 pytestmark = pytest.mark.long
 

@@ -9,9 +9,9 @@ import pytest
 
 from smeg.documents.tokens import read_token
 from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY, open_answer
-from tests.left_out import need
-from tests.loopback import Daemon, daemon_factory, fresh_address
-from tests.nodes import GENEROUS, Node, make_world, wait_for
+from tests.helpers.left_out import need
+from tests.helpers.loopback import Daemon, daemon_factory, fresh_address
+from tests.helpers.nodes import GENEROUS, Node, make_world, wait_for
 
 NAME = "mesh.example.org"
 

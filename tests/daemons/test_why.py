@@ -11,8 +11,8 @@ import pytest
 
 from smeg.steps import trying_port
 from tests.daemons.lans import plug
-from tests.left_out import need
-from tests.nodes import Node, make_world, start_mesh, wait_for
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 
 pytestmark = pytest.mark.slow
 

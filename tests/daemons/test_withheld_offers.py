@@ -15,8 +15,8 @@ from click.testing import Result
 
 from scenarios.real.hosts import Host
 from tests.daemons.lans import plug
-from tests.left_out import need
-from tests.nodes import Node, make_world, wait_for, wait_for_value, wait_until_all_alive
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, make_world, wait_for, wait_for_value, wait_until_all_alive
 
 pytestmark = pytest.mark.long
 

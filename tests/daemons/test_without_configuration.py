@@ -13,8 +13,8 @@ import pytest
 
 from scenarios.real.hosts import Host
 from tests.daemons.fresh import fresh
-from tests.loopback import PROGRAMS
-from tests.nodes import Node, control_socket, make_world, wait_for
+from tests.helpers.loopback import PROGRAMS
+from tests.helpers.nodes import Node, control_socket, make_world, wait_for
 
 ON_A_TERMINAL = """
 import os, pty, sys

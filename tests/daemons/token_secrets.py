@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from smeg.documents.tokens import HEAD, read_token
-from tests.loopback import spellings
+from tests.helpers.loopback import spellings
 
 PIECE = 16
 """So many characters of a token never appear elsewhere by chance."""

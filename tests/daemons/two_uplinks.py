@@ -18,7 +18,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.model.load_sharing import shards
 from tests.daemons import ping_responder
 from tests.daemons.real_meshes import Meshes
-from tests.nodes import all_at_once
+from tests.helpers.nodes import all_at_once
 
 MESH = "porto"
 EXITS = ("x1", "x2")

@@ -6,7 +6,7 @@ import json
 from typing import Any
 
 from scenarios.real.hosts import Host
-from tests.nodes import PATIENCE
+from tests.helpers.nodes import PATIENCE
 
 
 def cli(host: Host, *argv: str, status: int = 0) -> Any:

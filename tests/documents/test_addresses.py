@@ -24,8 +24,8 @@ from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import NodeKey, Secret, check_ed25519, from_wireguard_text, node_key
 from smeg.errors import RemoteError
 from smeg.interface.interface_names import interface_name
-from tests.builders import QUICK, secret
 from tests.documents.vectors import NOT_CANONICAL, SMALL_ORDER, vectors
+from tests.helpers.builders import QUICK, secret
 
 KEYS = st.binary(min_size=32, max_size=32)
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from smeg.documents.annexes import MAX_LABEL_BYTES, Annex
 from smeg.documents.signing import Kind, encode, seal
 from smeg.errors import LocalError, RemoteError
-from tests.builders import QUICK, VERIFIER, MadeMesh
+from tests.helpers.builders import QUICK, VERIFIER, MadeMesh
 
 MESH = MadeMesh("annexes")
 FOUNDER = MESH.founder()

@@ -25,7 +25,7 @@ from smeg.documents.signing import Document
 from smeg.errors import RemoteError
 from smeg.membership.chain import USES_SLACK, Chain, MissingDocuments
 from smeg.replacing import replace
-from tests.builders import DAY, QUICK, VERIFIER, WALL, Invite, MadeMesh, Node, advertised, grant, secret
+from tests.helpers.builders import DAY, QUICK, VERIFIER, WALL, Invite, MadeMesh, Node, advertised, grant, secret
 
 MESH = MadeMesh("certificates")
 FOUNDER = MESH.founder()

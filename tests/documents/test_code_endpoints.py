@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.code_endpoints import gossip_endpoints, tunnel_endpoints
 from smeg.documents.endpoints import Endpoint
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 GOSSIP, TUNNEL = Endpoint("10.0.0.5", 51800), Endpoint("10.0.0.5", 51820)
 PLACES = st.builds(

@@ -26,8 +26,8 @@ from smeg.documents.removes import read_remove, seal_evict
 from smeg.documents.signing import MAX_DOCUMENT, MAX_REMOVE, Kind, encode, read, seal, signed_part
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
-from tests.builders import QUICK, VERIFIER, MadeMesh, Node, NodeLedger, secret
 from tests.documents.json_values import JSON
+from tests.helpers.builders import QUICK, VERIFIER, MadeMesh, Node, NodeLedger, secret
 
 MESH = MadeMesh("documents")
 FOUNDER = MESH.founder()

@@ -9,7 +9,7 @@ import pytest
 
 from smeg.documents.keys import Secret, node_key, possession, sign, x25519_public
 from smeg.errors import RemoteError
-from tests.builders import secret
+from tests.helpers.builders import secret
 
 ONE, OTHER = secret("one"), secret("other")
 

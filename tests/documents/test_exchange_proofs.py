@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.exchange_proofs import prove_keys, proves_keys
 from smeg.documents.keys import Secret, node_key, x25519_public
-from tests.builders import QUICK, secret
+from tests.helpers.builders import QUICK, secret
 
 MESH, NODE = "abcdefgh234567", node_key(secret("node"))
 SECRETS = st.binary(min_size=32, max_size=32).map(Secret)

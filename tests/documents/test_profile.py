@@ -18,7 +18,7 @@ from smeg.documents.signing import Kind, encode, seal
 from smeg.errors import LocalError, RemoteError
 from smeg.messages import Request
 from smeg.model.stored import StoredMesh
-from tests.builders import QUICK, MadeMesh, record_of
+from tests.helpers.builders import QUICK, MadeMesh, record_of
 from tests.local.worlds import UntracedWorld
 
 MESH = "demo"

@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import Secret, node_key, sign, verify
-from tests.builders import QUICK, secret
 from tests.documents.vectors import NOT_CANONICAL, SMALL_ORDER
+from tests.helpers.builders import QUICK, secret
 
 SEED = secret("signer")
 KEY = node_key(SEED)

@@ -18,9 +18,9 @@ from smeg.documents.pasted_tokens import bare_token
 from smeg.documents.signing import Document
 from smeg.documents.tokens import HEAD, MAX_CONTACTS, Contact, _checksum, read_token, write_token
 from smeg.errors import LocalError
-from tests.builders import QUICK, MadeMesh
 from tests.documents.json_values import JSON
 from tests.documents.vectors import vectors
+from tests.helpers.builders import QUICK, MadeMesh
 
 VECTOR = vectors("internals/tokens.md", "token")
 TEXT: str = VECTOR["text"]

@@ -13,7 +13,7 @@ import dns.rcode
 import dns.rrset
 
 from tests.edges.transports import free_port
-from tests.loopback import fresh_address
+from tests.helpers.loopback import fresh_address
 
 Behaviour = Callable[[dns.message.Message, bool], list[dns.message.Message]]
 """Takes a query and whether it came by TCP. Returns the messages to send."""

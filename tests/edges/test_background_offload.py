@@ -12,7 +12,7 @@ import pytest
 from scenarios.real.hosts import HOME, World
 from smeg.edges.wireguard.background_offload import BackgroundOffload
 from tests.edges.nft_runs import PATIENT
-from tests.nodes import GENEROUS
+from tests.helpers.nodes import GENEROUS
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, RELAY, TWO, answer, data, initiate
 
 WAITING_NFT = """#!/bin/sh

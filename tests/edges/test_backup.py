@@ -24,7 +24,7 @@ from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 from smeg.model.stored import Ended
 from smeg.replacing import replace
-from tests.builders import WALL, secret
+from tests.helpers.builders import WALL, secret
 
 SHARED = SharedHere((Share(IPv4Network("192.168.1.0/24"), "office"),))
 PASSPHRASE = Secret("häuser".encode())

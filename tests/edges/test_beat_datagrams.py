@@ -31,7 +31,7 @@ from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.model.interface import DIRECT_MARK
 from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
-from tests.nodes import make_world
+from tests.helpers.nodes import make_world
 
 SENDER, RECEIVER = b"s" * 32, b"h" * 32
 BEAT = PayloadKind.BEAT.value + bytes(BEAT_BYTES - 1)

@@ -21,8 +21,8 @@ from smeg.errors import LocalError
 from smeg.local.codes.code_words import FIRST
 from smeg.local.codes.short_codes import ATTEMPTS, Code
 from tests.edges.transports import free_port
-from tests.nodes import wait_for
-from tests.odd_values import DEEP, OTHERS, TEXTS, variants
+from tests.helpers.nodes import wait_for
+from tests.helpers.odd_values import DEEP, OTHERS, TEXTS, variants
 
 SECONDS = 60.0
 # The process outlives the command that starts it, and ends with the code.

@@ -21,8 +21,8 @@ from smeg.edges.serving.control import ControlServer
 from smeg.edges.serving.control_client import MAX_PATH, call
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.requests import MAX_REPLY, MAX_REQUEST, Command
-from tests.canned_daemon import canned_daemon
 from tests.edges.control_servers import LONG, daemon
+from tests.helpers.canned_daemon import canned_daemon
 
 LONG_MS = 60_000
 SOON = LONG / 2

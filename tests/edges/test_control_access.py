@@ -18,9 +18,9 @@ import pytest
 
 from smeg.edges.serving.control import ControlServer, call
 from smeg.errors import LocalError
-from tests.canned_daemon import canned_daemon
 from tests.edges.control_servers import LONG, ROOT, SERVE, daemon
-from tests.nodes import wait_for
+from tests.helpers.canned_daemon import canned_daemon
+from tests.helpers.nodes import wait_for
 
 NOBODY = 65534
 

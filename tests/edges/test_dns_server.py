@@ -15,7 +15,7 @@ from smeg.edges.serving.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUE
 from smeg.edges.serving.tcp_server import MAX_UNSENT, Address
 from smeg.errors import LocalError
 from smeg.schedule import Schedule
-from tests.nodes import wait_for
+from tests.helpers.nodes import wait_for
 
 HERE = IPv6Address("::1")
 

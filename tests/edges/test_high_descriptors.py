@@ -9,7 +9,7 @@ from pathlib import Path
 
 from smeg.edges.system.sockets import is_readable
 from tests.edges.crowded import SELECT_LIMIT, crowded
-from tests.nodes import make_world
+from tests.helpers.nodes import make_world
 
 ROOT = Path(__file__).parents[2]
 USES_SELECT = re.compile(r"\bselect\.select\b|\bfrom select import\b|\bSelectSelector\b")

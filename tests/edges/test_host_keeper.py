@@ -10,7 +10,7 @@ from scenarios.real.hosts import HOME, World
 from tests.edges.keeper_checks import CHECKS, whatever_another_program_removes_comes_back
 from tests.edges.nft_runs import PATIENT, TOP
 from tests.edges.routing_checks import ROUTING_CHECKS
-from tests.left_out import need
+from tests.helpers.left_out import need
 
 ALL_CHECKS = (*CHECKS, *ROUTING_CHECKS)
 QUICK = (whatever_another_program_removes_comes_back, ROUTING_CHECKS[0])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import zmq
 
 from smeg.edges.gossip.routers import RouterInbox
-from tests.nodes import wait_for
+from tests.helpers.nodes import wait_for
 
 
 def test_a_message_outlives_its_connection() -> None:

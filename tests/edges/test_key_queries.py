@@ -8,7 +8,7 @@ from smeg.edges.gossip.connections import Connections
 from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY, open_answer, seal_answer
 from smeg.edges.gossip.routers import Limits
 from smeg.schedule import Schedule
-from tests.nodes import GENEROUS
+from tests.helpers.nodes import GENEROUS
 
 CURVE, MESH = bytes(range(32)), "a" * 32
 

@@ -11,8 +11,8 @@ import pytest
 from scenarios.real.hosts import Host, World
 from smeg.model.interface import DIRECT_MARK, EXIT_MARK
 from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, set_resolvers, sh
-from tests.left_out import need
-from tests.nodes import wait_for
+from tests.helpers.left_out import need
+from tests.helpers.nodes import wait_for
 
 NAME, BY_UPSTREAM, BY_ROUTER, BY_FILE, STALE = "exit.example.org", "192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"
 LOOK_UP = """

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.loopback import daemon_factory
-from tests.nodes import wait_for
+from tests.helpers.loopback import daemon_factory
+from tests.helpers.nodes import wait_for
 
 SCRIPT = """
 import sys

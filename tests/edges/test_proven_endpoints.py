@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.proven_endpoints import LocalNetwork, proven_endpoints
 from smeg.edges.system.interfaces import LocalNetworks
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 OWN, NEIGHBOUR, IN_MESH = "192.168.1.2", "192.168.1.3", "fd62:9d3f:20f1:4d0::1"
 AROUND = LocalNetwork(

@@ -13,8 +13,8 @@ from collections import Counter
 import pytest
 
 from tests.edges.nft_runs import PATIENT, TOP
-from tests.left_out import need
-from tests.nodes import make_world, need_rewriting, wait_for
+from tests.helpers.left_out import need
+from tests.helpers.nodes import make_world, need_rewriting, wait_for
 
 SIZE = 1000
 TO_FIRST, TO_SECOND, TO_RELAY = 1, 2, 3

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from scenarios.real.hosts import Host, World
-from tests.nodes import need_rewriting, wait_for
+from tests.helpers.nodes import need_rewriting, wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -20,7 +20,7 @@ from smeg.edges.system import root_requests as r
 from smeg.errors import LocalError
 from smeg.model.openings import Opening
 from smeg.replacing import replace
-from tests.nodes import wait_for
+from tests.helpers.nodes import wait_for
 
 HELPER = """
 import os, pathlib, socket, sys

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from smeg.edges.netlink.host_routes import RoutedIpv4
-from tests.nodes import make_world
+from tests.helpers.nodes import make_world
 
 pytestmark = pytest.mark.slow
 

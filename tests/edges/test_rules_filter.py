@@ -14,8 +14,8 @@ from smeg.edges.firewalls.nftables import replacement
 from smeg.host.nft_text import contents
 from smeg.host.rules_filter import rules_filter
 from smeg.rules.access import targets
-from tests.left_out import need
-from tests.nodes import make_world, wait_for
+from tests.helpers.left_out import need
+from tests.helpers.nodes import make_world, wait_for
 from tests.rules.entities import ADA, BO, CY, ENTITIES, MESH, WEB, key
 from tests.rules.sample_rules import GROUPS, MEANT, SERVICES, allows, signed
 

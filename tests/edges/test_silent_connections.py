@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.edges.gossip.connections import SilentConnections
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 SOURCES = st.sampled_from(["192.0.2.1", "198.51.100.7", "2001:db8::/64"])
 

@@ -19,7 +19,7 @@ from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Batch, Inbound, Transport
 from smeg.errors import LocalError
 from tests.edges.transports import HOST, MESH, Outside, until
-from tests.nodes import GENEROUS
+from tests.helpers.nodes import GENEROUS
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1", "::ffff:127.0.0.1"])

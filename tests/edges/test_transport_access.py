@@ -16,7 +16,7 @@ from smeg.edges.gossip.events import Connected, InboundOpened, Reason
 from smeg.edges.gossip.routers import Limits
 from smeg.replacing import replace
 from tests.edges.transports import MESH, QUICK, Outside, server_address, until
-from tests.nodes import GENEROUS, wait_for
+from tests.helpers.nodes import GENEROUS, wait_for
 
 NO_STRANGERS = replace(QUICK, max_inbound_for_strangers=-1)
 

@@ -31,7 +31,7 @@ from smeg.edges.gossip.targets import RETRIED_WITHIN
 from smeg.errors import LocalError
 from smeg.schedule import Schedule
 from tests.edges.transports import HOST, MESH, Outside, free_port, until
-from tests.nodes import GENEROUS
+from tests.helpers.nodes import GENEROUS
 
 
 def test_the_next_endpoint_is_tried_when_one_refuses_or_says_nothing(outside: Outside) -> None:

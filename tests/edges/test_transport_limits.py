@@ -23,7 +23,7 @@ from smeg.edges.gossip.routers import Limits
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.edges.transports import MESH, QUICK, Node, Outside, drained, resident, server_address, until
-from tests.nodes import GENEROUS
+from tests.helpers.nodes import GENEROUS
 
 
 def test_random_bytes_and_silent_connections_are_shed_and_cost_little(outside: Outside) -> None:

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tests.nodes import make_world
+from tests.helpers.nodes import make_world
 
 MEETING = """
 import select, socket, sys

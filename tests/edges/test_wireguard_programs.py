@@ -9,7 +9,7 @@ import pytest
 
 from smeg.edges.wireguard import programs
 from smeg.edges.wireguard.speed import slow_version
-from tests.nodes import Node, make_world
+from tests.helpers.nodes import Node, make_world
 
 
 @pytest.fixture

@@ -19,7 +19,7 @@ from smeg.edges.gossip import frames
 from smeg.edges.gossip.routers import ZAP_DOMAIN, Limits, make_server
 from smeg.edges.gossip.zap import VERSION, AccessPolicy, Decide, ZapHandler, ZapStatus, answer
 from smeg.errors import RemoteError
-from tests.nodes import GENEROUS
+from tests.helpers.nodes import GENEROUS
 
 KEY = bytes(range(32))
 

@@ -19,7 +19,7 @@ from smeg.edges.gossip.events import Connected, ConnectFailed, Event, Reason
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
 from smeg.schedule import act_until_settled
-from tests.nodes import GENEROUS
+from tests.helpers.nodes import GENEROUS
 
 MESH = "abcdefgh234567"
 QUICK = Limits(handshake=0.5, answer=1.0, retry_first=0.02, retry_max=0.2, retry_max_if_accepted=0.2)

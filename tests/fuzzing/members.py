@@ -18,7 +18,7 @@ from smeg.paths.agreements import path_messages
 from smeg.paths.diagnosis import steps
 from smeg.wire import PayloadKind, pack, unpack
 from tests.fuzzing.target import Target, choose, choosing
-from tests.odd_annexes import MeshWithLiar
+from tests.helpers.odd_annexes import MeshWithLiar
 
 INPUTS_PER_MESH = 100
 """An input may evict its sender, or use up its rates. So the mesh is made anew after so many inputs."""

@@ -17,7 +17,7 @@ from smeg.model.route_policy import RoutePolicy
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 from smeg.replacing import replace
-from tests.variations import long_cases
+from tests.helpers.variations import long_cases
 
 LAN, FAR_LAN, PUBLIC = map(IPv4Network, ("192.168.1.0/24", "192.168.7.0/24", "198.51.100.0/24"))
 LAN_6, FAR_LAN_6, ADVERTISED = map(IPv6Network, ("2001:db8:1::/64", "2001:db8:7::/64", "2001:db8:80::/41"))

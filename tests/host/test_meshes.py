@@ -15,7 +15,7 @@ from smeg.model.exits import ExitSwitch
 from smeg.model.host_plan import Filter, HostSettings
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
-from tests.odd_annexes import MeshWithLiar
+from tests.helpers.odd_annexes import MeshWithLiar
 
 HOME = "a" * 32
 OTHER = NodeKey(bytes(32))

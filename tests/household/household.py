@@ -18,9 +18,9 @@ from scenarios.real.hosts import Host, World
 from smeg.errors import LocalError
 from tests.daemons.fresh import fresh
 from tests.daemons.phones import Phone
+from tests.helpers.nodes import GENEROUS, ask_daemon, is_of_daemon, wait_for
 from tests.household.situation import MEMBERS, NAME_OF_HOME, SERVER_AT_HOME, SERVER_IN_CLOUD, Situation
 from tests.household.town import GATEWAY, NETWORKS, Town
-from tests.nodes import GENEROUS, ask_daemon, is_of_daemon, wait_for
 from tests.random_hosts.network import Addresses, shell
 from tests.soak.mishaps import AS_AFTER_BOOT
 

@@ -9,11 +9,11 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
+from tests.helpers.nodes import PATIENCE, ask_daemon
 from tests.household.claims import Finding
 from tests.household.household import Household
 from tests.household.judge import Look
 from tests.household.situation import MEMBERS
-from tests.nodes import PATIENCE, ask_daemon
 from tests.random_hosts.agents import Agents
 from tests.random_hosts.probes import OPEN, Probe
 from tests.soak.expectations import has_worked

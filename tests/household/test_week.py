@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from scenarios.real.hosts import World
+from tests.helpers.left_out import need
+from tests.helpers.nodes import PATIENCE, make_world
+from tests.helpers.seeds import SEED
 from tests.household.events import Event, endless
 from tests.household.household import Household
 from tests.household.week import Week
-from tests.left_out import need
-from tests.nodes import PATIENCE, make_world
-from tests.seeds import SEED
 
 EVENTS = int(os.environ.get("SMEG_WEEK_EVENTS") or 10)
 CHECKOUT = os.environ.get("SMEG_WEEK_CHECKOUT")

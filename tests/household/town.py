@@ -11,8 +11,8 @@ from itertools import count, cycle
 from scenarios.real.hosts import Host, World
 from scenarios.real.nat import RULES
 from tests.daemons.lans import plug
+from tests.helpers.nodes import GENEROUS, wait_for
 from tests.household.situation import NAME_OF_HOME
-from tests.nodes import GENEROUS, wait_for
 from tests.random_hosts.network import shell
 
 GATEWAY = "192.88.99.1"

@@ -24,7 +24,7 @@ from smeg.paths.evidence.endpoint_search import Search
 from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.actors.device_bench import CONFIGURED, HOME, OTHER, members
-from tests.builders import WALL
+from tests.helpers.builders import WALL
 from tests.paths.agreements import agreed
 
 MESH = HOME.id

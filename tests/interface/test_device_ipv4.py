@@ -12,7 +12,7 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.static_clients import NEVER, StaticClient
 from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeLedger
 from tests.paths.sample_members import no_endpoints
 
 MESH = MadeMesh("device ipv4")

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from smeg.interface.interface_names import interface_name
 from smeg.model.interface import MAX_INTERFACE_NAME
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 NAMES = st.from_regex(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", fullmatch=True)
 MESHES = st.text("abcdefghijklmnopqrstuvwxyz234567", min_size=32, max_size=32)

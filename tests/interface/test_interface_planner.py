@@ -13,7 +13,7 @@ from smeg.model.interface import PeerStats
 from smeg.model.members import Members
 from smeg.paths.evidence.endpoint_search import Search
 from smeg.paths.view import View
-from tests.builders import WALL, MadeMesh, NodeLedger, grant
+from tests.helpers.builders import WALL, MadeMesh, NodeLedger, grant
 
 HOME = MadeMesh("home")
 OWN, OTHER = HOME.founder("own"), HOME.founder("other", serial=2)

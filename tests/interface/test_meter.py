@@ -22,7 +22,7 @@ from smeg.interface.meter import (
 )
 from smeg.paths.evidence.path_size import CHECK_INTERVAL, MIN_MTU, RAISE_INTERVAL, SMALL, STEP, PathSize
 from smeg.schedule import Schedule, act_until_settled
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 MTU = 1420
 ONE = NodeKey(bytes(32))

@@ -10,8 +10,8 @@ from smeg.interface.plan import difference
 from smeg.model.interface import InterfaceState
 from smeg.model.tracked_map import changed_keys
 from smeg.replacing import replace
+from tests.helpers.variations import long_cases
 from tests.interface.changing_mesh import ChangingMesh
-from tests.variations import long_cases
 
 ROLES = (Role.PEER, Role.CLIENT)
 PLANS = 100

@@ -16,7 +16,7 @@ from smeg.model import ipv4
 from smeg.model.interface import Table
 from smeg.paths.evidence.traffic import members_at, next_hops_to
 from smeg.replacing import replace
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 from tests.paths.sample_members import everybody, no_endpoints, peers, view_of
 
 OWN, *OTHERS = peers()

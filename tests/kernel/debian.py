@@ -10,7 +10,7 @@ from functools import cache
 from pathlib import Path
 
 from scenarios.real.installed import path
-from tests.cache import BUILD_SECONDS
+from tests.helpers.cache import BUILD_SECONDS
 
 
 class NoGuestError(Exception):

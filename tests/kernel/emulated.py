@@ -7,7 +7,7 @@ import re
 import shutil
 from pathlib import Path
 
-from tests.cache import cached
+from tests.helpers.cache import cached
 from tests.kernel import debian
 from tests.kernel.debian import NoGuestError, run
 from tests.kernel.guest import INIT, MEMORY_MIB, Boot

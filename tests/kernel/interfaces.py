@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.evidence import REPEAT
+from tests.helpers.evidence import REPEAT
 
 if TYPE_CHECKING:
     from scenarios.real.hosts import Host, World

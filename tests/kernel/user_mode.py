@@ -11,7 +11,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from tests.cache import cached
+from tests.helpers.cache import cached
 from tests.kernel import debian
 from tests.kernel.debian import NoGuestError, run
 from tests.kernel.guest import INIT, MEMORY_MIB, Boot

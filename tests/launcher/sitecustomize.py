@@ -1,7 +1,7 @@
 """The launcher of `smeg-node` and `smeg-cli` in tests: it gives them seeded entropy instead of the kernel's.
 
-`tests/seeds.py` puts this folder on `PYTHONPATH`. So Python runs this file first, whoever starts the program, and the
-product needs no switch that weakens its keys. Keys that C libraries draw for one session stay random.
+`tests/helpers/seeds.py` puts this folder on `PYTHONPATH`. So Python runs this file first, whoever starts the program,
+and the product needs no switch that weakens its keys. Keys that C libraries draw for one session stay random.
 """
 
 import os

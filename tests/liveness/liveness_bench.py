@@ -25,7 +25,7 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.refresh import Refresh
 from smeg.model.members import Members, Ranks
 from smeg.wire import PayloadKind, pack
-from tests.builders import MadeMesh, NodeLedger, grant
+from tests.helpers.builders import MadeMesh, NodeLedger, grant
 
 MESH = MadeMesh("heartbeat")
 HB = 5.0

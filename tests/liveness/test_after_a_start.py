@@ -6,8 +6,8 @@ import pytest
 
 from scenarios.simulated.stage import SimulatedStage
 from smeg.answers.metrics import Process
+from tests.helpers.variations import long_cases
 from tests.paths.random_networks import started_stage
-from tests.variations import long_cases
 
 STEP = 0.2
 """Seconds between two pings."""

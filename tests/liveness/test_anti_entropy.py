@@ -10,8 +10,8 @@ from smeg.liveness.anti_entropy import REPAIR_AFTER, REPAIR_INTERVAL
 from smeg.liveness.beat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.wire import PayloadKind, pack
+from tests.helpers.standing_mesh import StandingMesh
 from tests.liveness.liveness_bench import FAST, FIRST, LAST, MESH, PEERS, SECOND, OneCore, members
-from tests.standing_mesh import StandingMesh
 
 
 def test_a_watched_member_whose_digest_keeps_differing_is_sent_the_deaths_and_the_answers() -> None:

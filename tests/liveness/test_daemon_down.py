@@ -9,6 +9,7 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.detection import Detection
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.wire import PayloadKind, pack
+from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import (
     FIRST,
     HB,
@@ -23,7 +24,6 @@ from tests.liveness.liveness_bench import (
     refresh,
 )
 from tests.liveness.observing import OTHERS, SUBJECT, UNWATCHED, Observer
-from tests.variations import long_cases
 
 # Two observers are needed.
 

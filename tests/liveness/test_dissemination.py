@@ -8,8 +8,8 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.wire import PayloadKind, pack, unpack
+from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import FAST, SECOND, Bench, OneCore, members
-from tests.variations import long_cases
 
 FORTY = members(40)
 NEAR = FORTY.rings.neighbours(SECOND)

@@ -17,9 +17,9 @@ from smeg.liveness.probes import NEWCOMER_GRACE
 from smeg.model.members import Members
 from smeg.replacing import replace
 from smeg.wire import PayloadKind, pack
+from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FAST, HB, MESH, SLOW, Bench, OneCore, changed, members
 from tests.liveness.observing import KNOWN, OTHERS, OWN, STEP, SUBJECT, TIMEOUT, UNWATCHED, Observer
-from tests.variations import long_cases
 
 # Timeouts.
 

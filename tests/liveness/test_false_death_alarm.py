@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.false_death_alarm import FALSE_REPORTS, REPORT_WINDOW, FalseDeathAlarm
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.wire import PayloadKind, pack
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 from tests.liveness.liveness_bench import EVERYBODY, PEERS, SECOND, OneCore, members
 
 

@@ -11,8 +11,8 @@ from smeg.liveness.flap_damping import FLAP_WINDOW, FLAPS, HOLD_TIME, FlapDampin
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack
+from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import FIRST, HB, LAST, SECOND, THIRD, Bench, OneCore, members, received
-from tests.variations import long_cases
 
 SAMPLE_EVERY = 0.07
 """Seconds between two checks of which members are thought dead."""

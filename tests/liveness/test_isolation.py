@@ -12,6 +12,7 @@ from smeg.liveness.beat import Beat
 from smeg.liveness.isolation import EAGER_ROUNDS, LATER_PINGS, MAX_CONTACTS, PINGS, Isolation
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack
+from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import (
     EVERYBODY,
     FAST,
@@ -25,7 +26,6 @@ from tests.liveness.liveness_bench import (
     members,
     refresh,
 )
-from tests.variations import long_cases
 
 KEYS = tuple(NodeKey(number.to_bytes(2, "big") * 16) for number in range(500))
 

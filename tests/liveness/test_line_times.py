@@ -6,7 +6,7 @@ from smeg import messages as m
 from smeg.liveness.line_times import LineTimes
 from smeg.membership.switchboard import Switchboard
 from smeg.model.round_trip import UNKNOWN, RoundTrip
-from tests.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeLedger
 
 MESH = MadeMesh("home")
 NEAR, FAR = MESH.founder("near"), MESH.founder("far")

@@ -20,7 +20,7 @@ from smeg.model.members import Members
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, REFUSED, SILENT, members
-from tests.builders import MadeMesh, Node, grant
+from tests.helpers.builders import MadeMesh, Node, grant
 
 CLIENT = HOME.joined("client", HOME.invite("clients"), OBSERVER, given=grant(Role.CLIENT))
 A, B = Endpoint("192.0.2.1", 1), Endpoint("192.0.2.2", 2)

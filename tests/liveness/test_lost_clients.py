@@ -13,8 +13,8 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import GRACE
 from smeg.wire import PayloadKind, pack
+from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, Bench, OneCore, members, refresh
-from tests.variations import long_cases
 
 FAST = Detection()
 KNOWN = members(40, 4)

@@ -26,7 +26,8 @@ from smeg.liveness.member_states import (
 from smeg.liveness.refresh import KEPT_EPOCHS
 from smeg.model.rings import Rings
 from smeg.wire import PayloadKind, pack, unpack
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
+from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import (
     EVERYBODY,
     FIRST,
@@ -42,7 +43,6 @@ from tests.liveness.liveness_bench import (
     refresh,
     run_epochs,
 )
-from tests.variations import long_cases
 
 GRACE = 30.0
 KEYS = [NodeKey(bytes([number]) * 32) for number in range(3)]

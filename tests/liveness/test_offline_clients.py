@@ -4,8 +4,8 @@ import pytest
 
 from actors.runtimes.address import ActorKind
 from scenarios.simulated.gossip import Moved
+from tests.helpers.standing_mesh import StandingMesh
 from tests.local.worlds import codes
-from tests.standing_mesh import StandingMesh
 
 
 def test_a_client_that_hears_nobody_says_so_within_20_seconds():

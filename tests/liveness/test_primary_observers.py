@@ -14,8 +14,8 @@ from smeg.model.members import Members
 from smeg.model.rings import RINGS
 from smeg.replacing import replace
 from smeg.wire import PayloadKind
+from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import Bench, members
-from tests.variations import long_cases
 
 TIMEOUT = 3.0
 KNOWN = members(16)

@@ -17,7 +17,8 @@ from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import EPOCHS_AT_ONCE, GRACE, SILENT_EPOCHS, Refresh, read
 from smeg.model.members import Ranks
 from smeg.wire import PayloadKind, pack, unpack
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
+from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import (
     EVERYBODY,
     FIRST,
@@ -34,7 +35,6 @@ from tests.liveness.liveness_bench import (
     refresh_of,
     run_epochs,
 )
-from tests.variations import long_cases
 
 # Bitmaps.
 

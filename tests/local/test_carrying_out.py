@@ -10,7 +10,7 @@ from smeg.commands.profile import PUT_ALIAS
 from smeg.local.behaviours import Behaviours
 from smeg.local.requests import function_for
 from smeg.model.record_settings import MeshSettings, RoleSetting
-from tests.builders import MadeMesh
+from tests.helpers.builders import MadeMesh
 from tests.local.worlds import context_of
 
 

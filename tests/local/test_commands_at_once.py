@@ -11,11 +11,11 @@ import pytest
 from smeg import messages as m
 from smeg.commands.catalogue import COMMANDS
 from smeg.local.saving import RETRY_AFTER
+from tests.helpers.seeds import SEED
+from tests.helpers.variations import long_cases
 from tests.local.admins_world import MESH, AdminsWorld
 from tests.local.changing_requests import REQUESTS, Answer, RequestWorld
 from tests.local.worlds import refusal
-from tests.seeds import SEED
-from tests.variations import long_cases
 
 ABOUT_THE_HOST = {
     *("reload", "rename", "exit", "share", "unshare", "ipv4", "accept-domain", "decline-domain"),

@@ -15,7 +15,7 @@ from smeg.model.members import Members
 from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeLedger
 from tests.local.worlds import context_of
 
 MESH = MadeMesh("introduction")

@@ -26,7 +26,7 @@ from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack
-from tests.builders import QUICK, WALL, MadeMesh, grant, secret
+from tests.helpers.builders import QUICK, WALL, MadeMesh, grant, secret
 
 MESH = MadeMesh("home")
 CURVE = x25519_public(secret("host curve"))

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from smeg.answers.mesh_view import find_memberships
+from tests.helpers.variations import long_cases
 from tests.local.name_targets import led_to
 from tests.local.worlds import UntracedWorld
-from tests.variations import long_cases
 
 SEEDS = [0, 1, *long_cases(2, 3)]
 

@@ -22,8 +22,8 @@ from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.members import Members
 from smeg.replacing import replace
 from smeg.routing.received_advertisements import AFTER_START
-from tests.builders import QUICK, MadeMesh, NodeLedger, record_of
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import QUICK, MadeMesh, NodeLedger, record_of
+from tests.helpers.mesh_facts import facts_changed
 
 MESH = MadeMesh("own annexes")
 NODE = MESH.founder()

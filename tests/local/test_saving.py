@@ -16,7 +16,7 @@ from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.builders import MadeMesh
+from tests.helpers.builders import MadeMesh
 from tests.local.worlds import context_of, quick_mesh
 
 MESH = MadeMesh("kept")

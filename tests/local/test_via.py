@@ -15,7 +15,7 @@ from smeg.membership.switchboard import Switchboard
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
-from tests.builders import WALL, Node, NodeLedger, grant, secret
+from tests.helpers.builders import WALL, Node, NodeLedger, grant, secret
 from tests.local.via_token import ADDRESS, FOUNDER, GONE, INVITE, KEYS, MESH, OTHER, PLACE, TOKEN
 
 PEER = MESH.joined("peer", INVITE, FOUNDER)

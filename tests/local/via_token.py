@@ -6,7 +6,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key, x25519_public
 from smeg.documents.tokens import Contact, read_token, write_token
 from smeg.local.joining import JoinKeys
-from tests.builders import MadeMesh, secret
+from tests.helpers.builders import MadeMesh, secret
 
 MESH, OTHER = MadeMesh("via"), MadeMesh("elsewhere")
 INVITE = MESH.invite("fleet", uses=1000)

@@ -15,7 +15,7 @@ from smeg.errors import LocalError, Problem
 from smeg.local.context import MeshContext
 from smeg.local.settings import Keys
 from smeg.model.stored import StoredMesh
-from tests.builders import VERIFIER, WALL, MadeMesh, Node
+from tests.helpers.builders import VERIFIER, WALL, MadeMesh, Node
 
 DAY = 24 * 3600
 

@@ -14,7 +14,7 @@ import re
 from pathlib import Path
 
 from smeg.edges.packaging.running import LOCKS
-from tests.cache import build_step, cached
+from tests.helpers.cache import build_step, cached
 from tests.machines import packages, trees
 from tests.machines.machine import Machine
 

@@ -11,11 +11,11 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.helpers.nodes import wait_for
 from tests.machines import packages, trees
 from tests.machines.bed import Bed, switch_on
 from tests.machines.machine import Machine
 from tests.machines.router import Nat
-from tests.nodes import wait_for
 
 WITH_SSH = ("openssh-server", "sudo")
 BARE_WITH_SSH = (trees.BARE, *WITH_SSH)

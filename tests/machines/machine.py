@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.helpers.nodes import wait_for
 from tests.machines import trees
 from tests.machines.router import ADDRESS, NETWORK, Nat, Router, hardware_address
 from tests.machines.shell import Shell
-from tests.nodes import wait_for
 
 INTERFACE = "eth0"
 _BOOT_SECONDS = 40

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from smeg.edges.packaging.running import LOCKS
-from tests.cache import CACHE, build_step, cached, forget_unused
+from tests.helpers.cache import CACHE, build_step, cached, forget_unused
 from tests.machines.machine import Machine
 from tests.machines.trees import layers
 

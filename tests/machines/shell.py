@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import pytest
 
-from tests.nodes import PATIENCE, wait_for
+from tests.helpers.nodes import PATIENCE, wait_for
 
 COMMAND_SECONDS = 180
 _ENVIRONMENT = (

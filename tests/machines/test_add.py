@@ -6,12 +6,12 @@ import json
 
 import pytest
 
+from tests.helpers.nodes import wait_for, wait_for_value
 from tests.machines import packages
 from tests.machines.bed import Bed
 from tests.machines.logins import PASSWORD, answer_to, as_alice, at_terminal, boot_laptop, boot_server, members
 from tests.machines.machine import Machine
 from tests.machines.user import ping, wait_until_all_reach_each_other
-from tests.nodes import wait_for, wait_for_value
 
 ONLY_SSH = """nft 'add table inet wall; add chain inet wall input { type filter hook input priority 0; policy drop; }
 add rule inet wall input ct state established accept; add rule inet wall input iifname != eth0 accept

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from smeg.host.packet_path import TABLE
+from tests.helpers.nodes import wait_for
 from tests.machines.bed import Bed
 from tests.machines.machine import Machine
 from tests.machines.router import ADDRESS, INTERNET, INTERNET_NAME
@@ -22,7 +23,6 @@ from tests.machines.traffic import (
 )
 from tests.machines.traffic_program import PORT
 from tests.machines.user import form_mesh, install, mesh_addresses, ping
-from tests.nodes import wait_for
 
 CYCLES = """
 for verb in $(yes start reload stop | head -n 10); do

@@ -13,13 +13,13 @@ from typing import Any
 import pytest
 import yaml
 
+from tests.helpers.nodes import wait_for_value
 from tests.machines import packages
 from tests.machines.bed import Bed, open_bed
 from tests.machines.images import DOCKER, import_base_images
 from tests.machines.machine import Machine
 from tests.machines.trees import WITHOUT_NFTABLES
 from tests.machines.user import PACKAGE, install
-from tests.nodes import wait_for_value
 
 RELEASE = 13
 ON_ADMIN = ("ansible-core", "openssh-client", "openssh-server", "prometheus", "promtool", "curl")

@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 import re
 
+from tests.helpers.nodes import wait_for_value
 from tests.machines.bed import open_bed, switch_on
 from tests.machines.machine import Machine
 from tests.machines.router import ADDRESS, INTERNET
 from tests.machines.user import install, invitation, ping
-from tests.nodes import wait_for_value
 
 SEARCH_DOMAIN = "/etc/systemd/resolved.conf.d/search.conf"
 

@@ -8,10 +8,10 @@ from itertools import permutations
 
 import pytest
 
+from tests.helpers.nodes import wait_for_value
 from tests.machines.bed import Bed, switch_on
 from tests.machines.machine import Machine
 from tests.machines.user import form_mesh, install, mesh_name, ping
-from tests.nodes import wait_for_value
 
 ALLOWED, FORBIDDEN = 8080, 9090
 """Two ports on every machine. The firewalls let both through, and the rules of the mesh only the first."""

@@ -7,6 +7,7 @@ import re
 
 import pytest
 
+from tests.helpers.nodes import wait_for_value
 from tests.machines.bed import Bed
 from tests.machines.machine import Machine
 from tests.machines.router import INTERNET
@@ -22,7 +23,6 @@ from tests.machines.traffic import (
 from tests.machines.traffic_program import PORT
 from tests.machines.user import form_mesh, install, mesh_addresses, ping
 from tests.machines.watching import files_left, traces_in_the_running_system
-from tests.nodes import wait_for_value
 from tests.released.programs import commit_of
 
 OFFICE, PRINTER = "192.168.1.0/24", "192.168.1.20"

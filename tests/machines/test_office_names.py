@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 import pytest
 
+from tests.helpers.pasting import ROOT, blocks
 from tests.machines.bed import Bed, switch_on
 from tests.machines.machine import Machine
 from tests.machines.router import ADDRESS, INTERNET, INTERNET_NAME
 from tests.machines.user import form_mesh, install, mesh_addresses
-from tests.pasting import ROOT, blocks
 
 HTTPS_GUIDE = "docs/guides/https.md"
 DNSMASQ = "dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --bind-interfaces"

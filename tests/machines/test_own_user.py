@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 
+from tests.helpers.nodes import wait_for_value
 from tests.machines.bed import Bed
 from tests.machines.machine import Machine
 from tests.machines.processes import DAEMON, HELPER
 from tests.machines.user import form_mesh, install, ping, wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost, traces_in_the_running_system
-from tests.nodes import wait_for_value
 from tests.released.programs import commit_of
 
 CONFIG = "/etc/smegmesh/node.yaml"

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.helpers.nodes import wait_for
 from tests.machines.machine import Machine
 from tests.machines.watching import no_ping_lost
-from tests.nodes import wait_for
 
 ASK_API = """python3 -c '
 from urllib.request import Request, urlopen

@@ -8,13 +8,13 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
+from tests.helpers.nodes import wait_for_value
 from tests.machines import packages
 from tests.machines.bed import Bed
 from tests.machines.logins import WITH_SSH, answer_to, as_alice, at_terminal, boot_laptop, boot_server, members
 from tests.machines.machine import Machine
 from tests.machines.user import mesh_name, wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost
-from tests.nodes import wait_for_value
 from tests.released.programs import commit_of
 
 NEWER = "9.0.0"

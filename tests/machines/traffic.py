@@ -8,12 +8,12 @@ import sys
 from collections.abc import Collection
 from pathlib import Path
 
+from tests.helpers.nodes import wait_for
 from tests.machines import traffic_program
 from tests.machines.bed import Bed, switch_on
 from tests.machines.machine import INTERFACE, Machine
 from tests.machines.router import ADDRESS, INTERNET, INTERNET_NAME, Router
 from tests.machines.traffic_program import PORT
-from tests.nodes import wait_for
 
 ROUTER_6 = "2001:db8::1"
 INTERNET_6 = "2001:db8:ffff::1"

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
 
-from tests.cache import build_step, cached
+from tests.helpers.cache import build_step, cached
 
 RELEASES = {12: "bookworm", 13: "trixie"}
 BASE_PACKAGES = (

@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from tests.helpers.nodes import wait_for, wait_for_value
 from tests.machines.machine import Machine
 from tests.machines.user import mesh_name
-from tests.nodes import wait_for, wait_for_value
 
 
 @contextmanager

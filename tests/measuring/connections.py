@@ -8,9 +8,9 @@ import time
 from collections.abc import Callable, Iterator
 
 from scenarios.real.hosts import World
+from tests.helpers.nodes import Node, wait_for, wait_for_value
 from tests.measuring.crowd import MESH, Crowd
 from tests.measuring.processes import processor_seconds, resident_mib
-from tests.nodes import Node, wait_for, wait_for_value
 
 LAN, ADDRESS_IN_LAN = "2001:db8:7::/64", "2001:db8:7::1"
 REST_SECONDS = 45.0

@@ -22,11 +22,11 @@ from smeg.errors import LocalError
 from smeg.membership.range_digest import EMPTY
 from smeg.replacing import replace
 from smeg.wire import PayloadKind, pack
+from tests.helpers.nodes import Node
+from tests.helpers.seeds import SEED
 from tests.measuring import played_clients
 from tests.measuring.watching import wait_until
-from tests.nodes import Node
 from tests.released.programs import SOURCES as REPOSITORY
-from tests.seeds import SEED
 
 MESH = "large"
 SOURCES = IPv4Network("198.18.0.0/16")

@@ -11,11 +11,11 @@ from subprocess import TimeoutExpired
 
 from scenarios.real.hosts import Process, World
 from smeg.errors import LocalError
+from tests.helpers.nodes import Node
 from tests.measuring.crowd import MESH, Crowd
 from tests.measuring.processes import processor_seconds, resident_mib
 from tests.measuring.release import compared, launcher, released
 from tests.measuring.watching import PATIENCE, Prunes, alive, duration, durations, seconds_until, wait_until
-from tests.nodes import Node
 
 RELEASE = 5
 CHANGE_EVERY = 10

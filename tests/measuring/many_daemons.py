@@ -17,10 +17,10 @@ from typing import TypeVar
 
 from scenarios.real.hosts import World
 from smeg.errors import LocalError
+from tests.helpers.nodes import Node
 from tests.measuring.processes import processor_seconds, resident_mib
 from tests.measuring.release import launcher, released
 from tests.measuring.watching import PATIENCE, Prunes, alive, duration, durations, seconds_until, wait_until
-from tests.nodes import Node
 
 MESH = "many"
 PEERS = 5

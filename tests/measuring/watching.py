@@ -11,7 +11,7 @@ from math import inf
 from statistics import median
 
 from smeg.errors import LocalError
-from tests.nodes import Node
+from tests.helpers.nodes import Node
 
 PATIENCE = 90.0
 """In seconds."""

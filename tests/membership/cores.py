@@ -10,7 +10,7 @@ from smeg.documents.signing import Document
 from smeg.membership.core import Membership
 from smeg.membership.ledger import Ledger
 from smeg.wire import PayloadKind, pack
-from tests.builders import VERIFIER, WALL, MadeMesh, Node
+from tests.helpers.builders import VERIFIER, WALL, MadeMesh, Node
 
 MESH = MadeMesh("membership")
 OWN, TALKER, *OTHERS = (MESH.founder(f"member {number}") for number in range(12))

@@ -21,7 +21,7 @@ from smeg.membership.first_state import FirstState
 from smeg.membership.ledger import Ledger
 from smeg.replacing import replace
 from smeg.wire import PayloadKind, chunks
-from tests.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, grant
+from tests.helpers.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, grant
 
 HOUR = 3600
 STEP = 600

@@ -8,7 +8,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.records import Record
 from smeg.documents.removes import AdminDocument, Leave
 from smeg.membership.replica import Replica
-from tests.builders import Node, NodeLedger
+from tests.helpers.builders import Node, NodeLedger
 
 Statement = Record | Leave | AdminDocument | Annex
 

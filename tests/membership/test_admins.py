@@ -18,7 +18,7 @@ from smeg.documents.removes import admin_fields, invite_fields, seal_evict
 from smeg.documents.signing import Kind, encode, seal
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster, Verdict
-from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, remove_of
+from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, remove_of
 
 MESH = MadeMesh("admins")
 FOUNDER, VICTIM = MESH.founder(), MESH.founder("victim")

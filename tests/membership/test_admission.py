@@ -16,7 +16,7 @@ from smeg.documents.signing import Document, read
 from smeg.errors import RemoteError
 from smeg.membership.admission import Admission, MembershipEnded
 from smeg.replacing import replace
-from tests.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger, grant, secret
+from tests.helpers.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger, grant, secret
 from tests.membership.replicas import ledger_with
 
 MESH = MadeMesh("admission")

@@ -17,7 +17,7 @@ from smeg.documents.signing import Document, read
 from smeg.membership import replica as replica_module
 from smeg.membership.ledger import ANNEX_BYTES_RATE, ANNEXES_BURST
 from smeg.membership.replica import Outcome, Replica
-from tests.builders import QUICK, WALL, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
+from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
 from tests.membership.replicas import Statement, contents, fill, merged, replica_of
 
 MESH = MadeMesh("annexes")

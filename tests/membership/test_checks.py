@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from smeg.documents.records import OwnRecord, seal_record
 from smeg.documents.removes import seal_evict, seal_leave
 from smeg.documents.signing import Document, Kind, seal
-from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, grant
+from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, grant
 from tests.membership.universe import universe
 
 MESH = MadeMesh("intake")

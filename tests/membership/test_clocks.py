@@ -11,7 +11,7 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.membership.clocks import TOLERATED_SKEW, Clocks, time_payload
 from smeg.wire import unpack
-from tests.builders import QUICK, WALL
+from tests.helpers.builders import QUICK, WALL
 from tests.local.worlds import UntracedWorld, codes
 
 

@@ -16,8 +16,8 @@ from smeg.model.devices.static_clients import LABEL, StaticClient, body
 from smeg.model.members import Members
 from smeg.names.zone import Target, Zone
 from smeg.names.zone_meshes import reverse_name
-from tests.builders import QUICK, WALL
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import QUICK, WALL
+from tests.helpers.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, SERVER, alias, id_of, labels, members, show
 from tests.routing.routed_meshes import annex
 

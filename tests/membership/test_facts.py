@@ -17,7 +17,7 @@ from smeg.model import ipv4
 from smeg.model.devices import evictions, static_clients
 from smeg.model.devices.static_clients import NEVER, StaticClient
 from smeg.model.mesh_facts import MeshFacts
-from tests.builders import VERIFIER, WALL, MadeMesh
+from tests.helpers.builders import VERIFIER, WALL, MadeMesh
 
 MESH = MadeMesh("facts")
 OWN, PEER = MESH.founder("own"), MESH.founder("peer")

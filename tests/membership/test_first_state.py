@@ -15,7 +15,7 @@ from smeg.membership.first_state import INTERRUPTED_AFTER, OVERDUE_AFTER, FirstS
 from smeg.membership.ledger import Ledger
 from smeg.model.arrival import Arrival
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack, unpack
-from tests.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger
+from tests.helpers.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger
 
 MESH = MadeMesh("first state")
 PEER, NEWCOMER = MESH.founder("peer"), MESH.founder("newcomer")

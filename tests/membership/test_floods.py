@@ -18,7 +18,7 @@ from smeg.membership.chain import USES_SLACK
 from smeg.membership.ledger import RECORDS_BURST
 from smeg.membership.roster import Verdict
 from smeg.wire import PayloadKind, pack, unpack
-from tests.builders import WALL, MadeMesh, Node, NodeLedger
+from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger
 from tests.membership import cores
 
 MESH = MadeMesh("flood")

@@ -8,7 +8,7 @@ from smeg.documents.admin_documents import seal_forgetting
 from smeg.documents.records import MAX_ADMITTED
 from smeg.liveness.member_states import MemberState, MemberStates, StateUpdate
 from smeg.membership.roster import Verdict
-from tests.builders import WALL, MadeMesh, NodeLedger, record_of, secret
+from tests.helpers.builders import WALL, MadeMesh, NodeLedger, record_of, secret
 
 MESH = MadeMesh("forgetting")
 FOUNDER = MESH.founder()

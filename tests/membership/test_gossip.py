@@ -14,7 +14,7 @@ from smeg.documents.signing import Document
 from smeg.membership import repair_rounds
 from smeg.membership.core import Membership
 from smeg.wire import PayloadKind
-from tests.builders import Node
+from tests.helpers.builders import Node
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, spread
 
 ROOT = PayloadKind.ROOT_DIGEST.value

@@ -17,7 +17,7 @@ from smeg.documents.removes import Remove, seal_evict
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.membership.history import entries
-from tests.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeLedger
 from tests.local.worlds import UntracedWorld, quick_mesh
 
 Events = list[tuple[str, str, str]]

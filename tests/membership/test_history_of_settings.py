@@ -18,7 +18,7 @@ from smeg.model.devices.evictions import setting_name
 from smeg.model.settings import name_merging
 from smeg.model.settings.name_merging import Decision
 from smeg.model.settings.setting_kinds import KINDS
-from tests.builders import WALL, MadeMesh, NodeLedger
+from tests.helpers.builders import WALL, MadeMesh, NodeLedger
 from tests.local.admins_world import AdminsWorld
 from tests.released import programs
 from tests.released.kept import COMMITS

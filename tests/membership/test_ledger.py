@@ -12,7 +12,7 @@ from smeg.membership.ledger import MAX_AUTHORS, Ledger
 from smeg.membership.roster import Roster
 from smeg.replacing import replace
 from smeg.wire import MAX_PAYLOAD, unpack
-from tests.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, grant
+from tests.helpers.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, grant
 from tests.membership.universe import universe
 
 MESH = MadeMesh("ledger")

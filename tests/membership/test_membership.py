@@ -23,7 +23,7 @@ from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.rumours import RUMOUR_WINDOW
 from smeg.wire import PayloadKind, pack, unpack
-from tests.builders import VERIFIER, WALL, Node, grant
+from tests.helpers.builders import VERIFIER, WALL, Node, grant
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received, spread
 
 A = TypeVar("A")

@@ -1,4 +1,4 @@
-"""The tool that looks for mistakes which no test notices: `python -m tests.mutation`."""
+"""The tool that looks for mistakes which no test notices: `python -m tests.helpers.mutation`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import ast
 
 import pytest
 
-from tests.mutation import mutants
+from tests.helpers.mutation import mutants
 
 
 @pytest.mark.parametrize("module", ["admission"])

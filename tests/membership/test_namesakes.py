@@ -11,7 +11,7 @@ from smeg.documents.records import OwnRecord
 from smeg.membership.name_conflicts import name_keepers
 from smeg.model.members import Members
 from smeg.names.index import MeshNames
-from tests.builders import QUICK, MadeMesh, NodeLedger
+from tests.helpers.builders import QUICK, MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")
 NODES = [HOME.founder(f"n{number}") for number in range(5)]

@@ -15,7 +15,7 @@ from smeg.membership.answer_limits import TOTAL_REPAIR_BURST, AnswerLimits
 from smeg.membership.introductions import introduction_payload
 from smeg.membership.join_bursts import BATCH_SECONDS, SINGLE_JOINS
 from smeg.wire import PayloadKind, pack, unpack
-from tests.builders import grant
+from tests.helpers.builders import grant
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received
 
 PEER = OTHERS[0]

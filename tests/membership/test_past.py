@@ -17,7 +17,7 @@ from smeg.membership.ledger import Ledger
 from smeg.membership.roster import Verdict
 from smeg.replacing import replace
 from smeg.wire import PayloadKind, pack, unpack
-from tests.builders import DAY, VERIFIER, Node, grant, record_of
+from tests.helpers.builders import DAY, VERIFIER, Node, grant, record_of
 from tests.membership.fleet import HOUR, STEP, Fleet, Peer
 
 YEAR = 365 * DAY

@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.presence_reports import KEY_PREFIX_BYTES, MAX_NAMED, PresenceReport, read_presence_report
 from smeg.documents.records import OwnRecord
 from smeg.membership.presence import YEAR
-from tests.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeLedger, grant
+from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeLedger, grant
 
 MESH = MadeMesh("presence")
 TODAY = WALL // DAY

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY, LEAF, MAX_DEPTH, RangeDigest
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 # These keys have few different beginnings, so that some ranges are crowded and some trees are deep.
 KEYS = st.tuples(st.binary(min_size=1, max_size=2), st.integers(0, 40)).map(

@@ -13,7 +13,7 @@ from smeg.documents.keys import Secret, node_key, x25519_public
 from smeg.documents.removes import HistoryList
 from smeg.membership.roster import Verdict
 from smeg.replacing import replace
-from tests.builders import VERIFIER, WALL, MadeMesh, NodeLedger
+from tests.helpers.builders import VERIFIER, WALL, MadeMesh, NodeLedger
 from tests.membership.replicas import ledger_with
 
 MESH = MadeMesh("roster")

@@ -16,7 +16,7 @@ from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY, FAN_OUT
 from smeg.membership.repair import MAX_LISTED, MAX_RANGES
 from smeg.wire import PayloadKind, pack, unpack
-from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, Node
+from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, Node
 from tests.membership.replicas import merged
 
 MESH = MadeMesh("repair")

@@ -14,7 +14,7 @@ from smeg.documents.records import MAX_STEP, Record
 from smeg.documents.removes import Remove
 from smeg.errors import RemoteError
 from smeg.membership.replica import Outcome, Replica
-from tests.builders import QUICK, VERIFIER, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
+from tests.helpers.builders import QUICK, VERIFIER, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
 from tests.membership.replicas import fill, merged, replica_of
 from tests.membership.universe import universe
 

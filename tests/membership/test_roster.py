@@ -13,7 +13,7 @@ from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import Record
 from smeg.documents.removes import Confirmation, Leave, NodeEviction, Remove, Revocation
 from smeg.membership.roster import Roster, Verdict
-from tests.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, Node, NodeLedger, grant
+from tests.helpers.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, Node, NodeLedger, grant
 from tests.membership.replicas import ledger_with
 from tests.membership.universe import universe
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from smeg.documents.admin_documents import root_certificate, seal_admin_change
 from smeg.documents.signed_settings import LONGEST, PART, newest, seal_setting
 from smeg.membership.history import entries
-from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger
+from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger
 
 MESH = MadeMesh("settings")
 FIRST, SECOND = MESH, MESH.deputy("second", 2)

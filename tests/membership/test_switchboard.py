@@ -19,7 +19,7 @@ from smeg.membership.switchboard import FROM_THE_DIALLED, Switchboard
 from smeg.messages import Channel
 from smeg.model.members import Members
 from smeg.replacing import replace
-from tests.builders import QUICK, MadeMesh, Node, grant
+from tests.helpers.builders import QUICK, MadeMesh, Node, grant
 from tests.membership.replicas import ledger_with
 
 HOME, WORK = MadeMesh("home"), MadeMesh("work")

@@ -8,7 +8,7 @@ from functools import cache
 from smeg.documents.certificates import Role
 from smeg.documents.records import OwnRecord
 from smeg.documents.signing import Document
-from tests.builders import WALL, MadeMesh, Node, grant
+from tests.helpers.builders import WALL, MadeMesh, Node, grant
 
 
 @dataclass(frozen=True)

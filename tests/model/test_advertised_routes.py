@@ -27,7 +27,7 @@ from smeg.model.advertised_routes import (
 )
 from smeg.model.load_sharing import DEFAULT
 from smeg.replacing import replace
-from tests.builders import QUICK, secret
+from tests.helpers.builders import QUICK, secret
 
 MESHES = [mesh_id(bytes([number]) * 32) for number in range(5)]
 SEEDS = [secret(f"bridge {number}") for number in range(5)]

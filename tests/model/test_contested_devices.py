@@ -15,8 +15,8 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.proofs import device_key, is_proven, proof
 from smeg.model.devices.sightings import MAX_TURN, Sighting
 from smeg.model.devices.static_clients import NEVER, StaticClient, bodies
-from tests.builders import QUICK, WALL, MadeMesh, Node, NodeLedger
-from tests.mesh_facts import facts_of
+from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeLedger
+from tests.helpers.mesh_facts import facts_of
 
 MESH = MadeMesh("contested devices")
 PEERS = sorted((MESH.founder(name, serial=at) for at, name in enumerate("abc", 1)), key=lambda node: node.key)

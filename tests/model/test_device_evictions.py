@@ -21,9 +21,9 @@ from smeg.model.devices.static_clients import LABEL as STATIC
 from smeg.model.devices.static_clients import StaticClient, body
 from smeg.model.members import Members
 from smeg.replacing import replace
-from tests.builders import DAY, QUICK, WALL, MadeMesh, secret
 from tests.daemons.simulated import world
-from tests.mesh_facts import facts_of
+from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, secret
+from tests.helpers.mesh_facts import facts_of
 from tests.names.named_meshes import HOME, alias, members
 from tests.routing.routed_meshes import annex
 

@@ -19,9 +19,9 @@ from smeg.edges.system.command_sequence import MAX_OUTPUT
 from smeg.edges.system.hook_run import HookRun, check_trusted
 from smeg.errors import LocalError
 from smeg.model.hooks import Command, Hook, HookPolicy, Hooks, command
-from tests.builders import QUICK
-from tests.loopback import Daemon, daemon_factory, form_mesh
-from tests.nodes import wait_for
+from tests.helpers.builders import QUICK
+from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
+from tests.helpers.nodes import wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -15,8 +15,8 @@ from smeg.errors import LocalError
 from smeg.model import ipv4
 from smeg.model.members import Members
 from smeg.model.shared_here import read_network
-from tests.builders import QUICK, WALL, MadeMesh, remove_of
-from tests.mesh_facts import facts_of
+from tests.helpers.builders import QUICK, WALL, MadeMesh, remove_of
+from tests.helpers.mesh_facts import facts_of
 
 MESH = "m" * 52
 HOME = MadeMesh("home")

@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.model.members import Members, Ranks
 from smeg.replacing import replace
-from tests.builders import QUICK, MadeMesh, NodeLedger, grant
+from tests.helpers.builders import QUICK, MadeMesh, NodeLedger, grant
 
 KEYS = st.sets(st.integers(0, 60).map(lambda number: NodeKey(bytes([number]) * 32)), max_size=30)
 

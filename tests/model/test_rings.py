@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from smeg.documents.keys import NodeKey
 from smeg.model import rings as rings_module
 from smeg.model.rings import CLIENT_PEERS, FLOOD_RINGS, NOBODY, RINGS, Rings, ring_positions
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 from tests.liveness.liveness_bench import Bench, members
 
 Mesh = tuple[set[NodeKey], set[NodeKey], set[NodeKey]]

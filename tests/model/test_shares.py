@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from smeg.documents.keys import NodeKey
 from smeg.model.shares import FIRST_RANGE, Share, body, holders, range_of, read_body, routes, with_ranges
 from smeg.replacing import replace
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 MESH = IPv4Network("10.7.0.0/16")
 HOME = IPv4Network("192.168.1.0/24")

@@ -33,14 +33,14 @@ from smeg.model.devices.static_clients import (
     without_client,
 )
 from smeg.replacing import replace
-from tests.builders import QUICK, WALL
-from tests.canned_daemon import CannedDaemon, canned_daemon
-from tests.loopback import daemon_factory, form_mesh
-from tests.mesh_facts import facts_changed, facts_of
-from tests.nodes import Node, wait_for
-from tests.nodes import form_mesh as form_real_mesh
+from tests.helpers.builders import QUICK, WALL
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.loopback import daemon_factory, form_mesh
+from tests.helpers.mesh_facts import facts_changed, facts_of
+from tests.helpers.nodes import Node, wait_for
+from tests.helpers.nodes import form_mesh as form_real_mesh
+from tests.helpers.typed import typed
 from tests.routing.routed_meshes import PLAIN, Daemon, Meshes, annex
-from tests.typed import typed
 
 PHONE = StaticClient("phone", b"\1" * 32, WALL + 100)
 LAPTOP = StaticClient("laptop", b"\2" * 32, WALL + 200)

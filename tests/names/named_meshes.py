@@ -14,8 +14,8 @@ from smeg.documents.records import Member, OwnRecord
 from smeg.model.members import Members
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import Name
-from tests.builders import MadeMesh, NodeLedger
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import MadeMesh, NodeLedger
+from tests.helpers.mesh_facts import facts_changed
 
 SERVER = IPv6Address("::1")
 HOME = MadeMesh("home of names")

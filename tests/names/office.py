@@ -18,8 +18,8 @@ from smeg.model.settings.given_names import GivenName, Machine
 from smeg.model.settings.name_merging import SETTING, Decision, pack
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import APEX
-from tests.builders import WALL, NodeLedger, annex_of, grant, remove_of
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import WALL, NodeLedger, annex_of, grant, remove_of
+from tests.helpers.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, member
 
 OFFICE = shares.Share(IPv4Network("192.168.1.0/24"), "office", 130)

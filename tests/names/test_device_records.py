@@ -12,8 +12,8 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import numbers_of
 from smeg.model.devices.static_clients import NEVER, StaticClient, bodies
 from smeg.names.zone import Target
-from tests.builders import NodeLedger
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import NodeLedger
+from tests.helpers.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, labels, zone_of
 
 PEER = HOME.founder("web")

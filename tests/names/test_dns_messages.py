@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from smeg.documents.profile import BLANK, NodeProfile, Service
 from smeg.names.dns_messages import BURST, DEFAULT_UDP_SIZE, MAX_CACHED, MAX_UDP_SIZE, TTL, UNCACHED_COST, Responder
 from smeg.names.zone_meshes import Name, reverse_name
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 from tests.names.named_meshes import alias, labels, members, show, zone_of
 
 WEB = Service("http", 8080, text=("path=/", "flag"))

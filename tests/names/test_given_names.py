@@ -15,7 +15,7 @@ from smeg.names.device_names import NamesForDevices
 from smeg.names.exit_queries import final_answer, other_meshes
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import APEX
-from tests.builders import MadeMesh
+from tests.helpers.builders import MadeMesh
 from tests.names.named_meshes import HOME, id_of, labels
 from tests.names.office import GATE, MOVED, NAS, OFFICE, WEB, snapshots, zone_with
 

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from smeg.edges.dns.hosts_file import BUSY_TIMEOUT, HostsFile
 from smeg.errors import LocalError
 from smeg.names.hosts_file import BEGIN, END, HostEntry, with_names, without_addresses_in
-from tests.nodes import make_world
+from tests.helpers.nodes import make_world
 
 ONE, TWO, LEFT = IPv6Address("fd00::1"), IPv6Address("fd00::2"), IPv6Address("fd01::1")
 FOUR = IPv4Address("10.98.0.4")

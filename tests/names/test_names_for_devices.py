@@ -11,8 +11,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.profile import BLANK
 from smeg.documents.records import Route
 from smeg.names.device_names import NamesForDevices
-from tests.builders import MadeMesh
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import MadeMesh
+from tests.helpers.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, members
 
 WORK, CLUB = MadeMesh("work of names"), MadeMesh("club of names")

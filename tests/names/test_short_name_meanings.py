@@ -15,7 +15,7 @@ from smeg.edges.dns.short_names import ShortNames
 from smeg.errors import LocalError, Problem
 from smeg.messages import ShortNameClash, ShortNameOwner, ShortNamesDecided
 from smeg.names.short_names import FORGET_AFTER, Lookup, Meanings, MemberName
-from tests.nodes import wait_for
+from tests.helpers.nodes import wait_for
 
 WEB = MemberName("web", "id-of-home", "web.home.smeg")
 WEB_AT_WORK = MemberName("web", "id-of-work", "web.work.smeg")

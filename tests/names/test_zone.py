@@ -18,8 +18,8 @@ from smeg.model.members import Members
 from smeg.names.index import MAX_MEMBERS, MeshNames
 from smeg.names.zone import ServiceLocation, Target, Texts, Zone
 from smeg.names.zone_meshes import Name, reverse_name
-from tests.builders import QUICK, MadeMesh
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import QUICK, MadeMesh
+from tests.helpers.mesh_facts import facts_changed
 from tests.names.named_meshes import HOME, SERVER, alias, id_of, labels, members, show, zone_of
 
 WEB = Service("http", 80, text=("path=/",))

@@ -12,7 +12,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.paths.agreements.core import Paths
-from tests.builders import WALL, MadeMesh, Node, NodeLedger
+from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger
 
 MESH = MadeMesh("home")
 NODES = sorted((MESH.founder(f"node-{number}") for number in range(6)), key=lambda node: node.key)

@@ -13,7 +13,7 @@ from smeg.documents.keys import Secret
 from smeg.model.interface import PeerStats
 from smeg.paths.agreements.core import Paths
 from smeg.paths.agreements.ml_kem import INSTALLED
-from tests.builders import WALL, MadeMesh, Node, NodeLedger, grant
+from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger, grant
 
 MESH = MadeMesh("home")
 PEERS = sorted((MESH.founder(f"peer-{number}") for number in range(2)), key=lambda node: node.key)

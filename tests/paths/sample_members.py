@@ -14,7 +14,7 @@ from smeg.documents.records import Member, OwnRecord
 from smeg.model.members import Members
 from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.builders import MadeMesh, NodeLedger, grant, older
+from tests.helpers.builders import MadeMesh, NodeLedger, grant, older
 
 MESH = MadeMesh("carriers")
 PEERS = 6

@@ -16,7 +16,7 @@ from smeg.paths.diagnosis import steps
 from smeg.paths.diagnosis.answering import FORGET_INTERVAL, Answering
 from smeg.paths.diagnosis.causes import CLOCK_TOLERANCE, Observation, diagnose
 from smeg.replacing import replace
-from tests.builders import QUICK, WALL
+from tests.helpers.builders import QUICK, WALL
 from tests.paths.random_networks import started_stage
 from tests.paths.sample_members import everybody, peers
 from tests.paths.talking import talk

@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.model.interface import PeerStats
 from smeg.paths.agreements.direct_paths import IDLE_TIMEOUT, KEEP_WHILE_PRUNED
-from tests.builders import NodeLedger, grant
+from tests.helpers.builders import NodeLedger, grant
 from tests.paths import cores
 from tests.paths.cores import MESH, Cores
 

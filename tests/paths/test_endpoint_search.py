@@ -22,7 +22,7 @@ from smeg.paths.evidence.endpoint_search import (
     WAKE_DELAY,
     EndpointSearches,
 )
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 OWN, PEER = b"a" * 32, b"b" * 32
 ENDPOINTS = [Endpoint("192.0.2.1", port) for port in range(1, 6)]

@@ -11,7 +11,7 @@ from smeg.paths.derived_paths import DerivedPaths
 from smeg.paths.inherited_paths import inherited_paths
 from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 from tests.paths.agreements import states
 from tests.paths.sample_members import ANY_AGE, NOBODY, clients, first_endpoint, peers, view_of
 

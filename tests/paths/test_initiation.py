@@ -35,8 +35,8 @@ def main() -> None:
 
 
 def test_an_interface_answers_only_the_expected_key() -> None:
-    from tests.left_out import need
-    from tests.nodes import make_world
+    from tests.helpers.left_out import need
+    from tests.helpers.nodes import make_world
 
     need("wireguard-go")
     with make_world() as world:

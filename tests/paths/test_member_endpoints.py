@@ -17,7 +17,7 @@ from smeg.model.members import Members
 from smeg.paths.member_endpoints import MAX_REMEMBERED, MemberEndpoints
 from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.builders import QUICK, MadeMesh, NodeLedger
+from tests.helpers.builders import QUICK, MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")
 HERE, THERE, NAMED = Endpoint("192.0.2.1", 1), Endpoint("2001:db8::1", 1), Endpoint("gate.example", 1)

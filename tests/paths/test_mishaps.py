@@ -8,10 +8,10 @@ import os
 
 import pytest
 
+from tests.helpers.variations import long_cases
 from tests.paths.mishaps import TroubledNetwork
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import talk
-from tests.variations import long_cases
 
 SEQUENCES = int(os.environ.get("SMEG_MISHAPS", "120"))
 

@@ -9,7 +9,7 @@ from random import Random
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.paths.evidence.path_probes import FIRST_INTERVAL, LONGEST_INTERVAL, PathProbes
-from tests.builders import secret
+from tests.helpers.builders import secret
 
 ONE, OTHER = secret("probes one"), secret("probes other")
 HERE, THERE = Endpoint("192.0.2.1", 51820), Endpoint("2001:db8::2", 51820)

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.paths.agreements.preshared_keys import RENEW_AFTER
+from tests.helpers.variations import long_cases
 from tests.paths.key_exchange_bench import REJECT, Couple
-from tests.variations import long_cases
 
 SOON = 15.0
 """Seconds within which two members that exchange packets have agreed on a key."""

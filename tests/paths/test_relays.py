@@ -22,7 +22,7 @@ from smeg.paths.relays import RELAY_TIMEOUT, RETURN_AFTER, RelayChoice, Relays, 
 from smeg.paths.view import View
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.builders import QUICK, secret
+from tests.helpers.builders import QUICK, secret
 from tests.interface.fabric import Fabric
 from tests.paths.sample_members import (
     ANY_AGE,

@@ -9,7 +9,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.paths.agreements.silent_clients import RESTART_INTERVAL
 from smeg.paths.relays import Relays
-from tests.builders import NodeLedger, grant
+from tests.helpers.builders import NodeLedger, grant
 from tests.paths.cores import KEYS, MESH, NODES, Cores, ledger_of
 
 CLIENT = MESH.founder("client", given=grant(Role.CLIENT))

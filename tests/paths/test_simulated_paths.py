@@ -20,9 +20,9 @@ from smeg.gossip_versions import Since
 from smeg.model.record_settings import MeshSettings
 from smeg.paths.relays import Relays
 from smeg.replacing import replace
+from tests.helpers.variations import long_cases
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk
-from tests.variations import long_cases
 
 
 @pytest.mark.slow_variations

@@ -24,7 +24,7 @@ from smeg.paths.evidence.udp_tests import (
     TEST_ALL_ENDPOINTS_AFTER,
 )
 from smeg.replacing import replace
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 from tests.paths.random_networks import started_stage
 from tests.paths.sample_members import everybody
 from tests.paths.udp_bench import OTHERS, OWN, Node

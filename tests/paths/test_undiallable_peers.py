@@ -10,9 +10,9 @@ from scenarios.script.model import Group, Script
 from scenarios.simulated.stage import SimulatedStage
 from smeg.model.record_settings import MeshSettings
 from smeg.replacing import replace
+from tests.helpers.variations import long_cases
 from tests.paths.random_networks import BY_PATH, Nobody
 from tests.paths.talking import talk
-from tests.variations import long_cases
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from smeg.paths.evidence.udp_tests import (
     UdpTests,
 )
 from smeg.paths.view import View
-from tests.builders import WALL
+from tests.helpers.builders import WALL
 from tests.paths.sample_members import MESH, NOBODY, everybody, peers
 
 OWN, *OTHERS = peers()

@@ -13,7 +13,7 @@ from itertools import count
 from pathlib import Path
 
 from scenarios.real.hosts import Host
-from tests.nodes import PATIENCE
+from tests.helpers.nodes import PATIENCE
 from tests.random_hosts.model import NOTHING, sees
 from tests.random_hosts.network import Addresses
 from tests.random_hosts.probes import CLOSED, DNS, OPEN, Probe

@@ -7,7 +7,7 @@ import re
 from ipaddress import ip_address, ip_network
 
 from scenarios.real.hosts import World
-from tests.nodes import Node, all_at_once, wait_for, wait_for_value, wait_until_all_alive
+from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value, wait_until_all_alive
 from tests.random_hosts.combinations import Combination
 from tests.random_hosts.model import RULES
 from tests.random_hosts.network import CONTAINERS, FIXED, LAN, OFFICE, PRIVATE_UPLINK, Addresses, shell

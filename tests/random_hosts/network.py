@@ -10,7 +10,7 @@ from functools import partial
 from ipaddress import ip_interface
 
 from scenarios.real.hosts import Host, World
-from tests.nodes import all_at_once
+from tests.helpers.nodes import all_at_once
 
 Addresses = dict[tuple[str, int], str]
 """Addresses by their name and family."""

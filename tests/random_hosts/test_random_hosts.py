@@ -12,8 +12,8 @@ from itertools import combinations, product
 import pytest
 
 from smeg.replacing import replace
-from tests.left_out import need
-from tests.nodes import make_world, wait_for, wait_for_value
+from tests.helpers.left_out import need
+from tests.helpers.nodes import make_world, wait_for, wait_for_value
 from tests.random_hosts.agents import Agents, Comparison
 from tests.random_hosts.combinations import CHOICES, Combination, draw, read
 from tests.random_hosts.meshes import Meshes

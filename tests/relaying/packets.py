@@ -16,7 +16,7 @@ from smeg.relaying.table import (
     checksum,
     mac_key,
 )
-from tests.builders import WALL, secret
+from tests.helpers.builders import WALL, secret
 
 RELAY, SECOND, THIRD, ALICE, BOB, CAROL = SECRETS = [secret(f"relaying {number}") for number in range(6)]
 KEYS = {each: x25519_public(each) for each in SECRETS}

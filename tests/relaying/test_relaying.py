@@ -22,7 +22,7 @@ from smeg.relaying.table import (
     RESPONSE_TIMEOUT,
     TRANSFER_PACKETS,
 )
-from tests.builders import QUICK, WALL, secret
+from tests.helpers.builders import QUICK, WALL, secret
 from tests.relaying.packets import (
     ALICE,
     BOB,

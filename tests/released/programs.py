@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from scenarios.real.installed import path
-from tests.left_out import need
+from tests.helpers.left_out import need
 from tests.released.examples import EXAMPLES, NEEDS_DAEMON
 from tests.released.kept import COMMITS
 

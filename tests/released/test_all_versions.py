@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from smeg.gossip_versions import VERSION
-from tests.nodes import make_world, wait_for_value
+from tests.helpers.nodes import make_world, wait_for_value
 from tests.released import network, programs
 from tests.released.comparing import lacking_in_answers
 from tests.released.examples import EXAMPLES, NEEDS_DAEMON

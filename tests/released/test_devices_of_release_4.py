@@ -4,7 +4,7 @@ import pytest
 
 from tests.daemons.lans import plug
 from tests.daemons.phones import Phone
-from tests.nodes import wait_for_value
+from tests.helpers.nodes import wait_for_value
 from tests.released import programs
 from tests.released.network import Node, side_by_side, until
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.nodes import make_world, wait_for_value
+from tests.helpers.nodes import make_world, wait_for_value
 from tests.released import fleet, network, programs
 from tests.released.comparing import lacking_in_answers
 from tests.released.kept import RELEASES, since

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.left_out import need
-from tests.nodes import make_world, wait_for_value
+from tests.helpers.left_out import need
+from tests.helpers.nodes import make_world, wait_for_value
 from tests.released import household, network, programs
 from tests.released.comparing import lacking_in_answers
 from tests.released.kept import RELEASES, since

@@ -23,7 +23,7 @@ from smeg.edges.system import daemon_user, service
 from smeg.edges.system.installation import Manifest, installer_text
 from smeg.errors import LocalError
 from smeg.steps.remote.machine import Survey
-from tests.left_out import need
+from tests.helpers.left_out import need
 from tests.released.installation import ACCEPTED_NAMES, PREFIX, SSH_PORT, SSH_USER, UNITS
 from tests.released.kept import RELEASES, since
 

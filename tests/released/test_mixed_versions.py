@@ -14,7 +14,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from smeg.gossip_versions import VERSION
-from tests import nodes as today
+from tests.helpers import nodes as today
 from tests.released import network, office, programs
 from tests.released.comparing import lacking_in_answers
 from tests.released.examples import EXAMPLES, NEEDS_DAEMON

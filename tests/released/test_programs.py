@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.left_out import need
+from tests.helpers.left_out import need
 from tests.released.kept import NEWEST
 from tests.released.programs import commit_of
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.nodes import Node, make_world, why_no_world
+from tests.helpers.nodes import Node, make_world, why_no_world
 from tests.released.comparing import accepts_all_calls, lost_in_python
 from tests.released.examples import EXAMPLES, NEEDS_DAEMON, NEEDS_HOSTS
 from tests.released.kept import RELEASES

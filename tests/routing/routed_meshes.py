@@ -26,8 +26,8 @@ from smeg.replacing import replace
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.core import GRACE, RoutingTable
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
-from tests.builders import WALL, MadeMesh, Node, NodeLedger, grant, secret
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger, grant, secret
+from tests.helpers.mesh_facts import facts_changed
 
 Credentials = dict[tuple[str, NodeKey], tuple[bytes, ...]]
 """The certificates that prove a node's membership, by mesh and node."""

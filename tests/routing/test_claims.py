@@ -17,8 +17,8 @@ from smeg.replacing import replace
 from smeg.routing.claims import PATIENCE
 from smeg.routing.core import RoutingTable
 from smeg.routing.mesh_ipv4 import REPORTED_FOR
-from tests.builders import WALL, grant
-from tests.mesh_facts import facts_changed, facts_of
+from tests.helpers.builders import WALL, grant
+from tests.helpers.mesh_facts import facts_changed, facts_of
 from tests.routing.routed_meshes import Daemon, Meshes
 
 OFFICE = IPv4Network("192.168.1.0/24")

@@ -22,7 +22,7 @@ from smeg.model.route_policy import RoutePolicy
 from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
 from tests.answers.route_views import views
-from tests.builders import WALL, grant, secret
+from tests.helpers.builders import WALL, grant, secret
 from tests.routing.routed_meshes import Daemon, Meshes, annex
 
 ANY = ""

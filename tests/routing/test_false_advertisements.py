@@ -18,8 +18,8 @@ from smeg.model.load_sharing import part_of
 from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.member_advertisements import CHECK_BURST
-from tests.builders import QUICK, WALL, MadeMesh, grant, secret
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import QUICK, WALL, MadeMesh, grant, secret
+from tests.helpers.mesh_facts import facts_changed
 from tests.routing.routed_meshes import BRIDGE, Credentials, Daemon, Meshes, forge, mute
 
 LAN = IPv6Network("2001:db8:1::/48")

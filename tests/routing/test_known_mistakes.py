@@ -19,7 +19,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.paths.view import View
-from tests.builders import QUICK, MadeMesh, Node, NodeLedger, grant
+from tests.helpers.builders import QUICK, MadeMesh, Node, NodeLedger, grant
 from tests.routing.routed_meshes import BRIDGE, Meshes
 
 LAN = IPv6Network("2001:db8:1::/48")

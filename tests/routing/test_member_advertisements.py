@@ -13,7 +13,7 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.routing.member_advertisements import MemberAdvertisements
-from tests.builders import QUICK, VERIFIER, WALL
+from tests.helpers.builders import QUICK, VERIFIER, WALL
 from tests.routing.routed_meshes import Meshes, annex, chain
 
 

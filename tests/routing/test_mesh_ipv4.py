@@ -13,7 +13,7 @@ from smeg.model import ipv4
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.shares import Share
 from smeg.routing.mesh_ipv4 import TAKEOVER_DELAY
-from tests.builders import grant
+from tests.helpers.builders import grant
 from tests.routing.routed_meshes import Daemon, Meshes
 
 OFFICE = IPv4Network("192.168.1.0/24")

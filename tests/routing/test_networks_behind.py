@@ -17,7 +17,7 @@ from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.load_sharing import DEFAULT, part_of
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.replacing import replace
-from tests.builders import QUICK, grant
+from tests.helpers.builders import QUICK, grant
 from tests.routing.routed_meshes import BRIDGE, Daemon, Meshes, bridging, chain, forge
 
 LAN = IPv6Network("2001:db8:1::/48")

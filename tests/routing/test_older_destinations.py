@@ -7,7 +7,7 @@ from ipaddress import IPv4Network
 from smeg.documents.records import Route
 from smeg.model.ipv4 import read
 from smeg.routing.older_destinations import OlderDestinations
-from tests.builders import MadeMesh, NodeLedger, older
+from tests.helpers.builders import MadeMesh, NodeLedger, older
 
 MESH = MadeMesh("older destinations")
 OLD, NEW = MESH.founder("old"), MESH.founder("new")

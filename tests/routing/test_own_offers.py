@@ -25,7 +25,7 @@ from smeg.routing.core import RoutingTable
 from smeg.routing.own_offers import NO_ROUTE, NO_UPLINK
 from smeg.routing.problems import exit_gone
 from tests.answers.route_views import views, why
-from tests.builders import WALL, grant, secret
+from tests.helpers.builders import WALL, grant, secret
 from tests.routing.routed_meshes import Daemon, Meshes, mute
 
 OFFICE, LAB = IPv4Network("192.168.1.0/24"), IPv6Network("2001:db8:1::/48")

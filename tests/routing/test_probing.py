@@ -14,8 +14,8 @@ from smeg.edges.underlay.tcp_probe import TcpProbe
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT, Probing
-from tests.builders import QUICK
-from tests.nodes import wait_for
+from tests.helpers.builders import QUICK
+from tests.helpers.nodes import wait_for
 from tests.routing.routed_meshes import Meshes
 
 REFUSING = PublicEndpoint("::1", 1)

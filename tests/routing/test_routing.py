@@ -16,7 +16,7 @@ from smeg.routing.core import WITHDRAWN_WITHIN
 from smeg.routing.path_vector import HOLD
 from smeg.routing.received_advertisements import AFTER_RETURN, AFTER_START
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
-from tests.mesh_facts import facts_changed
+from tests.helpers.mesh_facts import facts_changed
 from tests.routing.routed_meshes import BRIDGE, Meshes, chain
 
 

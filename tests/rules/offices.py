@@ -8,7 +8,7 @@ from smeg.config.configuration import parse
 from smeg.model import ipv4
 from smeg.model.shared_here import SharedHere
 from smeg.replacing import replace
-from tests.builders import grant
+from tests.helpers.builders import grant
 from tests.routing.routed_meshes import Meshes
 
 OFFICE = IPv4Network("192.168.1.0/24")

@@ -15,7 +15,7 @@ from smeg.rules.entities import Entity, Kind
 from smeg.rules.reading import read
 from smeg.rules.services import EVERYTHING, Service
 from smeg.rules.signed_rules import SignedRules, check, pack, unpack
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 from tests.rules.entities import ADA, BO, CY, ENTITIES, MESH, OFFICE, PHONE, SHARED, WEB, key
 from tests.rules.sample_rules import MEANT, SERVICES, allows, signed
 

@@ -16,7 +16,7 @@ from smeg.model.ipv4 import derived_network
 from smeg.model.shares import range_of
 from smeg.replacing import replace
 from tests.answers.route_views import views
-from tests.builders import WALL, older, secret
+from tests.helpers.builders import WALL, older, secret
 from tests.local.worlds import UntracedWorld
 from tests.rules.offices import offices
 

@@ -13,7 +13,7 @@ from smeg.rules.access import targets
 from smeg.rules.entities import known_entities
 from smeg.rules.services import Service
 from smeg.rules.signed_rules import check
-from tests.mesh_facts import facts_of
+from tests.helpers.mesh_facts import facts_of
 from tests.routing.routed_meshes import Meshes
 from tests.rules.offices import OFFICE, offices
 

@@ -14,7 +14,7 @@ from smeg.rules.entities import Entity
 from smeg.rules.named_members import NamedMembers
 from smeg.rules.senders import senders
 from smeg.rules.signed_rules import SignedRules, check
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 from tests.rules.entities import EXIT, MESH, PHONE, SHARED, key, member
 
 NETWORKS = [MESH, ip_network("10.77.0.0/16")]

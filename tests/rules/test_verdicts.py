@@ -23,8 +23,8 @@ from smeg.rules.entities import INTERNET_ENTITY, Entity, Kind, Network, contains
 from smeg.rules.senders import senders
 from smeg.rules.services import Service, read_service
 from smeg.rules.signed_rules import Checked, SignedRules, check
+from tests.helpers.variations import long_cases
 from tests.rules.entities import BO, ENTITIES, MESH, OFFICE, SHARED, key, member
-from tests.variations import long_cases
 
 HOME, WORK = "b" * 32, "a" * 32
 MESHES = {HOME: "home", WORK: "work"}

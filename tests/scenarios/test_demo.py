@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.left_out import need
+from tests.helpers.left_out import need
 
 pytestmark = pytest.mark.slow
 

@@ -8,11 +8,11 @@ from math import inf
 import pytest
 from click.testing import CliRunner
 
+from tests.helpers.nodes import wait_for, wait_for_value
 from tests.measuring.bench import main
 from tests.measuring.crowd import MESH
 from tests.measuring.crowded_trials import Trial
 from tests.measuring.watching import Prunes
-from tests.nodes import wait_for, wait_for_value
 
 
 @pytest.mark.slow

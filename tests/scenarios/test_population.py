@@ -14,7 +14,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.verifier import Verifier
 from smeg.membership.ledger import Ledger
 from smeg.wire import PayloadKind
-from tests.standing_mesh import StandingMesh
+from tests.helpers.standing_mesh import StandingMesh
 
 
 def formed(count: int) -> World:

@@ -19,7 +19,7 @@ from scenarios.script.reading import parse, read
 from scenarios.script.selectors import Everyone, Leader, Named, Of, Part, Rest
 from scenarios.script.tables import TOP, specs
 from smeg.errors import LocalError
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 from tests.scenarios.scripts import ALL_KINDS_OF_HOSTS, RIGHT, documented_examples
 
 

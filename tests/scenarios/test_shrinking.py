@@ -18,7 +18,7 @@ from scenarios.script.writing import write
 from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.reductions import undoes_as_much, without_events, without_group, without_mesh
 from scenarios.searching.shrinking import Shrinker, Shrunk, header_comment
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 from tests.scenarios.playing import scenario
 from tests.scenarios.scripts import drawn_scripts
 

@@ -10,7 +10,7 @@ from scenarios.playing.truth import SETTLES, GroundTruth, HostState
 from scenarios.script import actions as a
 from scenarios.script.reading import parse
 from scenarios.script.selectors import EVERYONE
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 SCRIPT = parse("hosts: {peers: {count: 4}, late: {count: 1, begins: off}}\nsettings: {}\n", "made.yaml")
 HOSTS = ("peers-1", "peers-2", "peers-3", "peers-4", "late-1")

@@ -15,7 +15,7 @@ from __future__ import annotations
 from itertools import count
 from typing import Any
 
-from tests.nodes import Node, all_at_once, wait_for, wait_for_value, wait_until_all_alive
+from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value, wait_until_all_alive
 from tests.random_hosts.network import Addresses, shell
 from tests.random_hosts.probes import CLOSED, OPEN
 from tests.soak.network import ADMINS, LAB_LAN, MEMBERS, OFFICE_LAN, Network

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
 from smeg.edges.wireguard.routes import PROTOCOL
-from tests.nodes import Node, all_at_once, wait_for, wait_for_value
+from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value
 from tests.random_hosts.network import shell
 from tests.soak.company import MESH, Company
 from tests.soak.network import ADMINS, LAB_LAN, LAPTOPS, MEMBERS, SERVERS

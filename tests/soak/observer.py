@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from tests.nodes import PATIENCE, Node, wait_for
+from tests.helpers.nodes import PATIENCE, Node, wait_for
 from tests.random_hosts.agents import Agents
 from tests.random_hosts.model import NOTHING
 from tests.random_hosts.network import Addresses

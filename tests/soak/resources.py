@@ -7,7 +7,7 @@ from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 
-from tests.nodes import Node
+from tests.helpers.nodes import Node
 from tests.soak.growth import FEWEST_SAMPLES, keeps_growing, quarters
 from tests.soak.story import Story
 

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from tests.nodes import Node, start_mesh, wait_for, wait_until_all_alive
+from tests.helpers.nodes import Node, start_mesh, wait_for, wait_until_all_alive
 from tests.soak.resources import Samples
 from tests.soak.story import Story
 

@@ -6,9 +6,9 @@ import os
 
 import pytest
 
-from tests.left_out import need
-from tests.nodes import PATIENCE, make_world
-from tests.seeds import SEED
+from tests.helpers.left_out import need
+from tests.helpers.nodes import PATIENCE, make_world
+from tests.helpers.seeds import SEED
 from tests.soak.soak import Soak
 
 MINUTES = float(os.environ.get("SMEG_SOAK_MINUTES") or 0)

@@ -28,8 +28,8 @@ from tests.actors.failing import (
     raising,
     two_meshes,
 )
+from tests.helpers.variations import long_cases
 from tests.local.worlds import UntracedWorld
-from tests.variations import long_cases
 
 
 @pytest.fixture

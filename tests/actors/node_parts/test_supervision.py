@@ -39,7 +39,7 @@ from tests.actors.failing import (
     row_of,
     two_meshes,
 )
-from tests.variations import long_cases
+from tests.helpers.variations import long_cases
 
 MESH_ACTOR_CASES = [
     ActorKind.MEMBERSHIP,

@@ -10,7 +10,7 @@ import pytest
 from actors.node_parts.switches import SWITCHES, save_switches, with_switches
 from smeg.commands.catalogue import find
 from smeg.config.configuration import Config
-from tests.builders import WALL
+from tests.helpers.builders import WALL
 
 
 @pytest.mark.parametrize(

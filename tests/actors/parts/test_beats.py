@@ -14,8 +14,8 @@ from smeg.liveness.beat import Beat
 from smeg.membership.switchboard import Switchboard
 from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
+from tests.helpers.nodes import GENEROUS
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, MESH, changed
-from tests.nodes import GENEROUS
 
 BEAT = Beat(1, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
 

@@ -15,7 +15,7 @@ from smeg import messages as m
 from smeg.edges.firewalls import nftables
 from smeg.schedule import Schedule
 from tests.actors.thread_probe import Probe
-from tests.nodes import wait_for
+from tests.helpers.nodes import wait_for
 
 SLOT = ActorKind.WIREGUARD_DEVICE, "0123456789abcdef"
 DAY = 86_400

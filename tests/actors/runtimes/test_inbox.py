@@ -17,7 +17,7 @@ from smeg.errors import Problem
 from smeg.model.members import Members
 from smeg.replacing import replace
 from tests.actors.gossip_samples import CLIENTS, EVICTION, HEARTBEAT, MEMBERSHIP, MESH, RUMOUR, beat
-from tests.mesh_facts import facts_changed
+from tests.helpers.mesh_facts import facts_changed
 
 SEEDS = range(100)
 NOBODY = Members()

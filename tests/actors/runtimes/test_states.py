@@ -15,8 +15,8 @@ from smeg.errors import Problem
 from smeg.model.members import Members
 from tests.actors.failing import actor_of, codes, fail, is_working, two_meshes
 from tests.actors.virtual_probe import Probe, started
-from tests.mesh_facts import facts_changed
-from tests.variations import long_cases
+from tests.helpers.mesh_facts import facts_changed
+from tests.helpers.variations import long_cases
 
 BROKEN = Problem("broken", "it is broken")
 

@@ -15,8 +15,8 @@ from smeg.edges.dns.dns_forwarder import ASKED_LAST_FOR, MAX_RESOLVERS, PATIENCE
 from smeg.edges.dns.nameservers import Server, program_resolvers
 from smeg.schedule import Schedule
 from tests.edges.resolvers import Behaviour, Resolver, failing, giving, records, resolver_factory, silent
-from tests.loopback import fresh_address
-from tests.nodes import wait_for
+from tests.helpers.loopback import fresh_address
+from tests.helpers.nodes import wait_for
 
 by_both_transports = pytest.mark.parametrize("tcp", [False, True], ids=["udp", "tcp"])
 

@@ -16,7 +16,7 @@ import pytest
 from smeg.edges.dns.resolved import CHECK_EVERY, POLL_EVERY, TIMEOUT, ResolvedLinks, is_asked
 from smeg.errors import Problem
 from smeg.schedule import Schedule
-from tests.nodes import wait_for
+from tests.helpers.nodes import wait_for
 
 SERVER = "[::1]:51753"
 

@@ -9,8 +9,8 @@ import sys
 
 from scenarios.real.hosts import HOME, Host, World
 from tests.edges.nft_runs import PATIENT, TOP
-from tests.left_out import need
-from tests.nodes import need_rewriting
+from tests.helpers.left_out import need
+from tests.helpers.nodes import need_rewriting
 
 MINIMAL = """
 for file in /etc/protocols /etc/services /etc/iproute2/* /usr/share/iproute2/*; do

@@ -12,8 +12,8 @@ import pytest
 
 from smeg.replacing import replace
 from tests.edges.gateway import DNS_PORT, HOME, OFFICE, WORK, Gateway, network, opening
-from tests.left_out import need
-from tests.nodes import make_world, wait_for
+from tests.helpers.left_out import need
+from tests.helpers.nodes import make_world, wait_for
 
 FORWARD = "type filter hook forward priority 0; policy"
 INPUT = "type filter hook input priority 0; policy"

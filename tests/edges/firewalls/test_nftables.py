@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.nodes import make_world
+from tests.helpers.nodes import make_world
 
 pytestmark = pytest.mark.skipif(shutil.which("nft") is None, reason="nft is not installed")
 

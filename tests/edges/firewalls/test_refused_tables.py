@@ -10,8 +10,8 @@ import pytest
 from scenarios.real.hosts import HOME, Host, World
 from smeg.edges.system.commands import find_program
 from tests.edges.nft_runs import PATIENT
-from tests.left_out import need
-from tests.nodes import need_rewriting
+from tests.helpers.left_out import need
+from tests.helpers.nodes import need_rewriting
 
 NFT = find_program("nft")
 pytestmark = pytest.mark.skipif(NFT is None, reason="nft is not installed")

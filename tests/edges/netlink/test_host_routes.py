@@ -12,7 +12,7 @@ from smeg.edges.netlink.host_routes import Reach, reached
 from smeg.model.kernel_routing import ListedRoute
 from smeg.model.load_sharing import DEFAULT
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, OfferedNetworks
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 OFFICE, SITES = IPv6Network("2001:db8:7::/64"), IPv6Network("2001:db8::/32")
 UNREACHABLE, OWN_ADDRESS = "unreachable", "local"

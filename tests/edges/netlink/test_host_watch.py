@@ -5,8 +5,8 @@ from __future__ import annotations
 
 import sys
 
-from tests.left_out import need
-from tests.nodes import make_world
+from tests.helpers.left_out import need
+from tests.helpers.nodes import make_world
 
 WATCHING = '''
 import select, subprocess, sys

@@ -16,7 +16,7 @@ from scenarios.real.hosts import World
 from smeg.edges.routers.router import Epoch
 from tests.daemons.natted import Nat
 from tests.daemons.port_mapping_router import OUTSIDE, PROTOCOLS, OpeningRouter
-from tests.nodes import make_world, wait_for
+from tests.helpers.nodes import make_world, wait_for
 
 pytestmark = pytest.mark.slow
 

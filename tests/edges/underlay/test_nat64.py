@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.edges.underlay.nat64 import prefixes, read_prefixes, translated
-from tests.nodes import make_world, wait_for
+from tests.helpers.nodes import make_world, wait_for
 
 LENGTHS = 32, 40, 48, 56, 64, 96
 ASK = """

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from tests.nodes import make_world
+from tests.helpers.nodes import make_world
 
 ASK = """
 import sys

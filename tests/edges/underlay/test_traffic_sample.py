@@ -15,8 +15,8 @@ from smeg import messages as m
 from smeg.edges.gossip.dial_back import DialBackAttempt
 from smeg.edges.underlay.pings import echoes
 from smeg.edges.underlay.traffic_sample import TrafficSample
-from tests.builders import MadeMesh, NodeLedger, secret
-from tests.nodes import GENEROUS, make_world, wait_for
+from tests.helpers.builders import MadeMesh, NodeLedger, secret
+from tests.helpers.nodes import GENEROUS, make_world, wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -10,7 +10,7 @@ from smeg.documents.keys import new_secret
 from smeg.edges.underlay.used_networks import used_ipv4
 from smeg.local.authority import create_mesh
 from smeg.model.ipv4 import derived_network
-from tests.builders import WALL
+from tests.helpers.builders import WALL
 
 
 @pytest.mark.parametrize(("family", "visitor"), [(socket.AF_INET, "127.9.8.7"), (socket.AF_INET6, "127.9.8.6")])

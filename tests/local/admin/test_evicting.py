@@ -1,7 +1,7 @@
 """The members that an evicted node had admitted: which of them stay, and which are removed with it."""
 
 from smeg.local.admin.evicting import admitted_below, effects_of_evicting
-from tests.builders import MadeMesh, NodeLedger
+from tests.helpers.builders import MadeMesh, NodeLedger
 
 MESH = MadeMesh("evicting")
 FOUNDER = MESH.founder()

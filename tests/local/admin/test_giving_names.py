@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from smeg.errors import LocalError
+from tests.helpers.loopback import daemon_factory
+from tests.helpers.nodes import all_at_once, wait_for_value
 from tests.local.admins_world import MESH, AdminsWorld, Member
 from tests.local.worlds import refusal
-from tests.loopback import daemon_factory
-from tests.nodes import all_at_once, wait_for_value
 
 
 def targets(host: Member) -> dict[str, str]:

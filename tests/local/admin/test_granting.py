@@ -18,7 +18,7 @@ from smeg.local.admin.renewing import LABEL, Renewing
 from smeg.local.context import MeshContext
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.builders import QUICK, MadeMesh, NodeLedger
+from tests.helpers.builders import QUICK, MadeMesh, NodeLedger
 from tests.local.worlds import context_of, only_via, quick_mesh, refusal, started_world
 
 PREFIXES = st.builds(

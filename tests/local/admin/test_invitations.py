@@ -10,7 +10,7 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.removes import LastingEviction
 from smeg.errors import LocalError
-from tests.builders import VERIFIER
+from tests.helpers.builders import VERIFIER
 from tests.local.worlds import DAY, UntracedWorld, codes, only_via, started_world
 
 

@@ -6,6 +6,7 @@ from __future__ import annotations
 import pytest
 
 from scenarios.simulated.simulation import Host, World
+from tests.helpers.variations import long_cases
 from tests.local.worlds import (
     DAY,
     codes,
@@ -13,7 +14,6 @@ from tests.local.worlds import (
     days_pass,
     formed_mesh,
 )
-from tests.variations import long_cases
 
 HOUR = 3600.0
 

@@ -14,9 +14,9 @@ import pytest
 from smeg.documents.lineage import ChangeId
 from smeg.errors import LocalError
 from smeg.model.settings import tags
+from tests.helpers.variations import long_cases
 from tests.local.admins_world import EVERYTHING, AdminsWorld, Member, port_in
 from tests.local.worlds import DAY
-from tests.variations import long_cases
 
 STEPS = 30
 TRIAL_SECONDS = 20

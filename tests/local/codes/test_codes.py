@@ -24,7 +24,7 @@ from smeg.local.codes.short_codes import (
     parse_code,
 )
 from smeg.schedule import Schedule
-from tests.builders import QUICK
+from tests.helpers.builders import QUICK
 
 endpoints = st.builds(
     Endpoint,

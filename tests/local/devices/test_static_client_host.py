@@ -11,10 +11,10 @@ from smeg.membership.core import Membership
 from smeg.model.devices import evictions
 from smeg.model.devices.evictions import MAX_EVICTED
 from smeg.model.devices.static_clients import LABEL, MAX_STATIC, StaticClient, body, read_body
-from tests.builders import VERIFIER, WALL, MadeMesh, NodeLedger
 from tests.daemons.simulated import core
+from tests.helpers.builders import VERIFIER, WALL, MadeMesh, NodeLedger
+from tests.helpers.mesh_facts import facts_of
 from tests.local.worlds import formed_mesh
-from tests.mesh_facts import facts_of
 
 MESH = MadeMesh("static clients")
 PEERS = MESH.founder("one"), MESH.founder("two")

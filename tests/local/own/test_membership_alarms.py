@@ -7,7 +7,7 @@ from smeg.documents.records import OwnRecord
 from smeg.local.own.membership_alarms import MembershipAlarms, expiry_warning
 from smeg.local.record import OwnRecordWriter
 from smeg.schedule import Schedule
-from tests.builders import DAY, WALL, MadeMesh, NodeLedger
+from tests.helpers.builders import DAY, WALL, MadeMesh, NodeLedger
 from tests.local.worlds import context_of
 
 

@@ -12,7 +12,7 @@ from smeg.local.own.relay import OwnRelay
 from smeg.local.record import OwnRecordWriter
 from smeg.paths.relays import RETURN_AFTER
 from smeg.schedule import Schedule
-from tests.builders import MadeMesh, Node, NodeLedger, grant, older, record_of
+from tests.helpers.builders import MadeMesh, Node, NodeLedger, grant, older, record_of
 from tests.paths.agreements import agreed
 
 MESH = MadeMesh("own relay")

@@ -13,7 +13,7 @@ from smeg.local.record import OwnRecordWriter
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.replacing import replace
-from tests.builders import MadeMesh, NodeLedger, record_of
+from tests.helpers.builders import MadeMesh, NodeLedger, record_of
 from tests.local.worlds import context_of
 
 MESH = MadeMesh("own role")

@@ -21,7 +21,7 @@ from smeg.model.members import Members
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule, act_until_settled
 from smeg.wire import PayloadKind, pack, unpack
-from tests.builders import QUICK, MadeMesh, NodeLedger, grant
+from tests.helpers.builders import QUICK, MadeMesh, NodeLedger, grant
 
 HOUR = 3600.0
 MESH = MadeMesh("reached")

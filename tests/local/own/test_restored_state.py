@@ -23,8 +23,8 @@ from smeg.model.devices.static_clients import StaticClient, body
 from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.stored import StoredMesh
 from smeg.replacing import replace
-from tests.builders import QUICK, VERIFIER, WALL, NodeLedger, secret
-from tests.mesh_facts import facts_changed
+from tests.helpers.builders import QUICK, VERIFIER, WALL, NodeLedger, secret
+from tests.helpers.mesh_facts import facts_changed
 
 MESH = "home"
 IDENTITY, CURVE, WIREGUARD = secret("restored"), secret("restored curve"), secret("restored wireguard")

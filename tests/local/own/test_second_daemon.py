@@ -11,7 +11,7 @@ from smeg.documents.records import OwnRecord
 from smeg.local.publishing import ALARM_LASTS, LONGEST_PAUSE, STARTUP_GRACE, SecondDaemon
 from smeg.local.record import OwnRecordWriter
 from smeg.schedule import Schedule
-from tests.builders import QUICK, MadeMesh, NodeLedger
+from tests.helpers.builders import QUICK, MadeMesh, NodeLedger
 
 MESH = MadeMesh("twice")
 NODE = MESH.founder()

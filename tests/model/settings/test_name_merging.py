@@ -10,7 +10,7 @@ import pytest
 from smeg.documents.signed_settings import LONGEST
 from smeg.model.settings.given_names import MAX_NAMES, GivenName
 from smeg.model.settings.name_merging import MAX_REMOVED, Decision, pack, unpack
-from tests.builders import WALL
+from tests.helpers.builders import WALL
 
 
 def test_the_most_names_fit_even_if_each_is_random_and_has_its_own_member() -> None:

@@ -11,7 +11,7 @@ from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import newest, seal_setting
 from smeg.model.settings.standing import Standing, standing_of
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
-from tests.builders import QUICK, VERIFIER, WALL, MadeMesh
+from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh
 
 MESH = MadeMesh("standing")
 OLD, NEW = MESH, MESH.deputy("second", 2)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from click.testing import CliRunner, Result
 
 from smeg.cli.main import main
-from tests.canned_daemon import CannedDaemon
+from tests.helpers.canned_daemon import CannedDaemon
 
 
 def typed(daemon: CannedDaemon, *arguments: str) -> Result:

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.seeds import SEED
+from tests.helpers.seeds import SEED
 
 FOLDER = "build/failures"
 MAX_FOLDER_NAME = 200

@@ -7,7 +7,7 @@ from smeg.model.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.model.settings.standing import NO_CLOCK
-from tests.builders import WALL
+from tests.helpers.builders import WALL
 
 
 def facts_of(mesh: str, members: Members, annexes=None, admin_documents=(), wall: int = WALL) -> MeshFacts:

@@ -23,9 +23,9 @@ from smeg.cli.main import main
 from smeg.edges.serving.control import call
 from smeg.edges.wireguard.routes import PROTOCOL
 from smeg.errors import LocalError
-from tests import evidence, exhibits
+from tests.helpers import evidence, exhibits
+from tests.helpers.left_out import need
 from tests.kernel.interfaces import OPEN_WORLDS, look_at
-from tests.left_out import need
 
 PATIENCE = float(os.environ.get("SMEG_PATIENCE", "1"))
 """The factor by which deadlines are extended on a slow machine. An emulated processor is ten times slower."""

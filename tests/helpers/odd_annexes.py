@@ -45,8 +45,8 @@ from smeg.replacing import replace
 from smeg.requests import encode_reply
 from smeg.routing import advertisement_labels
 from smeg.wire import PayloadKind, pack
-from tests.builders import secret
-from tests.odd_values import ODD_VALUES, variants
+from tests.helpers.builders import secret
+from tests.helpers.odd_values import ODD_VALUES, variants
 
 MESH = "demo"
 RULES = "allow: [{from: all, ports: 22}]"

@@ -6,8 +6,8 @@ import re
 import subprocess
 from pathlib import Path
 
-from tests.left_out import need
-from tests.nodes import GENEROUS
+from tests.helpers.left_out import need
+from tests.helpers.nodes import GENEROUS
 
 BLACK, WHITE = 0, 255
 _COLOURS = {"16": BLACK, "231": WHITE}

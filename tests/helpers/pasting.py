@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 EXAMPLE = "7-amber-fox@203.0.113.7"
 """The short code in the examples of the documentation. Readers type their own code in its place."""
 _VARYING = {

@@ -24,8 +24,8 @@ from click.testing import CliRunner
 from smeg.cli.main import main
 from smeg.edges.serving.control import call
 from smeg.errors import LocalError
-from tests import evidence, exhibits
-from tests.nodes import PATIENCE, wait_for
+from tests.helpers import evidence, exhibits
+from tests.helpers.nodes import PATIENCE, wait_for
 
 PROGRAMS = Path(sys.executable).parent
 TRACEBACK = "Traceback (most recent call last)"

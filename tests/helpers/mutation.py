@@ -1,6 +1,6 @@
 """Mutation testing: finds out how many small mistakes in the rules of membership the quick tests notice.
 
-    python -m tests.mutation [--seconds 300] [--seed 1] [--resume] [MODULE ...]
+    python -m tests.helpers.mutation [--seconds 300] [--seed 1] [--resume] [MODULE ...]
 
 Each mutant is a module with one change: another comparison, a negated condition, a statement left out. The tests of the
 module run in a process of their own until one fails. Mutants come in a random order that depends on `--seed`, so a
@@ -27,7 +27,7 @@ from types import ModuleType
 
 import click
 
-ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 FOLDER = "smeg.membership."
 TESTS = {
     "admission": ("membership/admission",),

@@ -15,7 +15,7 @@ from scenarios.real.hosts import Host, World
 from smeg.cli.main import main
 from smeg.edges.serving.control import call
 from smeg.errors import LocalError
-from tests.evidence import Exhibit
+from tests.helpers.evidence import Exhibit
 
 ANSWER_SECONDS = 10
 LOG_LINES = 25

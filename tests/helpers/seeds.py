@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 SEED = int(os.environ.get("SMEG_SEED") or 1)
-LAUNCHER = Path(__file__).with_name("launcher")
+LAUNCHER = Path(__file__).parents[1] / "launcher"
 
 
 def pytest_configure(config: pytest.Config) -> None:
