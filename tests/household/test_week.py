@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Iterable, Iterator
+from functools import partial
 from itertools import islice
 from pathlib import Path
 
@@ -12,7 +13,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from tests.helpers.left_out import need
-from tests.helpers.nodes import PATIENCE, make_world
+from tests.helpers.nodes import BUSY, PATIENCE, make_world
 from tests.helpers.seeds import SEED
 from tests.household.events import Event, endless
 from tests.household.household import Household
@@ -39,6 +40,21 @@ def play(household: Household, events: Iterable[Event], patience: float) -> None
         print(f"server: {household.situation.places['server']}; WireGuard: {household.backend}; {week.score()}")
     if wrong := week.wrong_verdicts():
         pytest.fail("\n".join([*wrong, week.score()]), pytrace=False)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900 * PATIENCE)
+def test_on_a_day_with_a_sleeping_laptop_a_hotel_and_a_power_cut_no_machine_says_a_false_word(world: World) -> None:
+    """Other tests run meanwhile, so the time limits are longer."""
+    household = Household(world, "home", PROGRAMS)
+    events = [
+        Event("ada falls asleep", partial(household.fall_asleep, "ada")),
+        Event("bo moves into the hotel", partial(household.move, "bo", "hotel")),
+        Event("bo comes home", partial(household.move, "bo", "home")),
+        Event("ada wakes up in the office", partial(household.wake, "ada", "office")),
+        Event("nas loses power", partial(household.lose_power, "nas")),
+    ]
+    play(household, events, BUSY * PATIENCE)
 
 
 @pytest.mark.long
