@@ -6,6 +6,7 @@ which belongs to nobody, and no packet leaves the test's namespaces.
 
 from __future__ import annotations
 
+import sys
 from itertools import count, cycle
 
 from scenarios.real.hosts import Host, World
@@ -30,6 +31,7 @@ add rule ip nat in iifname "eth0" tcp dport {{ 51800, 51820 }} dnat to {0}
 add rule ip nat in iifname "eth0" udp dport 51820 dnat to {0}
 insert rule ip filter through ct status dnat accept
 """
+_FORGET_CONNECTIONS = "import pyroute2; pyroute2.Conntrack().flush()"
 _DNS_SERVER = ("dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--address=/#/")
 
 
@@ -79,6 +81,7 @@ class Town:
         """The router at home gets another public address, forgets its connections, and updates its name in the DNS."""
         address = next(self._public_addresses)
         self.connect_to_internet(self.routers["home"], address)
+        self.routers["home"].run([sys.executable, "-c", _FORGET_CONNECTIONS], timeout=GENEROUS)
         # Otherwise packets for the old address would still be sent to the router.
         shell(self._internet, "ip neighbour flush all")
         if self._dns_server is not None:
