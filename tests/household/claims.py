@@ -39,7 +39,9 @@ def is_true(finding: Finding, machine: str, missed: Set[str], just_started: Set[
     named, others = finding.members - {machine}, set(MEMBERS) - {machine}
     match finding.code:
         case "no-peer":
-            return "server" in missed
+            refusal = f"{situation.address_of_server(machine)}:{_GOSSIP_PORT} (refused)"
+            may_refuse = situation.absent.get("server") == "stopped" or "server" in just_started
+            return "server" in missed and (may_refuse or refusal not in finding.message)
         case "alone":
             return others <= missed
         case "not-alive":

@@ -61,12 +61,17 @@ def test_a_laptop_in_the_hotel_has_30_seconds_to_name_the_cause_and_has_to_keep_
     assert (bench.watch(1, "ada"), bench.judge.is_waiting) == ({("no cause", "ada")}, False)
 
 
-@pytest.mark.parametrize("finding", [no_peer("refused"), no_peer(gravity="note"), no_peer()._replace(message="none")])
+@pytest.mark.parametrize("finding", [no_peer("no route"), no_peer(gravity="note"), no_peer()._replace(message="none")])
 def test_a_wrong_result_a_mere_note_or_a_problem_without_the_address_is_no_cause(
     bench: Bench, finding: Finding
 ) -> None:
     bench.situation.places["ada"] = "hotel"
     assert bench.watch(31, "ada", ada=finding) == {("no cause", "ada")}
+
+
+def test_a_refusal_that_nobody_has_sent_is_false_at_once(bench: Bench) -> None:
+    bench.situation.places["ada"] = "hotel"
+    assert bench.watch(1, "ada", ada=no_peer("refused")) == {("false word", "ada")}
 
 
 def test_a_problem_may_outlast_its_cause_by_five_seconds(bench: Bench) -> None:

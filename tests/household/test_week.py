@@ -47,11 +47,18 @@ def play(household: Household, events: Iterable[Event], patience: float) -> None
 def test_on_a_day_with_a_sleeping_laptop_a_hotel_and_a_power_cut_no_machine_says_a_false_word(world: World) -> None:
     """Other tests run meanwhile, so the time limits are longer."""
     household = Household(world, "home", PROGRAMS)
+
+    def evening() -> None:
+        household.fall_asleep("ada")
+        household.move("bo", "hotel")
+
+    def morning() -> None:
+        household.wake("ada", "office")
+        household.move("bo", "home")
+
     events = [
-        Event("ada falls asleep", partial(household.fall_asleep, "ada")),
-        Event("bo moves into the hotel", partial(household.move, "bo", "hotel")),
-        Event("bo comes home", partial(household.move, "bo", "home")),
-        Event("ada wakes up in the office", partial(household.wake, "ada", "office")),
+        Event("ada falls asleep, and bo moves into the hotel", evening),
+        Event("ada wakes up in the office, and bo comes home", morning),
         Event("nas loses power", partial(household.lose_power, "nas")),
     ]
     play(household, events, BUSY * PATIENCE)
