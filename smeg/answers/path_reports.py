@@ -205,6 +205,9 @@ def affects_paths(message: Message, view: MeshView) -> bool:
     """Whether this message may change the path to a member. `view` is the mesh before the message."""
     if isinstance(message, m.PeerStatsRead):
         return _reached_endpoints(message.stats) != _reached_endpoints(view.handshakes)
+    if isinstance(message, m.LivenessChanged):
+        # The tunnel of a member that returns may work already, so that no other message follows.
+        return not view.pruned <= message.pruned
     return isinstance(message, m.PathStates)
 
 

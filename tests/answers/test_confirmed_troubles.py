@@ -80,6 +80,17 @@ def test_the_time_before_an_interruption_does_not_count(code, interruption) -> N
     assert code in codes(fed, 100 + UNDIAGNOSED_SECONDS)
 
 
+@each_trouble
+def test_a_member_whose_tunnel_was_back_before_its_gossip_gets_the_same_time_at_its_next_sleep(code) -> None:
+    fed, (member, state) = troubled(code), TROUBLES[code]
+    pruned, back = (m.LivenessChanged(HOME.id, None, each) for each in (frozenset({member.key}), frozenset()))
+    fed.feed(pruned, m.PathStates(HOME.id, {}), back)
+    fed.now = NOW + 100
+    fed.feed(m.PathStates(HOME.id, {member.key: state}))
+    assert codes(fed, 100 + UNDIAGNOSED_SECONDS - 1) == set()
+    assert code in codes(fed, 100 + UNDIAGNOSED_SECONDS)
+
+
 def test_the_long_silence_of_a_direct_tunnel_does_not_count_when_its_relay_falls_silent() -> None:
     fed = FedDashboard()
     relay = OTHERS[1]
