@@ -35,7 +35,7 @@ while True:
     if not piece:
         break
     output += piece
-    if output.rstrip().endswith(b":") and b"assphrase" in output.splitlines()[-1] or b"onfirmation:" in piece:
+    if output.endswith((b"assphrase: ", b"onfirmation: ")):
         os.write(terminal, b"correct horse\\n")
 sys.stdout.buffer.write(output.replace(b"\\r", b""))
 sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
