@@ -34,6 +34,7 @@ def test_up_finds_its_mesh_again(daemon: CannedDaemon, monkeypatch: pytest.Monke
     monkeypatch.setattr(up, "local_addresses", lambda: [])
     mesh = {"name": name, "id": "p" * 32, "state": "active"}
     daemon.answers = {"status": STATUS, "list-meshes": {"meshes": [mesh]}, "members": {"members": []}}
+    daemon.answers["admin-list"] = {"root": False, "admins": []}
     done = run(daemon, "up", "--mesh", typed, "--json")
     assert done.exit_code == 0, done.stderr
     assert orjson.loads(done.stdout)["already"]
