@@ -44,16 +44,21 @@ class _Peer(Struct):
     published: dict[Endpoint, Endpoint] = field(default_factory=dict)
     """For each endpoint that is dialled, the endpoint that the peer has published. They differ for a host name."""
     results: dict[Endpoint, DialResult] = field(default_factory=dict)
+    former: tuple[m.DialledEndpoint, ...] = ()
+    """The results of the last round. When a host name gets another address, they stand until that address has one."""
     was_connected: bool = False
     """Whether there was a connection in the last round, and no attempt has failed since."""
     is_silent: bool = False
     """Whether that connection has lasted for a whole round."""
 
     def dialled(self) -> Iterator[m.DialledEndpoint]:
+        lacking = set(self.published.values())
         for endpoint, published in self.published.items():
             if result := DialResult.SILENT if self.is_silent else self.results.get(endpoint):
                 address = endpoint.host if endpoint != published else ""
+                lacking.discard(published)
                 yield m.DialledEndpoint(self.key, published, result, address)
+        yield from (each for each in self.former if each.endpoint in lacking)
 
 
 class _Search(Struct):
@@ -128,5 +133,6 @@ class PeerSearch:
         if peer.was_connected:
             peer.results.clear()
         else:
+            peer.former = tuple(each for each in before.dialled() if each.result is not DialResult.SILENT)
             transport.redial(target.curve, outbox.resolve(target.endpoints, now), None, now)
         return peer

@@ -274,3 +274,20 @@ def test_a_server_that_has_left_the_mesh_unheard_is_told_from_one_that_is_off(ho
     sh(home.laptop, command_in(hint, "smeg-cli leave-mesh"))
     sh(home.laptop, home.invitation())
     home.works()
+
+
+@pytest.mark.long
+def test_when_the_servers_name_gets_another_address_the_problem_keeps_naming_what_was_dialled(home: Home) -> None:
+    for host in (home.server, home.laptop):
+        sh(host, f"echo {SERVER} vpn.example.org >>/etc/hosts")
+    home.join("--public-endpoint vpn.example.org")
+
+    def names_new_address() -> bool:
+        message = home.status("laptop")["problems"][0]["message"]
+        assert "vpn.example.org:51800 (no answer)" in message
+        return NEW_ADDRESS in message
+
+    with firewall(home.router, "forward", "drop"):
+        home.hint_for(f"{SERVER}, the address of vpn.example.org:51800 (no answer)")
+        sh(home.laptop, f"sed -i s/{SERVER}/{NEW_ADDRESS}/ /etc/hosts")
+        wait_for("the new address was dialled", names_new_address, 20)
