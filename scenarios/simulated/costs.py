@@ -39,6 +39,6 @@ def of_message(message: Message) -> float:
             return HAND_OVER + JUDGING
         case m.BeatsReceived():
             return HAND_OVER + JUDGING * len(message.senders)
-        case m.MembersChanged() | m.FactsChanged() | m.LivenessChanged():
+        case m.MembersChanged() | m.LivenessChanged():
             return HAND_OVER + CHANGE
     return HAND_OVER

@@ -10,6 +10,7 @@ from actors.runtimes.address import Addressable
 from actors.runtimes.virtual import VirtualRuntime
 from scenarios.simulated import costs
 from smeg.core import Message
+from smeg.messages import FactsChanged, MembersChanged
 
 SHORTEST_WAIT = 0.005
 """Seconds. An actor whose debt is paid sooner goes on at once, so a host with time to spare needs no events."""
@@ -28,6 +29,8 @@ class Processor:
         self._total = 0.0
         """The sum of the debts."""
         self._paid_at = 0.0
+        self._members: dict[tuple[Addressable, str], MembersChanged] = {}
+        """What each actor got last, by mesh. New facts cost as much as new members only if they contain these."""
         self.used = 0.0
         """The seconds of a whole core that the actors have needed so far."""
 
@@ -37,6 +40,9 @@ class Processor:
         self._share = share
 
     def handled(self, actor: Addressable, message: Message) -> None:
+        if isinstance(message, FactsChanged) and message.members is not self._members.get((actor, message.mesh)):
+            self._members[actor, message.mesh] = message.members
+            message = message.members
         self.charge(actor, costs.of_message(message))
 
     def charge(self, thread: object, seconds: float) -> None:

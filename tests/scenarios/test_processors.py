@@ -122,8 +122,7 @@ def test_a_throttled_host_does_no_more_work_than_its_share_allows():
     stage.run(20.0)
     used = {name: host.processor.used - before[name] for name, host in stage.hosts.items()}
     # Each actor may have begun one message that it has not paid for.
-    unpaid = len(stage.hosts["peers-1"].runtime.actors) * (costs.HAND_OVER + costs.CHANGE)
-    assert used["peers-1"] < 20 * 0.0001 + unpaid < used["peers-2"]
+    assert used["peers-1"] < 20 * 0.0001 + 4 * costs.CHANGE < used["peers-2"]
 
 
 def test_hosts_have_processors_only_if_the_script_asks_for_them():
