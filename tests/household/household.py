@@ -88,6 +88,7 @@ class Household:
         self._town.move(self.hosts[machine], place)
         was_phone_on = self.situation.is_phone_on
         self.situation.places[machine] = place
+        self.situation.moves[machine] += 1
         if self.situation.is_phone_on != was_phone_on:
             self._switch_phone()
 

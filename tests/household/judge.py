@@ -44,6 +44,7 @@ class Judge:
         """`patience` is a factor for both time limits."""
         self._situation = situation
         self._limit, self._grace = LIMIT * patience, GRACE * patience
+        self._moves = situation.moves.copy()
         self._last = Look(-inf, {}, {}, {})
         self._working_since: dict[tuple[str, str], float] = {}
         self._broken_since: dict[tuple[str, str], float] = {}
@@ -56,6 +57,9 @@ class Judge:
 
     def see(self, look: Look) -> list[Wrong]:
         self._last = look
+        # What a machine has found in one network says nothing about the next, so its time begins again.
+        moved, self._moves = self._situation.moves - self._moves, self._situation.moves.copy()
+        self._due_since = {due: since for due, since in self._due_since.items() if due[0] not in moved}
         working = [pair for pair, works in look.works.items() if works]
         broken = [pair for pair in look.works.keys() - working if all(map(self._situation.is_connected, pair))]
         causes = [(machine, cause(machine, self._missed(machine, inf), self._situation)) for machine in look.said]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -22,6 +23,8 @@ class Situation:
     absent: dict[str, Absence] = field(default_factory=dict)
     is_line_down: bool = False
     """Whether the home has lost its internet connection."""
+    moves: Counter[str] = field(default_factory=Counter)
+    """How often each machine has got a new address."""
 
     @classmethod
     def at_first(cls, server: str) -> Situation:

@@ -69,6 +69,15 @@ def test_a_wrong_result_a_mere_note_or_a_problem_without_the_address_is_no_cause
     assert bench.watch(31, "ada", ada=finding) == {("no cause", "ada")}
 
 
+def test_a_laptop_that_moves_has_30_seconds_again_but_not_when_another_machine_moves(bench: Bench) -> None:
+    bench.situation.places["ada"] = "hotel"
+    bench.watch(60, "ada", ada=no_peer())
+    bench.situation.moves["ada"] += 1
+    assert bench.watch(30, "ada") == set()
+    bench.situation.moves["bo"] += 1
+    assert bench.watch(1, "ada") == {("no cause", "ada")}
+
+
 def test_a_refusal_that_nobody_has_sent_is_false_at_once(bench: Bench) -> None:
     bench.situation.places["ada"] = "hotel"
     assert bench.watch(1, "ada", ada=no_peer("refused")) == {("false word", "ada")}
