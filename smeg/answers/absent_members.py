@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from smeg.answers.cut_off import alone
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.wording import first_few, with_and
 from smeg.documents.certificates import Role
@@ -19,7 +20,7 @@ from smeg.model.devices.static_clients import published
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.shares import shares
 from smeg.problems.kind import USUAL
-from smeg.problems.tunnels import ALONE, NOT_ALIVE
+from smeg.problems.tunnels import NOT_ALIVE
 from smeg.routing.advertisement_labels import advertised
 
 CATCHING_UP_SECONDS = 5.0
@@ -34,7 +35,7 @@ def absent_members(view: MeshView, own: NodeKey, is_own_fault: bool, now: float)
     # A node that hears nobody cannot know which members are absent.
     if view.hears_nobody or all(member.key in view.pruned for member in others):
         is_missed = is_own_fault or any(_is_expected(view, view.table[own], member) for member in others)
-        return [ALONE.problem(f"no other member of {view.name} answers")] if is_missed else []
+        return [alone(view)] if is_missed else []
     notes = list(_needed_members(view, others))
     if quarantined := first_few(member.record.name for member in view.quarantined):
         message = f"no traffic for {quarantined} in {view.name}: their invitation was used too often"

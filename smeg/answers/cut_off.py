@@ -20,7 +20,7 @@ from smeg.messages import DialledEndpoint, DialResult
 from smeg.model.members import Members
 from smeg.model.route_policy import RoutePolicy
 from smeg.problems.host import NO_DEFAULT_ROUTE
-from smeg.problems.tunnels import NO_PEER, ONLY_CLIENTS
+from smeg.problems.tunnels import ALONE, NO_PEER, ONLY_CLIENTS
 from smeg.replacing import replace
 
 _REMEDIES = {
@@ -69,6 +69,17 @@ def cut_off(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> 
     if dialled[0].result not in _NOT_FROM_A_PORTAL and (exits := _blocking_exits(view, own, policy)):
         hint = NO_PEER.hint("portal", exit=first_few(exits), then=hint)
     return [replace(NO_PEER.problem(message), hint=hint)]
+
+
+def alone(view: MeshView) -> Problem:
+    """The note of a peer that hears nobody, although the members could come to it."""
+    message = f"no other member of {view.name} answers"
+    expected = (each for each in view.dialled if each.peer in view.table and view.table[each.peer].record.diallable)
+    dialled = sorted(expected, key=_most_telling)
+    if not dialled:
+        return ALONE.problem(message)
+    note = ALONE.problem(f"{message}: {_what_was_tried(view, dialled)}")
+    return replace(note, hint=_remedy(view, view.table, dialled))
 
 
 def with_dialled_endpoints(found: Sequence[Problem]) -> list[Problem]:

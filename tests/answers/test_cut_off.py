@@ -121,3 +121,13 @@ def test_the_log_has_each_new_result_once_and_the_end():
     assert [(event.kind, event.text.partition("(")[2]) for event in events] == [
         ("problem", "no answer)"), ("problem", "refused)"), ("solved", "refused)"),
     ]  # fmt: skip
+
+
+def test_the_note_of_a_peer_that_may_be_dialled_has_the_results_and_their_remedy_too():
+    dashboard = silent_mesh(PUBLIC)
+    dashboard.update(dialled({PUBLIC: DialResult.OTHER_NODE}))
+    status = dashboard.status(None, 60.0)
+    assert status["problems"] == []
+    (note,) = status["notes"]
+    assert (note["code"], f"{PUBLIC} ({DialResult.OTHER_NODE.value})" in note["message"]) == ("alone", True)
+    assert "leave-mesh" in note["hint"]
