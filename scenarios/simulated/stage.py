@@ -37,6 +37,7 @@ from smeg.membership.ledger import Ledger
 from smeg.model.interface import InterfaceState
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.problems.members import SECOND_DAEMON
 
 WARM_UP = 12.0
 """Seconds that hosts need at least after their start until they are idle."""
@@ -215,9 +216,11 @@ class SimulatedStage:
                 self._interface_applied(host.name, message.mesh, message.plan)
             case m.MeshStopped(_, Problem(code)):
                 self._observer.noticed(host.name, code)
-            case m.ProblemsChanged(mesh, source, problems) if source != ActorKind.NODE:
-                # The other cases count the problems of Node.
+            case m.ProblemsChanged(mesh, source, problems):
                 codes = {problem.code for problem in problems}
+                if source == ActorKind.NODE:
+                    # The other cases count the other problems of Node.
+                    codes &= {SECOND_DAEMON.code}
                 for code in sorted(codes - self._problem_codes.get((host.name, mesh, source), set())):
                     self._observer.noticed(host.name, code)
                 self._problem_codes[host.name, mesh, source] = codes
