@@ -78,9 +78,16 @@ def keep_token(invitation: str | Code, arguments: JoiningMesh) -> bool:
 
 
 def forget_token(invitation: str | Code) -> None:
-    if isinstance(invitation, Code):
-        with suppress(OSError, LocalError):
-            _file_of(invitation).unlink()
+    if not isinstance(invitation, Code):
+        return
+    # A user without a home folder cannot have kept a token.
+    with suppress(LocalError):
+        path = _file_of(invitation)
+        try:
+            if os.path.lexists(path):
+                path.unlink()
+        except OSError as error:
+            report("warning", f"the token of this code cannot be deleted from {path}: {error.strerror}")
 
 
 def _file_of(code: Code) -> Path:
