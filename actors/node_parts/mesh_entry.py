@@ -1,4 +1,4 @@
-"""What `Node` knows of one mesh, and the states of its life. `meshes.py` reports the events, and does the work.
+"""The entry of `Node` for one mesh, with the states of its life. `meshes.py` reports events and does the work.
 
 A mesh has two states. `MeshProgress` says how far it has ever come, and only goes forward. `MeshPhase` says what its
 actors do now, and changes only by a row of `_NEXT_PHASE`. An event for which a phase has no row is ignored.

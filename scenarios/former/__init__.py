@@ -1,1 +1,1 @@
-"""What only programs for earlier releases use. Nothing imports this folder: `smeg/moved.txt` leads to it."""
+"""Code that only programs for earlier releases use. Nothing imports this folder: `smeg/moved.txt` leads to it."""

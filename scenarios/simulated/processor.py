@@ -30,7 +30,7 @@ class Processor:
         """The sum of the debts."""
         self._paid_at = 0.0
         self._members: dict[tuple[Addressable, str], MembersChanged] = {}
-        """What each actor got last, by mesh. New facts cost as much as new members only if they contain these."""
+        """The members that each actor got last, by mesh. New facts are expensive only if they have other members."""
         self.used = 0.0
         """The seconds of a whole core that the actors have needed so far."""
 

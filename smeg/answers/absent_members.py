@@ -78,7 +78,7 @@ def _is_public_peer(member: Member) -> bool:
 
 
 def _offers(view: MeshView, member: Member) -> Iterator[str]:
-    """What a member does for other machines."""
+    """The things that a member offers to other machines, in words."""
     annexes = view.facts.annexes.get(member.key, {})
     prefixes = advertised(annexes).keys()
     if DEFAULT in prefixes:

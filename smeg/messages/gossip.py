@@ -223,7 +223,7 @@ class LinkFailed(Struct, frozen=True):
 
 
 class DialResult(Enum):
-    """What came of dialling one endpoint of a peer. The earlier a result is listed, the more it says about the cause.
+    """The result of dialling one endpoint of a peer. The earlier a result is listed, the more it says about the cause.
     The values are words for a person."""
 
     SILENT = "connected, but nothing arrives"

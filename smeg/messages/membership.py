@@ -65,7 +65,7 @@ class AuthorityChanged(Struct, frozen=True):
 
 
 class FactsChanged(Struct, frozen=True):
-    """What the documents of a mesh mean now. One message has everything, so no listener sees half of a change."""
+    """The present facts of a mesh. One message has everything, so no listener sees half of a change."""
 
     mesh: str
     facts: MeshFacts

@@ -1,4 +1,4 @@
-"""What the signed documents of a mesh mean at one moment: its IPv4 addresses, devices, shared networks and settings.
+"""The facts that follow from a mesh's signed documents: its IPv4 addresses, devices, shared networks and settings.
 
 The Membership core publishes one `MeshFacts` after each change, and when something in it expires. All actors of a node
 share that object, so each fact is derived once, when the first actor asks for it. A fact depends only on the immutable

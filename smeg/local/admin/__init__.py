@@ -1,4 +1,4 @@
-"""What this node does as an admin of a mesh, by command or by itself. Each result is a document that it signs.
+"""This node's work as an admin of a mesh, by command or by itself. Each result is a signed document.
 
 `smeg-cli evict laptop` is carried out by `evicting.py`. `renewing.py` is an example of work that needs no command.
 """

@@ -1,4 +1,4 @@
-"""What this node finds out and decides about itself: its role, its relay, its keys, and whether it has a twin.
+"""This node's decisions about itself: its role, its relay, its keys, and whether it has a twin.
 
 A laptop arrives in a network where it can be dialled. `reachability.py` has other members try that, `hysteresis.py`
 waits until the outcome is steady, and `own_role.py` makes the laptop a peer.
