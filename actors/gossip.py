@@ -70,8 +70,8 @@ BATCHES = 4
 """Batches that are sent and read in one go before the inbox gets its turn."""
 LIMITS = Limits()
 CLIENT_LIMITS = replace(LIMITS, keepalive=30.0, unacknowledged=1.5)
-"""The limits of a client. If its NAT has silently forgotten it, its peers' heartbeats stop, and it pings the peers. The
-kernel ends the connections 1.5 s later, so the client has dialled again before its peers time out."""
+"""The limits of a client, and of a peer that cannot be dialled. If its NAT has silently forgotten it, the heartbeats of
+its peers stop, and it pings the peers. The kernel ends the connections 1.5 s later, and the node dials again."""
 OUTCOMES = {
     Reason.REFUSED: Outcome.REFUSED,
     Reason.UNREACHABLE: Outcome.SILENT,
@@ -257,11 +257,10 @@ class GossipActor(Actor):
                 self.transport.moved(curve, resolved, now)
 
     def _update_keepalive(self, now: float) -> None:
-        """A client has to notice soon when a NAT has forgotten its connections, unless its link is metered."""
-        is_client = self._switchboard.is_client(self._own)
-        if is_client is None:
+        """A node behind NAT has to notice soon when the NAT has forgotten a connection, unless its link is metered."""
+        if self._switchboard.is_client(self._own) is None:
             return
-        fast = is_client and not self._switchboard.is_metered(self._own)
+        fast = self._switchboard.is_undiallable(self._own) and not self._switchboard.is_metered(self._own)
         if fast != self._fast_keepalive:
             self._fast_keepalive = fast
             self.transport.set_keepalive(CLIENT_LIMITS if fast else LIMITS, now)

@@ -127,6 +127,11 @@ class Switchboard:
         roles = {members[node].role for members in self._members.values() if node in members}
         return roles == {Role.CLIENT} if roles else None
 
+    def is_undiallable(self, node: NodeKey) -> bool:
+        """Whether a node has to make all its connections itself."""
+        known = (members[node] for members in self._members.values() if node in members)
+        return all(member.role is Role.CLIENT or member.is_undiallable_peer for member in known)
+
     def is_peer(self, mesh: str, node: NodeKey) -> bool:
         members = self._members.get(mesh)
         return members is not None and members.rings.is_peer(node)

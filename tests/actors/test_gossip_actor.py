@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import socket
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from pathlib import Path
 
 import pytest
 
+from actors.gossip import CLIENT_LIMITS
 from smeg import messages as m
 from smeg.documents.keys import x25519_public
+from smeg.documents.records import OwnRecord
 from smeg.replacing import replace
 from tests.actors.watched_peers import HOME, LIMITS, OBSERVER, PEER, Processes, at
-from tests.edges.transports import Outside
+from tests.edges.transports import HOST, Outside
+from tests.helpers.builders import NodeLedger
 
 
 def test_the_members_of_a_mesh_that_has_stopped_are_strangers() -> None:
@@ -86,3 +91,32 @@ def test_the_other_actors_learn_once_that_the_daemon_has_stood_still() -> None:
         own.handle(m.Tick())
         interruptions = [each for each in own.sent if isinstance(each, m.SleptOrMoved)]
         assert interruptions == [m.SleptOrMoved(has_slept=True, has_moved=False)]
+
+
+def seconds_without_acknowledgement(port: int) -> float | None:
+    """How long the kernel waits on this process's connection to a port, before it ends the connection."""
+    for path in Path("/proc/self/fd").iterdir():
+        with suppress(OSError), socket.fromfd(int(path.name), socket.AF_INET, socket.SOCK_STREAM) as connection:
+            if connection.getpeername() == (HOST, port):
+                return connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) / 1000
+    return None
+
+
+@pytest.mark.parametrize(
+    ("own_record", "is_quick"), [({}, False), ({"client": "tcp"}, True), ({"diallable": False}, True)]
+)
+def test_a_node_that_nobody_can_dial_soon_gives_up_a_connection_that_its_nat_has_forgotten(
+    own_record, is_quick
+) -> None:
+    with ExitStack() as stack:
+        own, peer, ledger = Processes(stack).observer({}), Outside(stack).node(curve=PEER.curve), NodeLedger(HOME.id)
+        port = peer.transport.port
+        for node, record in {
+            OBSERVER: OwnRecord("own", at(1), **own_record),
+            PEER: OwnRecord("peer", at(port)),
+        }.items():
+            ledger.take([*node.certificates, node.record(1, record).raw])
+        own.handle(m.MembersChanged(HOME.id, ledger.members))
+        own.write_to(PEER)
+        assert own.until(lambda: peer.step() or own.count("connections-out"))
+        assert seconds_without_acknowledgement(port) == (CLIENT_LIMITS if is_quick else LIMITS).unacknowledged
