@@ -32,11 +32,12 @@ def absent_members(view: MeshView, own: NodeKey, is_own_fault: bool, now: float)
     others = [member for key, member in view.table.items() if key != own]
     if own not in view.table or not others or view.history.seconds_online(now) < CATCHING_UP_SECONDS:
         return []
+    absent = [member for member in others if view.history.stays_absent(member.key, now)]
     # A node that hears nobody cannot know which members are absent.
-    if view.hears_nobody or all(member.key in view.pruned for member in others):
+    if view.hears_nobody or (absent == others and not view.down):
         is_missed = is_own_fault or any(_is_expected(view, view.table[own], member) for member in others)
         return [alone(view)] if is_missed else []
-    notes = list(_needed_members(view, others))
+    notes = list(_needed_members(view, absent)) if absent else []
     if quarantined := first_few(member.record.name for member in view.quarantined):
         message = f"no traffic for {quarantined} in {view.name}: their invitation was used too often"
         notes.append(NOT_ALIVE.problem(message, "quarantine"))
@@ -49,24 +50,22 @@ def _is_expected(view: MeshView, own: Member, member: Member) -> bool:
     return is_older_peer or _is_public_peer(member) or any(_offers(view, member))
 
 
-def _needed_members(view: MeshView, others: list[Member]) -> Iterator[Problem]:
-    absent = [member for member in others if member.key in view.pruned or member.key in view.down]
-    if not absent:
-        return
+def _needed_members(view: MeshView, absent: list[Member]) -> Iterator[Problem]:
     has_public_peer = any(_is_public_peer(each) for each in view.table.values() if view.state_of(each.key) == "alive")
     missing = {member.key: list(_offers(view, member)) for member in absent}
-    for member in absent:
-        if not has_public_peer and _is_public_peer(member):
-            missing[member.key].append("connections between networks")
+    servers = [member for member in absent if not has_public_peer and _is_public_peer(member)]
+    for member in servers:
+        missing[member.key].append("connections between networks")
+    server = next((member.record.name for member in servers if member.key in view.pruned), "")
     for keys, fact, remedy in (
-        (view.pruned, "no answer from", USUAL),
+        (view.pruned, "no answer from", "internet" if server else USUAL),
         (view.down, "smeg-node does not answer on", "daemon"),
     ):
         if needed := [key for key in missing if key in keys and missing[key]]:
             purposes = with_and(sorted({purpose for key in needed for purpose in missing[key]}))
             names, need = first_few(map(view.display_name, needed)), "are" if len(needed) > 1 else "is"
             message = f"{fact} {names} in {view.name}, which {need} needed for {purposes}"
-            yield NOT_ALIVE.problem(message, remedy, names=names)
+            yield NOT_ALIVE.problem(message, remedy, names=names, server=server)
 
 
 def _is_public_peer(member: Member) -> bool:

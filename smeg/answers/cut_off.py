@@ -50,9 +50,7 @@ def cut_off(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> 
     is_diallable = member.record.diallable and not is_client
     lost = _lost_addresses(view, member) if is_diallable else []
     others = peers if is_client else [key for key in view.table if key != own]
-    if not others or (is_diallable and not lost):
-        return []
-    if not view.hears_nobody and any(key not in view.pruned for key in others):
+    if not view.hears_nobody or not others or (is_diallable and not lost):
         return []
     if all(each.record.client for each in table.values()):
         return [ONLY_CLIENTS.problem(f"all members of {view.name} are clients, so none can connect to another")]

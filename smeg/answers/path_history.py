@@ -16,6 +16,8 @@ from smeg.documents.keys import NodeKey
 
 K = TypeVar("K")
 V = TypeVar("V")
+ABSENT_SECONDS = 3.0
+"""A member that was taken for dead only because a connection had to be made again is back within this time."""
 MAX_MEMBERS = 1024
 MAX_ENDPOINTS = 16
 """The limit for each member."""
@@ -53,6 +55,8 @@ class PathHistory:
         self._interrupted_at = -inf
         """When this host has last slept, moved, or begun to hear other members again."""
         self._absent: frozenset[NodeKey] = frozenset()
+        self._gone_at: dict[NodeKey, float] = {}
+        """When members became absent, if that was just now."""
         self._hears_nobody = False
         self.wireguard: dict[NodeKey, Attempts] = {}
         self.gossip: dict[bytes, Attempts] = {}
@@ -73,6 +77,8 @@ class PathHistory:
                 self._hears_nobody = message.hears_nobody
             case m.LivenessChanged():
                 was_absent, self._absent = self._absent, message.pruned | message.down
+                recent = {key: at for key, at in self._gone_at.items() if now < at + ABSENT_SECONDS}
+                self._gone_at = recent | dict.fromkeys(self._absent - was_absent, now)
                 for key in was_absent - self._absent:
                     _set_newest(self._unchanged_since, key, now)
             case m.PathStates():
@@ -89,6 +95,10 @@ class PathHistory:
     def seconds_online(self, now: float) -> float:
         """The time since this host has last slept, moved, or begun to hear other members again."""
         return now - self._interrupted_at
+
+    def stays_absent(self, member: NodeKey, now: float) -> bool:
+        """Whether a member has been pruned or down for more than a moment."""
+        return member in self._absent and now >= self._gone_at.get(member, -inf) + ABSENT_SECONDS
 
     def seconds_unchanged(self, member: NodeKey, now: float) -> float:
         """For how long the path to a member has been of its present kind, while both ends were awake and online."""

@@ -320,11 +320,9 @@ class Heartbeat(Scheduled):
         audible = members.ranks.keys if is_peer else members.rings.peers
         if len(members) < 2 or not audible:
             return Others.NONE
-        if all(self._states.is_pruned(key) or key == self._own for key in audible):
-            return Others.PRUNED
-        if self._isolation.is_active if is_peer else 0 < len(probes.watched) == len(probes.timed_out):
-            return Others.SILENT
-        return Others.ALIVE
+        are_silent = self._isolation.is_active if is_peer else 0 < len(probes.watched) == len(probes.timed_out)
+        are_pruned = all(self._states.is_pruned(key) or key == self._own for key in audible)
+        return Others.SILENT if are_silent or are_pruned else Others.ALIVE
 
     def _is_judging_due(self, schedule: Schedule) -> bool:
         times = (self._pruning.due_at, self._states.next_expiry, self._dissemination.crowd_due_at)

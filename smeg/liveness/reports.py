@@ -25,8 +25,7 @@ class Others(Enum):
     """There is no other member."""
     ALIVE = auto()
     SILENT = auto()
-    """The watched members do not answer pings."""
-    PRUNED = auto()
+    """All are pruned, or the watched members do not answer pings."""
 
 
 class LivenessReports:
@@ -58,7 +57,7 @@ class LivenessReports:
         ends_at = self._heard_at + SILENCE_SECONDS
         are_silent = others is Others.SILENT
         # A node that turns to other peers has not heard anybody yet.
-        hears_nobody = others is Others.PRUNED or bool((are_silent or self._hears_nobody) and schedule.now >= ends_at)
+        hears_nobody = bool((are_silent or self._hears_nobody) and schedule.now >= ends_at)
         if are_silent and schedule.now < ends_at:
             schedule.wake_at(ends_at)
         before, self._hears_nobody = self._hears_nobody, hears_nobody

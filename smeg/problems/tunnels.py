@@ -109,6 +109,8 @@ NOT_ALIVE = ProblemKind(
     "Members are in quarantine, or a member does not answer although others depend on it: it shares a network, is an "
     "exit, has devices or services, or was the last peer with a public address.",
     "check the power and the network connection of {names}, and run `smeg-cli status` there",
+    internet="check that this host reaches the internet, and then the power and the network connection of {names}; "
+    "`smeg-cli why {server}` shows what was dialled",
     daemon="start smeg-node on {names} with `smeg-cli up`",
     quarantine="evict the members that you did not invite",
 )

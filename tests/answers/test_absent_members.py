@@ -9,6 +9,7 @@ import pytest
 from smeg import messages as m
 from smeg.answers.absent_members import CATCHING_UP_SECONDS
 from smeg.answers.dashboard import Dashboard
+from smeg.answers.path_history import ABSENT_SECONDS
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.profile import NodeProfile, Service
 from smeg.documents.records import OwnRecord
@@ -57,7 +58,7 @@ def said(board, pruned=(), down=()) -> list[dict]:
     board.update(
         m.LivenessChanged(HOME.id, None, *(frozenset(NODES[name].key for name in of) for of in (pruned, down)))
     )
-    status = board.status(None, 0.0)
+    status = board.status(None, ABSENT_SECONDS)
     return [*status["problems"], *status["notes"]]
 
 
@@ -94,9 +95,25 @@ def test_a_laptop_that_has_just_woken_does_not_know_yet_who_is_absent() -> None:
     assert [note["code"] for note in board.status(None, CATCHING_UP_SECONDS)["notes"]] == ["not-alive"]
 
 
+@pytest.mark.parametrize("pruned", [["server"], ["server", "nas", "bob"]])
+def test_a_member_that_has_just_been_pruned_may_be_back_in_a_moment(pruned) -> None:
+    board = household("alice")
+    assert said(board, pruned) != []
+    assert board.status(None, ABSENT_SECONDS - 0.1)["notes"] == []
+
+
+def test_the_note_about_one_member_stays_when_another_member_goes() -> None:
+    board = household("alice")
+    said(board, pruned=["server"])
+    board.update(m.LivenessChanged(HOME.id, None, frozenset({NODES["server"].key, NODES["bob"].key})), now=100.0)
+    assert [note["code"] for note in board.status(None, 100.0)["notes"]] == ["not-alive"]
+
+
 def test_the_last_public_peer_is_missed_although_the_machines_at_home_reach_each_other() -> None:
     (note,) = said(household("alice"), pruned=["server"])
     assert note["message"] == "no answer from server in home, which is needed for connections between networks"
+    assert "this host reaches the internet" in note["hint"]
+    assert "`smeg-cli why server`" in note["hint"]
 
 
 def test_in_a_private_network_a_laptop_misses_the_machine_that_was_there_first() -> None:

@@ -65,3 +65,19 @@ def test_an_idle_gate_is_reached_at_once_and_soon_after_its_nat_has_forgotten_th
 def test_a_gate_without_udp_is_reached_by_tcp(seed: int) -> None:
     stage = started(seed, gates_have_udp=False)
     assert paths_after(stage, [("hub-1", "gate-1")], 20.0) == {"tcp"}
+
+
+def test_a_gate_says_nothing_if_it_takes_the_hub_for_dead_for_a_moment() -> None:
+    """That happens when the gate's router gets another address, because gossip returns later than the tunnel."""
+    stage, said, states = started(0), set(), set()
+    gate = stage.hosts["gate-1"]
+    stage.hosts["laptop-1"].stall(1000.0)
+    stage.run(40.0)
+    stage.hosts["hub-1"].stall(4.5)
+    for _ in range(50):
+        stage.run(0.2)
+        status = gate.dashboard.status(None, gate.runtime.now())
+        said |= {each["code"] for each in (*status["problems"], *status["notes"])}
+        states.add(gate.members("demo")["hub-1"])
+    assert states == {"alive", "pruned"}
+    assert said <= {"admin-key-only-here"}
