@@ -9,11 +9,12 @@ from hypothesis import strategies as st
 from smeg.errors import RemoteError
 from smeg.gossip_versions import Since
 from smeg.model.interface import PeerStats
-from smeg.model.path_state import Cause
+from smeg.model.path_state import Cause, Diagnosis
 from smeg.model.record_settings import MeshSettings
 from smeg.paths.agreements.numbers import RequestNumbers
 from smeg.paths.diagnosis import steps
 from smeg.paths.diagnosis.answering import FORGET_INTERVAL, Answering
+from smeg.paths.diagnosis.asking import FIRST_TEST_AFTER, Asking
 from smeg.paths.diagnosis.causes import CLOCK_TOLERANCE, Observation, diagnose
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, WALL
@@ -90,6 +91,16 @@ def test_a_peer_stays_if_wireguard_accepts_its_packets_or_another_member_asks():
     end = OtherEnd()
     assert not end.report(end.question(0.0), 1.0, received=248).has_forgotten
     assert not end.report(end.question(2.0, OTHER), 3.0, asker=OTHER).has_forgotten
+
+
+def test_the_cause_for_a_direct_path_is_not_taken_for_the_cause_when_the_other_path_fails_too():
+    """A cause counts as a sign that the member is alive, but the member may have lost its power just now."""
+    asking = Asking(KEY, Random(1).randbytes, lambda _: 0.0)
+    asking.set_troubled({OTHER.key: False}, 0.0)
+    asking.due((), 100.0)
+    asking.conclude(OTHER.key, Diagnosis(Cause.NOT_ARRIVING))
+    asking.set_troubled({OTHER.key: True}, 101.0)
+    assert (asking.diagnoses, asking.next_poll()) == ({}, 101.0 + FIRST_TEST_AFTER)
 
 
 def test_a_correction_changes_only_the_numbers_for_the_member_that_sent_it():

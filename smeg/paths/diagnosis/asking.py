@@ -1,7 +1,7 @@
 """The asker's end of a test: decides which troubled tunnel is tested when, and takes each test through its steps.
 
 A tunnel is *troubled* if it is silent, or if it takes a detour or TCP because its direct path is. It is *stuck* if no
-path works. A diagnosis lasts until the next test, or until the trouble ends.
+path works. A diagnosis lasts until the next test, or until the trouble ends or gets worse.
 """
 
 from __future__ import annotations
@@ -90,6 +90,9 @@ class Asking:
 
     def set_troubled(self, troubled: Mapping[NodeKey, bool], now: float) -> None:
         """These tunnels are troubled, each with whether it is stuck. The first ones are the most important."""
+        for key in [key for key, each in self._troubles.items() if troubled.get(key) and not each.is_stuck]:
+            # The earlier tests were about the direct path, and the member may have died since.
+            self.begin_again(key)
         with_other_path = [key for key, is_stuck in troubled.items() if not is_stuck]
         left_out = set(with_other_path[MAX_WITH_OTHER_PATH:])
         before, self._troubles = self._troubles, {}
