@@ -61,6 +61,9 @@ class Testers:
     def is_living_peer(self, key: NodeKey) -> bool:
         return key != self._own and key not in self.pruned and self.members.rings.is_peer(key)
 
+    def is_diallable(self, key: NodeKey) -> bool:
+        return key in self.members and self.members[key].record.diallable
+
     def has_peer(self) -> bool:
         return next(self._able(self.members.rings.peers), None) is not None
 
@@ -280,6 +283,9 @@ class Reachability:
         if not outside and (gateways := self._testers.gateways_among(ended.results)):
             outside = self._testers.outside = gateways
             outcome = Outcome.PRIVATE
+        if not outside and outcome is Outcome.DIALLABLE and not any(map(self._testers.is_diallable, ended.results)):
+            # These neighbours know that nobody gets into their network from outside.
+            outcome = None
         if self._hysteresis.is_proven and Outcome.DIALLABLE in (Outcome.of_result(ended.results[k]) for k in outside):
             outcome = Outcome.DIALLABLE
         if outside:

@@ -407,3 +407,20 @@ def test_a_user_gets_an_answer_although_the_endpoints_change_while_clients_are_a
     wire.asker.endpoints_changed(wire.now)
     wire.run(10)
     assert wire.replies == [(7, {"tests": [], "silent": ["client"], "too_old": []})]
+
+
+def test_a_laptop_that_comes_home_while_the_line_is_down_stays_a_client() -> None:
+    """Otherwise the server would later look for the laptop at a private address, and then choose TCP."""
+    laptop, neighbour, server = NODES[:3]
+    ledger = NodeLedger(MESH.id)
+    for node, host in {laptop: "192.168.1.30", neighbour: "192.168.1.10", server: "203.0.113.7"}.items():
+        record = OwnRecord("node", (Endpoint(host, 51800),), (Endpoint(host, 51820),), diallable=node is not neighbour)
+        ledger.take([*node.certificates, node.record(1, record).raw])
+    wire = Wire(lambda _: m.DialBackResult(True, True, False))
+    wire.asker.resume(Outcome.NEITHER, None)
+    wire.lose(server.key)
+    wire.know(m.MembersChanged(MESH.id, ledger.members))
+    wire.asker.endpoints_changed(wire.now)
+    wire.run(HOUR)
+    assert wire.dialled > 0
+    assert wire.asker.outcome is Outcome.NEITHER
