@@ -46,6 +46,7 @@ class Judge:
         self._limit, self._grace = LIMIT * patience, GRACE * patience
         self._moves = situation.moves.copy()
         self._last = Look(-inf, {}, {}, {})
+        self._happened_at = inf
         self._working_since: dict[tuple[str, str], float] = {}
         self._broken_since: dict[tuple[str, str], float] = {}
         """The requests that fail although the networks allow them."""
@@ -55,17 +56,30 @@ class Judge:
         self._shown: defaultdict[str, set[str]] = defaultdict(set)
         """The messages that `status` has shown on each machine."""
 
+    def see_requests(self, time: float, works: Mapping[tuple[str, str], bool]) -> None:
+        """While an event is brought about, the situation is in doubt, so only the requests are noted."""
+        self._working_since = {pair: self._working_since.get(pair, time) for pair in works if works[pair]}
+
+    def event_happened(self, time: float) -> None:
+        """The time limits for what the next look finds begin at this time."""
+        self._happened_at = time
+
     def see(self, look: Look) -> list[Wrong]:
         self._last = look
-        # What a machine has found in one network says nothing about the next, so its time begins again.
+        began, self._happened_at = min(look.time, self._happened_at), inf
+        # What a machine has found in one network says nothing about the next, and a new daemon has found nothing.
         moved, self._moves = self._situation.moves - self._moves, self._situation.moves.copy()
-        self._due_since = {due: since for due, since in self._due_since.items() if due[0] not in moved}
-        working = [pair for pair, works in look.works.items() if works]
-        broken = [pair for pair in look.works.keys() - working if all(map(self._situation.is_connected, pair))]
+        self._due_since = {
+            (machine, due): max(since, look.time - look.uptimes[machine])
+            for (machine, due), since in self._due_since.items()
+            if machine in look.uptimes and machine not in moved
+        }
+        self.see_requests(look.time, look.works)
+        failed = look.works.keys() - self._working_since.keys()
+        broken = [pair for pair in failed if all(map(self._situation.is_connected, pair))]
         causes = [(machine, cause(machine, self._missed(machine, inf), self._situation)) for machine in look.said]
-        self._working_since = {pair: self._working_since.get(pair, look.time) for pair in working}
-        self._broken_since = {pair: self._broken_since.get(pair, look.time) for pair in sorted(broken)}
-        self._due_since = {due: self._due_since.get(due, look.time) for due in causes if due[1] is not None}
+        self._broken_since = {pair: self._broken_since.get(pair, began) for pair in sorted(broken)}
+        self._due_since = {due: self._due_since.get(due, began) for due in causes if due[1] is not None}
         named = [(machine, due) for machine, due in self._due_since if is_named(due, look.said[machine])]
         self._named_since = {due: self._named_since.get(due, look.time) for due in named}
         for machine, findings in look.said.items():

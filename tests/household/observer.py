@@ -31,12 +31,16 @@ class Observer:
         self._doctors = {member: household.hosts[member].converse(doctor_loop) for member in MEMBERS}
         self._next_look = 0.0
 
+    def requests(self) -> dict[tuple[str, str], bool]:
+        """Whether the request of one machine to another is answered."""
+        # No outcome is "an answer", so the agents wait for all requests and return all their outcomes.
+        outcomes = self._agents.differences(dict.fromkeys(self._probes(), "an answer"), self._addresses, _ROUND)
+        return {(probe.client, probe.target): has_worked(probe, outcome) for probe, outcome in outcomes.items()}
+
     def look(self) -> Look:
         select.select([], [], [], max(0.0, self._next_look - time.monotonic()))
         self._next_look = time.monotonic() + _ROUND
-        # No outcome is "an answer", so the agents wait for all requests and return all their outcomes.
-        outcomes = self._agents.differences(dict.fromkeys(self._probes(), "an answer"), self._addresses, _ROUND)
-        works = {(probe.client, probe.target): has_worked(probe, outcome) for probe, outcome in outcomes.items()}
+        works = self.requests()
         hosts, running = self._household.hosts, self._household.situation.running
         statuses = {member: ask_daemon(hosts[member], "status") for member in running}
         said = {member: _findings(status) for member, status in statuses.items()}

@@ -26,6 +26,7 @@ class Bench:
         self.situation = Situation.at_first("cloud")
         self.judge = Judge(self.situation)
         self.now = 0
+        self.started_at = dict.fromkeys(MEMBERS, -1000)
 
     def watch(self, seconds: int, silent: str = "", **said: Finding) -> set[tuple[str, str]]:
         """The kinds and machines of the wrong verdicts, while no request from or to `silent` is answered."""
@@ -34,7 +35,7 @@ class Bench:
         statuses = {member: [said[member]] if member in said else [] for member in running}
         for _ in range(seconds):
             self.now += 1
-            look = Look(self.now, works, statuses, dict.fromkeys(running, 1000))
+            look = Look(self.now, works, statuses, {member: self.now - self.started_at[member] for member in running})
             found |= {(wrong.kind, wrong.machine) for wrong in self.judge.see(look)}
         return found
 
@@ -75,6 +76,27 @@ def test_a_laptop_that_moves_has_30_seconds_again_but_not_when_another_machine_m
     bench.situation.moves["ada"] += 1
     assert bench.watch(30, "ada") == set()
     bench.situation.moves["bo"] += 1
+    assert bench.watch(1, "ada") == {("no cause", "ada")}
+
+
+def test_a_daemon_that_has_just_started_has_30_seconds_again(bench: Bench) -> None:
+    bench.situation.places["ada"] = "hotel"
+    bench.watch(60, "ada", ada=no_peer())
+    bench.started_at["ada"] = bench.now
+    assert bench.watch(29, "ada") == set()
+    assert bench.watch(1, "ada") == {("no cause", "ada")}
+
+
+def test_a_request_that_has_failed_while_an_event_was_brought_about_counts(bench: Bench) -> None:
+    bench.judge.see_requests(bench.now, {pair: "ada" not in pair for pair in permutations(MEMBERS, 2)})
+    assert bench.watch(5, ada=no_peer()) == set()
+    assert bench.watch(1, ada=no_peer()) == {("false word", "ada")}
+
+
+def test_the_30_seconds_begin_with_the_event_and_not_with_the_first_look(bench: Bench) -> None:
+    bench.situation.places["ada"] = "hotel"
+    bench.judge.event_happened(bench.now - 9)
+    assert bench.watch(20, "ada") == set()
     assert bench.watch(1, "ada") == {("no cause", "ada")}
 
 

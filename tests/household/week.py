@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -13,6 +14,9 @@ from tests.household.household import Household
 from tests.household.judge import Judge, Wrong
 from tests.household.observer import Observer
 from tests.soak.story import Story
+
+_PAUSE = 0.2
+"""Seconds between two rounds of requests while an event is brought about."""
 
 
 class Week:
@@ -28,14 +32,33 @@ class Week:
     def go_through(self, event: Event) -> None:
         self._events.append((f"event {len(self._events) + 1}, {event.text}", {}))
         self._story.tell(f"{time.strftime('%H:%M:%S', time.gmtime())} UTC: {self._events[-1][0]}")
-        event.happen()
-        self._began, end = time.monotonic(), inf
+        self._bring_about(event)
+        end = inf
         while time.monotonic() < end or self._judge.is_waiting:
             self._look()
             if end == inf and not self._judge.is_waiting:
                 self._story.tell(f"  settled after {time.monotonic() - self._began:.0f} s")
                 end = time.monotonic() + event.seconds
         self._run_doctors()
+
+    def _bring_about(self, event: Event) -> None:
+        """That can take seconds, in which requests may fail and then work again."""
+        has_happened = threading.Event()
+
+        def make_requests() -> None:
+            while not has_happened.wait(_PAUSE):
+                works = self._observer.requests()
+                self._judge.see_requests(time.monotonic(), works)
+
+        with ThreadPoolExecutor(1) as pool:
+            requests = pool.submit(make_requests)
+            try:
+                event.happen()
+            finally:
+                has_happened.set()
+            self._began = time.monotonic()
+            requests.result()
+        self._judge.event_happened(self._began)
 
     def _look(self) -> None:
         for wrong in self._judge.see(self._observer.look()):
