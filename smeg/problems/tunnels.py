@@ -86,7 +86,8 @@ SMALL_PACKETS = ProblemKind(
     "Only small UDP packets are answered, so a tunnel uses TCP.",
     "let fragments of UDP packets through in the firewalls between them; smeg-node then uses UDP automatically",
     other_port="let UDP packets to and from WireGuard's port through in the firewalls between them, also large ones; "
-    "if a router has just got a new address, wait five minutes or restart that router",
+    "if a router has just got a new address, wait five minutes or restart that router; if that member has several "
+    "addresses, let it publish the address from which it sends",
 )
 UDP_BLOCKED = ProblemKind(
     "udp-blocked",
