@@ -7,6 +7,7 @@ import os
 import shutil
 import signal
 from collections.abc import Iterator
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -60,6 +61,13 @@ settings.register_profile(
 )
 settings.register_profile("thorough", settings.get_profile("steady"), max_examples=60)
 settings.load_profile("steady")
+
+
+@pytest.fixture
+def tmp_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """pytest's own fixture puts the test's name into the path. But the path of a socket may have only 107 bytes, and
+    also contains the user's name and the number of the run."""
+    return tmp_path_factory.mktemp("test")
 
 
 @pytest.fixture(scope="module")
