@@ -29,7 +29,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.Spread: (ActorKind.GOSSIP,),
     m.CatchUp: (ActorKind.GOSSIP,),
     m.OverloadChanged: (ActorKind.CONTROL, ActorKind.MEMBERSHIP),
-    m.PeersLate: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS),
+    m.PeersLate: (ActorKind.MESH, ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS),
     m.CaughtUp: (ActorKind.HEARTBEAT,),
     m.BeatsReceived: (ActorKind.HEARTBEAT,),
     m.SendStranger: (ActorKind.GOSSIP,),

@@ -21,8 +21,9 @@ REMEMBERED_SECONDS = 60.0
 STALL_FACTOR = 3.0
 """A node reports its longest delay as its stall, or this multiple of its second longest delay if that is more. A node
 that was late twice will probably be late again, and for longer."""
-MAX_STALL = 8.0
-"""In seconds. This stall gives a node the longest timeout that observers grant."""
+MAX_SINGLE_STALL = 8.0
+"""Seconds that a single past delay counts at most. This stall gives a node the longest timeout that observers grant."""
+MAX_STALL = 30.0
 OVERLOAD_WINDOW = 20.0
 OVERLOAD_BEGINS = 8.0
 OVERLOAD_ENDS = 2.0
@@ -88,8 +89,9 @@ class Lateness:
     def stall(self, now: float) -> float:
         """The seconds of patience that this node needs from others. Zero unless the node was late within a minute."""
         waiting = now - self.read_until(now)
-        longest, second = nlargest(2, [*self._longest, waiting]) if waiting > LATE else self._longest
-        return min(MAX_STALL, max(longest, STALL_FACTOR * second))
+        waiting = waiting if waiting > LATE else 0.0
+        longest, second = nlargest(2, [*self._longest, waiting]) if waiting else self._longest
+        return min(MAX_STALL, max(waiting, min(longest, MAX_SINGLE_STALL), STALL_FACTOR * second))
 
     def read_until(self, now: float) -> float:
         """Messages that have arrived after this time may still wait to be read."""

@@ -11,6 +11,7 @@ from math import inf
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import METERED_EVERY
+from smeg.liveness.lateness import MAX_STALL
 from smeg.liveness.local_health import WITNESSES
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.watched_member import MISSED_AFTER, PING_INTERVAL, PRIMARY_OBSERVERS, WatchedMember
@@ -162,10 +163,10 @@ class Probes:
             self.watched[key].host_last_seen = now
 
     def longest_stall(self) -> float:
-        return min(MAX_TIMEOUT, max((member.stall for member in self.watched.values()), default=0.0))
+        return min(MAX_STALL, max((member.stall for member in self.watched.values()), default=0.0))
 
     def longest_stall_of_peers(self) -> float:
-        return max((peer.stall for peer in self._watched_peers), default=0.0)
+        return min(MAX_STALL, max((peer.stall for peer in self._watched_peers), default=0.0))
 
     def is_only_late(self, key: NodeKey) -> bool:
         """Whether a member says that it is late, and its heartbeats still arrive."""

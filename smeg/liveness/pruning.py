@@ -1,7 +1,8 @@
 """Prunes the members that have not answered the refresh, once it is certain that their answers are not merely late.
 
 A verdict waits until this node has read everything (`lateness`). If this node or a member that it watches is late, the
-verdict then waits longer, because the epochs may have left only just now. Times are monotonic seconds.
+verdict then waits longer, because the epochs may have left only just now, and each step on an answer's way may be as
+late. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -15,13 +16,16 @@ from smeg.liveness.member_states import MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.refresh import Refresh
 
+LATE_STEPS = 4
+"""A client's answer is read and sent by its own peer, and then read and sent by the peer of another client."""
+
 
 class Verdict(Struct):
     first_missed: int
     last_missed: int
     """Epochs."""
     due_at: float
-    was_put_off: bool = False
+    put_off_at: float | None = None
 
 
 class Pruning:
@@ -44,10 +48,15 @@ class Pruning:
         due = {key: verdict for key, verdict in self._open.items() if verdict.due_at <= read_until}
         stall = max(own_stall, self._probes.longest_stall()) if due else 0.0
         for key, verdict in due.items():
-            if stall and not verdict.was_put_off:
-                verdict.due_at, verdict.was_put_off = now + self._refresh.grace + stall, True
-                continue
-            del self._open[key]
             is_silent = self._refresh.is_silent_since(key, verdict.first_missed)
+            if is_silent and stall:
+                if verdict.put_off_at is None:
+                    verdict.put_off_at = now
+                # The stall may grow or end meanwhile.
+                ends_at = verdict.put_off_at + self._refresh.grace + LATE_STEPS * stall
+                if read_until < ends_at:
+                    verdict.due_at = min(ends_at, now + self._refresh.grace + stall)
+                    continue
+            del self._open[key]
             if is_silent and key not in self._states.offline and not self._probes.is_only_late(key):
                 self._states.prune(key, verdict.last_missed, now)

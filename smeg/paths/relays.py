@@ -37,6 +37,9 @@ RETURN_AFTER = 60.0
 """Seconds for which a better peer has to be alive before a client leaves a relay that works."""
 RELAY_TIMEOUT = 5.0
 """Seconds that a relay has to answer before another is tried."""
+STALLS_FOR_A_MOVE = 2
+"""A late peer reads a client's new record after one stall, and has passed the record on after another. Until then the
+tunnels cannot answer. Each further move would add another record to the peer's load."""
 MAX_TRIED = 8
 """The most relays that are tried in one search."""
 SEARCH_PAUSE = 600.0
@@ -153,6 +156,8 @@ class RelayChoice:
         self._tried: frozenset[NodeKey] = frozenset()
         """Relays whose tunnels did not answer during the present search."""
         self._next_try_at: float | None = None
+        self._chosen: tuple[NodeKey, float] | None = None
+        """The relay at the last update, and since when it has been the relay."""
 
     def update(
         self,
@@ -162,11 +167,13 @@ class RelayChoice:
         down: frozenset[NodeKey] = frozenset(),
         silent: frozenset[NodeKey] = frozenset(),
         unfit: frozenset[NodeKey] = frozenset(),
+        stall: float = 0.0,
     ) -> None:
         """Update `relay`. If no peer is alive, it stays the same.
 
         `down`: peers whose daemon is down while their host is up. Clients go on naming them, and use the standby relay.
         `silent`: peers whose tunnels do not answer. `unfit`: peers that another member asked this client to avoid.
+        `stall`: the seconds by which the client's peers are late.
         """
         best = next(iter(members.rings.favourites(self._own, Relays(members, pruned, down).avoided)), None)
         if best is None:
@@ -175,8 +182,12 @@ class RelayChoice:
             return
         if self.relay is None or self.relay in pruned or not members.rings.is_peer(self.relay):
             self.relay = best
+        if self._chosen is None or self._chosen[0] != self.relay:
+            self._chosen = self.relay, schedule.now
         if self.relay in silent | unfit:
             self._better = None
+            if stall and not schedule.is_due(self._chosen[1] + STALLS_FOR_A_MOVE * stall):
+                return
             answering = self._neighbours(members, pruned) - silent
             candidates = answering - unfit
             if not candidates and self.relay in silent:

@@ -96,6 +96,35 @@ def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) ->
     assert len({round(wait / min(2.0, 0.1 * 2**number), 6) for number, wait in enumerate(waits, 1)}) > 4
 
 
+def test_a_host_that_is_late_with_handshakes_gets_ever_more_time_until_it_has_answered(outside: Outside) -> None:
+    limits = Limits(handshake=3.0, retry_first=1.0, retry_max_if_accepted=1.0)
+    server, client = outside.node(), outside.node(limits)
+    now = 1000.0
+    client.transport.dial(server.key, (server.at(),), now)
+
+    def run_until(kind, *others) -> None:
+        """The client's clock stands still."""
+        client.events.clear()
+        assert until(lambda: client.step(now) or client.events_of(kind), *others)
+
+    def time_for_a_handshake() -> float:
+        """The server's sockets accept a connection, but nobody answers the request for access."""
+        nonlocal now
+        run_until(TcpConnected)
+        given, now = client.deadline - now, client.deadline
+        run_until(ConnectFailed)
+        now = client.deadline
+        return given
+
+    assert [time_for_a_handshake() for _ in range(4)] == pytest.approx([3.0, 6.0, 12.0, 12.0])
+    run_until(Connected, server)
+    server.transport.close()
+    server = outside.node(port=server.transport.port, curve=server.curve)
+    run_until(Disconnected)
+    now = client.deadline
+    assert time_for_a_handshake() == pytest.approx(3.0)
+
+
 UNREACHED = """
 import random, sys, time
 import zmq

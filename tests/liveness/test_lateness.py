@@ -12,7 +12,7 @@ from smeg.liveness import beat_schedule
 from smeg.liveness.anti_entropy import EMPTY_ROOT
 from smeg.liveness.beat import Beat
 from smeg.liveness.detection import Detection
-from smeg.liveness.lateness import MAX_STALL
+from smeg.liveness.lateness import MAX_SINGLE_STALL, MAX_STALL
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import NEWCOMER_GRACE
 from smeg.liveness.refresh import SILENT_EPOCHS, read
@@ -197,8 +197,38 @@ def test_a_late_node_waits_for_answers_to_epochs_that_have_left_late() -> None:
     node.pass_time(1.0)
     assert node.pruned == set()
     node.receive(refresh(4, {4: [THIRD]}), THIRD)
-    node.pass_time(MAX_STALL + 1.5)
+    run_epochs(node, range(5, 12), LAST)
     assert node.pruned == {LAST}
+
+
+@pytest.mark.parametrize(
+    ("stalls", "pruned_after"),
+    [([0.0], 12), ([2.0], 22), ([8.0], 46), ([2.0] * 20 + [8.0], 46), ([8.0] * 20 + [0.0], 22), ([1e6], 134)],
+    ids=["punctual", "a little late", "late", "ever later", "punctual again", "absurdly late"],
+)
+def test_a_client_waits_for_the_answers_of_others_by_how_late_its_peer_is(stalls, pruned_after) -> None:
+    known = members(1, 3)
+    (peer,), (own, other, silent) = known.rings.peers, known.rings.clients
+    client = OneCore(own, known, Detection())
+    answers = refresh_of(known.ranks)
+    for second in range(200):
+        if second % HB == 0:
+            answers.enter(answers.epoch + 1, second, (peer, other))
+            client.receive(answers.history(), peer)
+        client.receive(beat(answers.epoch, stalls[min(second, len(stalls) - 1)]), peer)
+        client.pass_time(1.0)
+        if client.pruned:
+            break
+    assert (client.pruned, second + 1) == ({silent}, pruned_after)
+
+
+@pytest.mark.parametrize(("delays", "stall"), [([20.0], MAX_SINGLE_STALL), ([5.0, 6.0], 15.0), ([20.0] * 2, MAX_STALL)])
+def test_only_repeated_delays_are_reported_as_a_long_stall(delays, stall) -> None:
+    peer = Peer(3)
+    for delay in delays:
+        peer.run(delay, delay=delay)
+    peer.run(2.0)
+    assert Beat.unpack(peer.sent(PayloadKind.BEAT)[-1][1]).stall == pytest.approx(stall, abs=0.5)
 
 
 def test_heartbeats_leave_although_the_inbox_is_never_empty() -> None:

@@ -12,8 +12,9 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.detection import Detection
 from smeg.liveness.epochs import Epochs
-from smeg.liveness.lateness import MAX_STALL
+from smeg.liveness.lateness import MAX_SINGLE_STALL
 from smeg.liveness.member_states import MemberState, StateUpdate
+from smeg.liveness.pruning import LATE_STEPS
 from smeg.liveness.refresh import EPOCHS_AT_ONCE, GRACE, SILENT_EPOCHS, Refresh, read
 from smeg.model.members import Ranks
 from smeg.wire import PayloadKind, pack, unpack
@@ -182,7 +183,7 @@ def test_a_stall_shorter_than_the_leaders_time_is_added_to_it() -> None:
     assert node.leader == FIRST
     node.pass_time(SILENT_EPOCHS * HB)
     assert FIRST not in node.pruned, "a node that was late puts its verdict off"
-    node.pass_time(MAX_STALL)
+    node.pass_time(LATE_STEPS * MAX_SINGLE_STALL)
     assert FIRST in node.pruned
 
 

@@ -209,7 +209,7 @@ def test_favourites_are_the_same_whether_the_dead_are_skipped_or_have_never_been
 # The relay that a client's record names.
 
 
-def update(choice: RelayChoice, now: float, dead: frozenset[NodeKey] = NOBODY, **others: frozenset) -> float | None:
+def update(choice: RelayChoice, now: float, dead: frozenset[NodeKey] = NOBODY, **others) -> float | None:
     """Returns when the choice wants the next update."""
     schedule = Schedule(now)
     choice.update(everybody(), dead, schedule, **others)
@@ -284,6 +284,20 @@ def test_a_client_leaves_a_relay_that_does_not_answer_and_tries_others_until_one
     found = choice.relay
     update(choice, now + RETURN_AFTER / 2, silent=frozenset({best, second}))
     assert choice.relay == found
+
+
+def test_a_client_of_late_peers_gives_each_relay_the_time_to_read_its_record() -> None:
+    own = clients()[0]
+    best, second = everybody().rings.favourites(own)
+    choice = RelayChoice(own, best)
+    assert update(choice, 0.0, silent=frozenset({best}), stall=10.0) == 20.0
+    assert choice.relay == best
+    update(choice, 20.0, silent=frozenset({best}), stall=10.0)
+    assert choice.relay == second
+    assert update(choice, 25.0, silent=frozenset({second}), stall=10.0) == 40.0
+    assert choice.relay == second
+    update(choice, 26.0, frozenset({second}), stall=10.0)
+    assert choice.relay == best, "a dead relay is left at once"
 
 
 def test_a_client_avoids_a_relay_that_does_not_suit_somebody_unless_there_is_no_other() -> None:

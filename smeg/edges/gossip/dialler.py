@@ -308,6 +308,7 @@ class Dialler:
             self._events.append(ClosedIdle(target.curve, attempt.endpoint))
             self._end(self._targets.pop(target.curve))
         elif attempt is not None:
+            target.mark_timed_out(attempt)
             self._fail(target, attempt, attempt.timeout_reason(), now)
         elif now >= target.wanted_at + self._limits.idle:
             del self._targets[target.curve]
@@ -319,7 +320,8 @@ class Dialler:
 
     def _attempt(self, endpoint: Endpoint, target: Target, now: float, is_redial: bool = False) -> Attempt:
         routing_id = b"\x01" + next(self._numbers).to_bytes(8, "big")
-        return Attempt(routing_id, endpoint, f"tcp://{endpoint}", now, target.connect_timeout(self._limits), is_redial)
+        timeout = target.connect_timeout(self._limits)
+        return Attempt(routing_id, endpoint, f"tcp://{endpoint}", now, timeout, is_redial, patience=target.patience)
 
     def _try(self, target: Target, attempt: Attempt, now: float) -> None:
         if not self.may_dial(target.curve):

@@ -13,6 +13,7 @@ from smeg.model.round_trip import UNKNOWN, RoundTrip
 
 RETRIED_WITHIN = 0.02
 """Seconds after a failure within which libzmq reports a retry. Without that report, the connection was refused."""
+MAX_PATIENCE = 4
 
 
 class Attempt(Struct):
@@ -37,6 +38,8 @@ class Attempt(Struct):
     handshake_done: bool = False
     answered_at: float | None = None
     used_at: float = 0.0
+    patience: int = 1
+    """The factor by which the handshake may take longer than usual."""
 
     def deadline(self, limits: Limits) -> float:
         """When to give the attempt up or, if it was answered, to close the connection as idle."""
@@ -46,7 +49,8 @@ class Attempt(Struct):
             return self.failed_at + RETRIED_WITHIN
         if self.descriptor is None:
             return self.started_at + self.connect_timeout
-        return self.connected_at + limits.handshake_timeout(self.line, self.handshake_done)
+        seconds = self.patience * limits.handshake_timeout(self.line, self.handshake_done)
+        return self.connected_at + min(seconds, limits.longest_handshake)
 
     def timeout_reason(self) -> Reason:
         """The reason to report if the attempt times out."""
@@ -74,6 +78,8 @@ class Target(Struct):
     """Whether a host has accepted a connection in this round of endpoints."""
     line: RoundTrip = UNKNOWN
     """The round-trip time of the last connection."""
+    patience: int = 1
+    """The patience of the next attempt."""
 
     @property
     def next_endpoint(self) -> Endpoint:
@@ -91,10 +97,17 @@ class Target(Struct):
             return self.attempt.deadline(limits)
         return min(self.retry_at, self.wanted_at + limits.idle)
 
+    def mark_timed_out(self, attempt: Attempt) -> None:
+        """A host that has accepted the connection may be overloaded. It would never finish a handshake if every attempt
+        were given up equally soon, and each new attempt adds to its load."""
+        if attempt.descriptor is not None:
+            self.patience = min(MAX_PATIENCE, 2 * self.patience)
+
     def mark_answered(self, attempt: Attempt, now: float) -> None:
         """The holder of the key has answered this attempt. The next attempt will begin at the endpoint where
         it answered."""
         attempt.answered_at = attempt.used_at = now
+        self.patience = 1
         if attempt.is_redial and attempt.endpoint in self.endpoints:
             attempt.is_redial = False
             self.position = self.endpoints.index(attempt.endpoint)

@@ -27,6 +27,7 @@ class OwnRelay:
         """Members whose daemon is down, or from which this client gets no heartbeats."""
         self._silent: frozenset[NodeKey] = frozenset()
         self._unfit: frozenset[NodeKey] = frozenset()
+        self._stall_of_peers = 0.0
         self._next_hops: frozenset[NodeKey] | None = None
         """The peers through which this node's routes lead. None until the routes are known."""
         self._agreed: frozenset[NodeKey] | None = None
@@ -47,6 +48,8 @@ class OwnRelay:
                 self._unfit = message.unfit
             case m.TunnelsSeen():
                 self._silent = frozenset(message.silent)
+            case m.PeersLate():
+                self._stall_of_peers = message.seconds
 
     def update_record(self, own: OwnRecordWriter, schedule: Schedule) -> None:
         """Put the peers that are chosen now into the record."""
@@ -56,7 +59,8 @@ class OwnRelay:
         named = own.wanted.via
         if self._choice is None:
             self._choice = RelayChoice(self._own, next(iter(named), None))
-        self._choice.update(self._members, self._pruned, schedule, self._down_or_timed_out, self._silent, self._unfit)
+        down, stall = self._down_or_timed_out, self._stall_of_peers
+        self._choice.update(self._members, self._pruned, schedule, down, self._silent, self._unfit, stall)
         direct = set(self._next_hops or ())
         if Relays(self._members, self._pruned).decrypted_members():
             # Packets that a peer decrypts and relays to this node take the direct path, too. So all members need it.
