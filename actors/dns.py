@@ -66,8 +66,6 @@ class DnsActor(Actor):
         self._short_names_at = 0.0
         self._short_names_version = 0
         """The version of the zone for which the short names were checked last."""
-        self._interfaces: dict[str, str] = {}
-        """By mesh id."""
         self._domains_version = 0
         """The version of the zone from which the domains for systemd-resolved were taken last."""
         self._servers: dict[IPv4Address | IPv6Address, DnsServer] = {}
@@ -86,15 +84,11 @@ class DnsActor(Actor):
         match message:
             case m.Readable():
                 self._serve(now)
-            case m.MeshStarted(mesh):
-                if self._retry_at is not None:
-                    # One of the addresses may belong to this mesh.
-                    self._retry_at = now
-                self._interfaces[mesh] = message.interface
-            case m.MeshStopped(mesh):
-                self._interfaces.pop(mesh, None)
-                if self._resolved is not None:
-                    self._resolved.remove(mesh)
+            case m.MeshStarted() if self._retry_at is not None:
+                # One of the addresses may belong to this mesh.
+                self._retry_at = now
+            case m.MeshStopped(mesh) if self._resolved is not None:
+                self._resolved.remove(mesh)
             case m.ResolvedTurnedOff() if self._resolved is not None and self._servers:
                 for error in self._resolved.withdraw_outside(next(iter(self._servers.values())).endpoint):
                     self.runtime.log("warning", "systemd-resolved may still have the accepted domains", problem=error)
@@ -159,9 +153,9 @@ class DnsActor(Actor):
         if self._domains_version != self._zone.version:
             self._domains_version = self._zone.version
             search_domain = f".{SHORT}.{'.'.join(self._zone.apex)}"
-            for mesh, interface in self._interfaces.items():
-                outside = tuple(self._zone.outside.domains(mesh))
-                resolved.add(mesh, interface, (*self._zones(mesh), search_domain), outside)
+            for mesh in self._zone.started.values():
+                outside = tuple(self._zone.outside.domains(mesh.id))
+                resolved.add(mesh.id, mesh.interface, (*self._zones(mesh.id), search_domain), outside)
         first_server = next(iter(self._servers.values()))
         problem = resolved.register(first_server.endpoint, schedule)
         if problem is not None:
@@ -188,7 +182,7 @@ class DnsActor(Actor):
     def _report(self, schedule: Schedule) -> Iterable[Message]:
         """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""
         endpoints = tuple(server.endpoint for server in self._servers.values())
-        zones = tuple(zone for mesh in self._zone.started() for zone in self._zones(mesh))
+        zones = tuple(zone for mesh in self._zone.started for zone in self._zones(mesh))
         counts = self._responder.asked + self._outside.asked, self._responder.dropped
         if counts != self._counts and schedule.is_due(self._count_at):
             self._counts, self._count_at = counts, schedule.now + REPORT_INTERVAL

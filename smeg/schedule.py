@@ -62,6 +62,10 @@ class Scheduled:
     _deadline: float | None = None
     """The earliest time that `act` has asked for in its last round."""
 
+    def begin(self, now: float) -> Iterable[Message]:
+        """Called once, before all other methods. An actor can reach the other actors by then."""
+        return ()
+
     def act(self, schedule: Schedule) -> Iterable[Message]:
         """Do what is due, and what the last messages have made necessary. Returns the messages to send."""
         return ()

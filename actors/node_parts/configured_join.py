@@ -14,6 +14,7 @@ from actors.node_parts.mesh_entry import MeshEntry, MeshProgress
 from actors.node_parts.meshes import Meshes
 from actors.runtimes.runtime import Runtime
 from smeg.backoff import Backoff
+from smeg.config.configuration import Config
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.decoding import decode
 from smeg.documents.pasted_tokens import without_comments
@@ -39,7 +40,7 @@ class ConfiguredJoin:
         self._meshes = meshes
         self._stays_out: set[str] = set()
         self._read_at = 0.0
-        self._read_from: object = None
+        self._read_from: Config | None = None
         """The setting at the last reading. After a reload with another one, the token is read at once."""
         self._token: Token | None = None
         self._failure: Problem | None = None

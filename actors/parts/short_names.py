@@ -29,7 +29,7 @@ class ShortNameKeeper:
             actor.runtime.log("warning", "the meanings of short names are lost", problem=str(error.problem))
         self._meanings = Meanings(self._saved, overrules_resolver)
         self._unsaved: Problem | None = None
-        self._last: tuple[object, Decision] | None = None
+        self._last: tuple[tuple[int, int], Decision] | None = None
         """The last decision, after the revision of the zone for which it was made."""
         self.awaits_resolver = False
         """Whether the last decision left out a new name because its lookup is still running."""

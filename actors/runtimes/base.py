@@ -37,11 +37,7 @@ class Actor(Scheduled):
         self._states: dict[StateKey, Message] = {}
         """The newest state of each kind that this actor has sent."""
 
-    # Subclasses override these methods, and `act` and `problems`.
-
-    def begin(self, now: float) -> Iterable[Message]:
-        """Called once, before `handle` and `act`, when the actor can reach the others."""
-        return ()
+    # Subclasses override these methods, and `begin`, `act` and `problems`.
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         raise NotImplementedError
@@ -159,9 +155,7 @@ class Actor(Scheduled):
 class CoreActor(Actor):
     """An actor that owns a core, and only passes messages to it and from it."""
 
-    def __init__(self, runtime: Runtime, mesh: str, core: Core, kind: ActorKind | None = None) -> None:
-        """`kind` is needed unless a subclass has one."""
-        self.kind = kind or self.kind
+    def __init__(self, runtime: Runtime, mesh: str, core: Core) -> None:
         super().__init__(runtime, mesh)
         self.core = core
 

@@ -105,9 +105,6 @@ class Rules(Scheduled):
         self._gossip_port = 0
         self._numbers = count(1)
 
-    def begin(self, now: float) -> Iterable[Message]:
-        return ()
-
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.FactsChanged():

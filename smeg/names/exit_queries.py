@@ -60,7 +60,7 @@ class OtherMeshes(Struct, frozen=True):
 def other_meshes(zone: Zone, *visible: str) -> OtherMeshes:
     """The meshes in `zone` that are not `visible`. Short names lead into any mesh. Outside names are visible only from
     the first mesh, which is that of the user."""
-    others = [each for each in zone.started() if each not in visible]
+    others = [each for each in zone.started if each not in visible]
     names = {name for other in others for name in zone.mesh_zones(other)}
     networks = tuple(network for network, zones in zone.zones_by_network().items() if names.issuperset(zones))
     names |= {".".join(reverse_zone(overlay_prefix(other))) for other in others}

@@ -116,7 +116,7 @@ def destination(zone: Zone, query: dns.message.Message) -> ToOffice | ToUpstream
         return None
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return empty_response(query, dns.rcode.REFUSED).to_wire()
-    mesh, given = zone.started_mesh(mesh_id), zone.outside.find(name)
+    mesh, given = zone.started.get(mesh_id), zone.outside.find(name)
     if mesh_id not in zone.outside.given or (given is not None and mesh is None):
         # The mesh is still starting, and the name may be private.
         return empty_response(query, dns.rcode.SERVFAIL).to_wire()

@@ -105,7 +105,7 @@ class Zone(ZoneMeshes):
     # Forward look-ups.
 
     def _find_outside(self, mesh_id: str, name: Name) -> LookupResult | None:
-        mesh, given = self._started.get(mesh_id), self.outside.find(dotted(name))
+        mesh, given = self.started.get(mesh_id), self.outside.find(dotted(name))
         if mesh is None or given is None or given.is_forwarded:
             return None
         return replace(self._with_addresses(mesh.addresses_of(given.target)), apex=tuple(given.base.split(".")))
@@ -126,7 +126,7 @@ class Zone(ZoneMeshes):
         return replace(self._in_mesh(mesh, name[:-1]), apex=(name[-1], *self.apex))
 
     def _short_name(self, label: str) -> LookupResult:
-        mesh = self._started.get(self._short_names.get(label, ""))
+        mesh = self.started.get(self._short_names.get(label, ""))
         if mesh is not None and mesh.addresses_called(label):
             return LookupResult(self.apex, cname=(label, self._mesh_label(mesh), *self.apex))
         return LookupResult(self.apex, exists=False)
@@ -207,7 +207,7 @@ class Zone(ZoneMeshes):
     def _reverse(self, name: Name) -> LookupResult | None:
         digits = "".join(reversed(name))
         apex = (*name[-_PREFIX_LABELS:], *_REVERSE)
-        mesh = next((mesh for mesh in self._started.values() if reverse_zone(overlay_prefix(mesh.id)) == apex), None)
+        mesh = next((mesh for mesh in self.started.values() if reverse_zone(overlay_prefix(mesh.id)) == apex), None)
         if mesh is None:
             return None
         if len(name) == _PREFIX_LABELS:
@@ -229,7 +229,7 @@ class Zone(ZoneMeshes):
             address = IPv4Address(".".join(reversed(name[:4])))
         except ValueError:
             return None
-        return next(filter(None, (self._pointer(mesh, address, name) for mesh in self._started.values())), None)
+        return next(filter(None, (self._pointer(mesh, address, name) for mesh in self.started.values())), None)
 
     def _pointer(self, mesh: NamedMesh, address: IPv4Address | IPv6Address, apex: Name) -> LookupResult | None:
         if not (labels := mesh.labels_at(address)):

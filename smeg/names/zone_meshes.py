@@ -27,7 +27,7 @@ class ZoneMeshes:
         self.outside = OutsideNames()
         self._for_devices = for_devices
         self._meshes: dict[str, NamedMesh] = {}
-        self._started: dict[str, NamedMesh] = {}
+        self.started: dict[str, NamedMesh] = {}
         """The meshes that have started, by id, in the order of their start."""
         self._short_names: Mapping[str, str] = {}
         self._snapshots = 0
@@ -53,12 +53,12 @@ class ZoneMeshes:
                 changed = self._mesh(mesh_id).index.set_pruned(pruned)
             case m.MeshStarted(mesh_id, name):
                 mesh = self._mesh(mesh_id)
-                changed = mesh_id not in self._started or mesh.name != name
+                changed = mesh_id not in self.started or mesh.name != name
                 mesh.name, mesh.interface, mesh.own_address = name, message.interface, message.address
-                self._started[mesh_id] = mesh
+                self.started[mesh_id] = mesh
             case m.MeshStopped(mesh_id):
                 changed = self._meshes.pop(mesh_id, None) is not None
-                self._started.pop(mesh_id, None)
+                self.started.pop(mesh_id, None)
             case _:
                 return
         self._snapshots += 1
@@ -77,7 +77,7 @@ class ZoneMeshes:
 
     def allows_client(self, address: IPv4Address | IPv6Address) -> bool:
         """Whether a client with this address may send queries. Only this host itself and members may."""
-        networks = (network for mesh in self._started.values() for network in mesh.networks)
+        networks = (network for mesh in self.started.values() for network in mesh.networks)
         return address.is_loopback or any(address in network for network in networks)
 
     def accepting_mesh(self, name: Name) -> str | None:
@@ -85,16 +85,13 @@ class ZoneMeshes:
         mesh_id = self.outside.mesh_of(dotted(name)) if self.outside.accepted else None
         if mesh_id is None:
             return None
-        labels = (SHORT, *self._started, *(mesh.name for mesh in self._started.values()))
+        labels = (SHORT, *self.started, *(mesh.name for mesh in self.started.values()))
         return None if name[-len(self.apex) - 1 :] in ((label, *self.apex) for label in labels) else mesh_id
-
-    def started_mesh(self, mesh_id: str) -> NamedMesh | None:
-        return self._started.get(mesh_id)
 
     def names(self) -> list[Name]:
         """All names with records, except those of the server itself."""
         found: list[Name] = []
-        for mesh in self._started.values():
+        for mesh in self.started.values():
             index, mesh_label = mesh.index, self._mesh_label(mesh)
             for label in index.labels():
                 found.append((label, mesh_label, *self.apex))
@@ -105,10 +102,6 @@ class ZoneMeshes:
             found += [reverse_name(member.address) for member in index.members.values()]
         return found
 
-    def started(self) -> tuple[str, ...]:
-        """The ids of the meshes that have started."""
-        return tuple(self._started)
-
     def set_short_names(self, labels: Mapping[str, str]) -> None:
         """Set the labels that can be used alone as short names, each with the id of the mesh into which it leads."""
         if labels != self._short_names:
@@ -117,24 +110,24 @@ class ZoneMeshes:
 
     def mesh_ids(self) -> dict[str, str]:
         """The ids of the meshes, by their labels in `host_entries`."""
-        return {self._mesh_label(mesh): mesh.id for mesh in self._started.values()}
+        return {self._mesh_label(mesh): mesh.id for mesh in self.started.values()}
 
     def mesh_zones(self, mesh: str) -> tuple[str, ...]:
         """The zones with the names of a mesh: one with the name of the mesh, such as `home.smeg`, and one with its
         id."""
-        return tuple(".".join((label, *self.apex)) for label in (self._started[mesh].name, mesh))
+        return tuple(".".join((label, *self.apex)) for label in (self.started[mesh].name, mesh))
 
     def zones_by_network(self) -> dict[IPv4Network | IPv6Network, tuple[str, ...]]:
         """The networks of the meshes, and the zones of the names there. Two meshes may have the same IPv4 network."""
         found: dict[IPv4Network | IPv6Network, tuple[str, ...]] = {}
-        for mesh in self._started.values():
+        for mesh in self.started.values():
             for network in mesh.networks:
                 found[network] = (*found.get(network, ()), *self.mesh_zones(mesh.id))
         return found
 
     def host_entries(self) -> Iterator[tuple[str, str, tuple[IPv4Address | IPv6Address, ...]]]:
         """The names that people have chosen, without ids: the label, the label of the mesh, and the addresses."""
-        for mesh in self._started.values():
+        for mesh in self.started.values():
             index, mesh_label = mesh.index, self._mesh_label(mesh)
             for label in index.chosen_labels():
                 if addresses := mesh.addresses_called(label):
@@ -145,7 +138,7 @@ class ZoneMeshes:
 
     def long_entries(self) -> Iterator[tuple[str, tuple[IPv4Address | IPv6Address, ...]]]:
         """The exact given names that have no short form, as full names with their addresses."""
-        for mesh in self._started.values():
+        for mesh in self.started.values():
             mesh_zone = dotted((self._mesh_label(mesh), *self.apex))
             for key, given in mesh.given.by_key.items():
                 is_in_force = not given.is_outside or (
@@ -157,9 +150,9 @@ class ZoneMeshes:
     def _mesh_called(self, label: str) -> NamedMesh | None:
         """The mesh with this id or name. A name that two meshes have leads to neither. So a mesh that is joined later
         cannot silently take over the names of another one."""
-        if label in self._started:
-            return self._started[label]
-        called = [mesh for mesh in self._started.values() if mesh.name == label]
+        if label in self.started:
+            return self.started[label]
+        called = [mesh for mesh in self.started.values() if mesh.name == label]
         return called[0] if len(called) == 1 else None
 
     def _mesh_label(self, mesh: NamedMesh) -> str:

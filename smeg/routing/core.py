@@ -79,9 +79,6 @@ class RoutingTable(Scheduled):
 
     # The interface of a core.
 
-    def begin(self, now: float) -> list[Message]:
-        return []
-
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
             case m.FactsChanged(mesh, facts, members=members):

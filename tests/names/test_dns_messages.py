@@ -161,7 +161,7 @@ def test_a_service_comes_with_the_address_of_its_node() -> None:
 
 def test_a_short_name_is_an_alias_of_the_full_name() -> None:
     zone = zone_of(EVERYBODY)
-    zone.set_short_names({"web": zone.started()[0]})
+    zone.set_short_names({"web": next(iter(zone.started))})
     cname, addresses = ask(question("web._short.smeg"), responder=Responder(zone)).answer
     assert cname[0].target.to_text() == "web.home.smeg."
     assert addresses == ask(question("web.home.smeg")).answer[0]

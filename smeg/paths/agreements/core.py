@@ -83,9 +83,6 @@ class Paths(Scheduled):
         """Whether to send the next `PathsChanged` even if it is the same as before, to replace the paths that the
         interface has inherited. These last until then."""
 
-    def begin(self, now: float) -> list[Message]:
-        return []
-
     def handle(self, message: Message, now: float) -> list[Message]:
         if outdated := self._outdated.after(message):
             self._tcp.forget_failures(outdated)
