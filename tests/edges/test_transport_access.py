@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 import socket
 import subprocess
@@ -11,7 +12,10 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
+import pytest
+
 from smeg.documents.keys import new_secret, x25519_public
+from smeg.edges.gossip import zap
 from smeg.edges.gossip.events import Connected, InboundOpened, Reason
 from smeg.edges.gossip.routers import Limits
 from smeg.replacing import replace
@@ -32,6 +36,35 @@ def test_of_an_unknown_key_only_a_join_passes(outside: Outside) -> None:
     assert until(lambda: server.messages, server, stranger)
     assert [message.channel for message in server.messages] == [b"J"]
     assert server.count("dropped-guest-channel") == 3
+
+
+class MallocInfo(ctypes.Structure):
+    _fields_ = (("before", ctypes.c_size_t * 7), ("allocated", ctypes.c_size_t), ("after", ctypes.c_size_t * 2))
+
+
+def test_the_queues_of_finished_handshakes_are_freed_and_connections_go_on(outside: Outside, monkeypatch) -> None:
+    if (mallinfo := getattr(ctypes.CDLL(None), "mallinfo2", None)) is None:
+        pytest.skip("this C library does not count allocated memory")
+    mallinfo.restype = MallocInfo
+    monkeypatch.setattr(zap, "HANDSHAKES_A_SOCKET", 41)
+    server, members = outside.node(), []
+
+    def add_member() -> None:
+        members.append(outside.member(server))
+        members[-1].send_multipart([MESH.encode(), b"M", b"first"])
+        assert until(lambda: len(server.messages) == len(members), server)
+
+    for _ in range(40):
+        add_member()
+    before = mallinfo().allocated
+    add_member()
+    assert until(lambda: mallinfo().allocated < before - 40 * 16 * 1024, server)
+
+    add_member()
+    for member in members:
+        member.send_multipart([MESH.encode(), b"M", b"second"])
+    assert until(lambda: len(server.messages) == 2 * 42, server)
+    assert len({message.curve for message in server.messages}) == 42
 
 
 def test_a_stranger_that_asks_too_often_is_not_heard(outside: Outside) -> None:

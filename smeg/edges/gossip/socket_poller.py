@@ -19,12 +19,24 @@ class SocketPoller:
 
     def __init__(self, monitors: Iterable[zmq.Socket[bytes]], inboxes: Iterable[RouterInbox]) -> None:
         self._inboxes = {inbox.socket: inbox for inbox in inboxes}
-        sockets = (*monitors, *self._inboxes)
         self._epoll = select.epoll()
-        self._sockets = {int(socket.getsockopt(zmq.FD)): socket for socket in sockets}
-        for descriptor in self._sockets:
-            self._epoll.register(descriptor, select.EPOLLIN)
-        self._to_check = set(sockets)
+        self._sockets: dict[int, zmq.Socket[bytes]] = {}
+        self._to_check: set[zmq.Socket[bytes]] = set()
+        for socket in (*monitors, *self._inboxes):
+            self._register(socket)
+
+    def _register(self, socket: zmq.Socket[bytes]) -> None:
+        self._sockets[socket.fileno()] = socket
+        self._epoll.register(socket.fileno(), select.EPOLLIN)
+        self._to_check.add(socket)
+
+    def replace(self, old: RouterInbox, new: RouterInbox) -> None:
+        """Call this before the old socket is closed."""
+        self._epoll.unregister(old.socket.fileno())
+        del self._sockets[old.socket.fileno()], self._inboxes[old.socket]
+        self._to_check.discard(old.socket)
+        self._inboxes[new.socket] = new
+        self._register(new.socket)
 
     @property
     def descriptor(self) -> int:

@@ -250,6 +250,7 @@ class Transport:
             self._read_listener_monitor(now)
         if self._zap.socket in ready:
             self._zap.serve(now, self._limits.batch)
+            self._zap.renew_socket(self._poller, now)
         if listener.socket in ready:
             self._read_listener(now, messages)
         if dialler.monitor in ready:

@@ -8,6 +8,7 @@ is admitted or evicted, so each message is checked again (`message_filter`).
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
 from collections.abc import Callable, Container, Sequence
 from enum import Enum
@@ -17,9 +18,13 @@ import zmq
 from smeg.allowance import TokenBucket
 from smeg.documents.keys import KEY_BYTES
 from smeg.edges.gossip.routers import RouterInbox
+from smeg.edges.gossip.socket_poller import SocketPoller
 
 ENDPOINT = "inproc://zeromq.zap.01"
 VERSION = b"1.0"
+HANDSHAKES_A_SOCKET = 256
+"""libzmq joins each connection to the handler's socket by two queues of 16 KiB, and frees them only when the connection
+or that socket is closed. So after this many handshakes, a new socket takes over."""
 
 
 class ZapStatus(Enum):
@@ -87,13 +92,39 @@ class ZapHandler:
     """Serves the requests of one context. Used from one thread; `serve` never waits."""
 
     def __init__(self, context: zmq.Context[zmq.Socket[bytes]], domain: bytes, decide: Decide) -> None:
-        self.socket = context.socket(zmq.ROUTER)
-        self.socket.linger = 0
+        self._context = context
+        self.inbox = RouterInbox(self._make_socket())
         self.socket.bind(ENDPOINT)
-        self.inbox = RouterInbox(self.socket)
         self.counts: Counter[ZapStatus] = Counter()
         self._domain = domain
         self._decide = decide
+        self._renew_at_count = HANDSHAKES_A_SOCKET
+
+    @property
+    def socket(self) -> zmq.Socket[bytes]:
+        return self.inbox.socket
+
+    def _make_socket(self) -> zmq.Socket[bytes]:
+        socket = self._context.socket(zmq.ROUTER)
+        socket.linger = 0
+        return socket
+
+    def renew_socket(self, poller: SocketPoller, now: float) -> None:
+        """Let a new socket take over, if it is time. While neither socket is bound, libzmq refuses handshakes."""
+        if self.counts.total() < self._renew_at_count:
+            return
+        self._renew_at_count = self.counts.total() + HANDSHAKES_A_SOCKET
+        try:
+            successor = RouterInbox(self._make_socket())
+        except zmq.ZMQError:
+            # The file descriptors have run out, which the listener reports. The old socket still works.
+            return
+        self.socket.unbind(ENDPOINT)
+        successor.socket.bind(ENDPOINT)
+        self.serve(now, sys.maxsize)
+        poller.replace(self.inbox, successor)
+        self.socket.close()
+        self.inbox = successor
 
     def serve(self, now: float, most: int) -> None:
         """Answer at most `most` requests that are waiting."""
