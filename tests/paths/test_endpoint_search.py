@@ -222,3 +222,17 @@ def test_a_retry_waits_for_a_handshake_that_the_other_end_has_started() -> None:
     assert searches.due(1.0) == {}
     searches.update({PEER: PeerStats(ENDPOINTS[0], None, 148, 240)}, 1.5)
     assert searches.due(1.5).keys() == {PEER}
+
+
+@pytest.mark.parametrize(("received", "is_silent"), [(1000, False), (32, True), (148, True)])
+def test_the_silence_of_a_client_ends_when_data_comes_in_the_old_session(received: int, is_silent: bool) -> None:
+    """A client has no endpoint at which to try a handshake, and needs none after a short sleep. Its keepalives and
+    handshake initiations do not show that anything arrives there."""
+    searches = EndpointSearches(OWN, Slack())
+    for now in range(10):
+        searches.update({PEER: PeerStats(ENDPOINTS[0], 5.0 + now, 0, 1000 * now)}, now)
+        for search in searches.due(now).values():
+            search.choose((), now)
+    assert PEER in searches.silent
+    searches.update({PEER: PeerStats(ENDPOINTS[0], 15.0, received, 10_000)}, 10.0)
+    assert (PEER in searches.silent) == is_silent

@@ -87,6 +87,8 @@ class Search(Struct):
     extra_handshakes: int = 0
     """How many handshakes may fail before that last handshake."""
     retries: int = 0
+    only_waits: bool = False
+    """Whether there is no endpoint to try, so that only the other end can start a handshake."""
 
     def retry(self, now: float) -> None:
         """Repeat the handshake through a relay. It may have been lost because the relays did not agree on the path."""
@@ -100,6 +102,7 @@ class Search(Struct):
     def choose(self, candidates: Iterable[Endpoint], now: float) -> Endpoint | None:
         """The next endpoint to try. None at the end of a round."""
         untried = next((endpoint for endpoint in candidates if endpoint not in self.tried), None)
+        self.only_waits = untried is None and not self.tried
         if untried is not None and self.unconfirmed and self.extra_handshakes:
             self.extra_handshakes -= 1
             self.next_attempt_at = now + CONFIRM_TIMEOUT
@@ -121,8 +124,12 @@ class Search(Struct):
             self.is_silent = True
             self.unconfirmed = False
 
-    def is_answered(self, tunnel: PeerStats, now: float) -> bool:
-        return tunnel.age is not None and now - tunnel.age > self.suspected_at - TOLERANCE
+    def is_answered(self, tunnel: PeerStats, last: PeerStats, now: float) -> bool:
+        """`last` are the counters at the poll before. After a short sleep, a client goes on in its old session."""
+        has_data = tunnel.has_answered(last.received) and tunnel.received > last.received + 2 * KEEPALIVE_BYTES
+        return tunnel.age is not None and (
+            now - tunnel.age > self.suspected_at - TOLERANCE or (self.only_waits and has_data)
+        )
 
 
 class EndpointSearches:
@@ -243,7 +250,11 @@ class EndpointSearches:
 
     def _end_answered(self, stats: Mapping[bytes, PeerStats], now: float) -> list[bytes]:
         """End the searches of peers that have answered or are gone. Returns those that have answered."""
-        ended = [key for key, search in self.pending.items() if key not in stats or search.is_answered(stats[key], now)]
+        ended = [
+            key
+            for key, search in self.pending.items()
+            if key not in stats or search.is_answered(stats[key], self._stats.get(key, stats[key]), now)
+        ]
         for key in ended:
             if self.pending.pop(key).unconfirmed:
                 self._trusted_until[key] = now + TRUST_FOR
