@@ -135,6 +135,9 @@ def _test_findings(test: MeshTest, facts: Facts, config: Config) -> Iterator[Fin
         names = [firewall.name for firewall in facts.firewalls]
         message += f"; active here: {with_and(names)}" if names else ""
         state = State.WARNING if reached or client or port is None else State.WRONG
+        if port is None and not names and facts.daemon is not None and facts.daemon.problems:
+            # Pings need a tunnel, and the daemon's problem may be the reason why there is none.
+            state = State.UNKNOWN
         yield Finding("firewall", state, message, _how_to_open(facts, port, test.interface))
     if good:
         members = with_and([result["member"] for result in test.results])

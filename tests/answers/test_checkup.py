@@ -190,6 +190,13 @@ def test_a_closed_port_is_named_with_the_command_that_opens_it() -> None:
     assert "router" in closed.hint, "this host has no firewall"
 
 
+@pytest.mark.parametrize(("firewalls", "state"), [((), State.UNKNOWN), ((UFW,), State.WARNING)])
+def test_lost_pings_blame_no_firewall_if_there_is_none_and_the_daemon_has_a_problem(firewalls, state) -> None:
+    daemon = DaemonFacts("1.0", 51800, problems=(("no peer of home answers", ""),))
+    lost, *_ = firewall({"daemon": daemon, "tests": arrivals(ping=False), "firewalls": firewalls})
+    assert ("(pings)" in lost.message, lost.state) == (True, state)
+
+
 def test_a_closed_port_is_why_a_node_is_a_client_and_does_not_keep_it_from_working() -> None:
     client = DaemonFacts("1.0", 51800, tunnels=(("smeg-home", 51820),), is_client=True)
     (closed, _) = firewall({"daemon": client, "tests": arrivals(tcp=True, udp=False, ping=True)})
