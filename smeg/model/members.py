@@ -22,7 +22,7 @@ from smeg.documents.addresses import overlay_address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.gossip_versions import Since
+from smeg.gossip_versions import VERSION, Since
 from smeg.model.rings import NOBODY, Rings, sorted_differences
 from smeg.model.role_reasons import METERED
 from smeg.model.tracked_map import TrackedMap, changed_keys
@@ -125,12 +125,10 @@ class Members(Mapping[NodeKey, Member]):
         """All keys, sorted."""
         self._possible_peers = 0
         """The number of members that may be peers according to their certificates."""
-        self._release_1 = 0
-        """The number of members that run release 1."""
-        self._without_calm = 0
-        """The number of members whose release does not know calm times (`docs/internals/liveness.md`)."""
         self._protocols: Counter[int] = Counter()
         """The number of members with each version of gossip."""
+        self._oldest_protocol = VERSION
+        """The oldest version of gossip in the mesh, even if this table is only a part of the mesh."""
         self._declared_clients: frozenset[NodeKey] = frozenset()
         """The members that may be peers, but say in their records that they are clients."""
         self._clients: frozenset[NodeKey] = frozenset()
@@ -155,18 +153,15 @@ class Members(Mapping[NodeKey, Member]):
         result = Members()
         old = [self._table[key] for key in changed if key in self._table]
         new = [member for member in changed.values() if member is not None]
-        result._possible_peers = self._possible_peers + _count_difference(old, new, _may_be_peer)
-        result._release_1 = self._release_1 + _count_difference(old, new, _runs_release_1)
-        result._without_calm = self._without_calm + _count_difference(old, new, _lacks_calm)
+        result._possible_peers = self._possible_peers + _possible_peers(new) - _possible_peers(old)
         result._protocols = self._protocols + _protocols(new) - _protocols(old)
+        result._oldest_protocol = min((result if part_of is None else part_of)._protocols, default=VERSION)
         result._declared_clients = _subset(self._declared_clients, changed, _declares_client)
         result.decrypting_relays = _subset(self.decrypting_relays, changed, _must_decrypt)
         result.rekeyed = _subset(self.rekeyed, changed, _is_rekeyed)
 
         if part_of is None:
             changed = {**changed, **result._role_changes(changed, self)}
-        else:
-            result._release_1, result._without_calm = part_of._release_1, part_of._without_calm
         added = [key for key, member in changed.items() if member is not None and key not in self._table]
         removed = [key for key, member in changed.items() if member is None and key in self._table]
         result._tracked = self._tracked.change(changed)
@@ -190,7 +185,7 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def _obeys_declared_clients(self) -> bool:
-        return not self._release_1 and len(self._declared_clients) < self._possible_peers
+        return not self.with_release_1 and len(self._declared_clients) < self._possible_peers
 
     def _role_changes(self, changed: Mapping[NodeKey, Member | None], before: Members) -> dict[NodeKey, Member]:
         """The members whose `acts_as_client` has to change, with the new value.
@@ -249,28 +244,25 @@ class Members(Mapping[NodeKey, Member]):
     @property
     def with_release_1(self) -> bool:
         """Whether any member runs release 1, which supports less of the gossip protocol."""
-        return self._release_1 > 0
+        return self._oldest_protocol < Since.ROLES_AND_OBSERVERS
 
     @property
     def with_older_release(self) -> bool:
         """Whether any member runs a release that does not know ephemeral members."""
-        return not self._all_speak(Since.EPHEMERAL)
+        return self._oldest_protocol < Since.EPHEMERAL
 
     @property
     def all_support_calm(self) -> bool:
         """Whether all members accept that epochs, and the heartbeats of metered clients, may be further apart."""
-        return self._without_calm == 0
+        return self._oldest_protocol >= Since.CALM
 
     @property
     def all_support_forgetting(self) -> bool:
-        return self._all_speak(Since.FORGETTING)
+        return self._oldest_protocol >= Since.FORGETTING
 
     @property
     def all_support_retiring(self) -> bool:
-        return self._all_speak(Since.RETIRED_TOKENS)
-
-    def _all_speak(self, version: int) -> bool:
-        return min(self._protocols, default=version) >= version
+        return self._oldest_protocol >= Since.RETIRED_TOKENS
 
     @property
     def curves(self) -> Mapping[bytes, NodeKey]:
@@ -313,28 +305,16 @@ def _subset(
     return before ^ moved if moved else before
 
 
-def _count_difference(old: list[Member], new: list[Member], counts: Callable[[Member], bool]) -> int:
-    return len(list(filter(counts, new))) - len(list(filter(counts, old)))
-
-
-def _may_be_peer(member: Member) -> bool:
-    return member.may_be_peer
+def _possible_peers(members: list[Member]) -> int:
+    return sum(member.may_be_peer for member in members)
 
 
 def _is_client(member: Member) -> bool:
     return member.role is not Role.PEER
 
 
-def _runs_release_1(member: Member) -> bool:
-    return member.record.protocol < Since.ROLES_AND_OBSERVERS
-
-
 def _protocols(members: list[Member]) -> Counter[int]:
     return Counter(member.record.protocol for member in members)
-
-
-def _lacks_calm(member: Member) -> bool:
-    return member.record.protocol < Since.CALM
 
 
 def keeps_the_past(member: Member) -> bool:
