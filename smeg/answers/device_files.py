@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv6Network
 
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.plan_reports import applied_plan
@@ -18,7 +18,6 @@ from smeg.model.devices.files import MESH_DNS, RANGES, FileFacts, FileOptions
 from smeg.model.devices.networks import Network, apart_from, is_within, merged, parse_networks
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.shares import held_range, holders
 
 _ALL_MESHES = IPv6Network(ALL_MESHES)
 _FROM_EXPORT = "its file is from `export --static`, and may lack names and later networks"
@@ -94,8 +93,8 @@ class DeviceFiles:
 
     def _in_every_file(self, peer: NodeKey) -> list[Network]:
         """The ranges and the IPv6 networks outside those of the meshes."""
-        ranges = (part for _, part in self._ranges if part is not None)
-        return apart_from((*ranges, *self._ipv6(peer)), (self._view.facts.network, _ALL_MESHES))
+        facts = self._view.facts
+        return apart_from((*facts.ranges.values(), *self._ipv6(peer)), (facts.network, _ALL_MESHES))
 
     def _ipv6(self, peer: NodeKey) -> list[IPv6Network]:
         """Only this node's routes are known. The default route is left out."""
@@ -114,14 +113,9 @@ class DeviceFiles:
 
     @cached_property
     def _without_range(self) -> list[Network]:
-        return apart_from((network for network, part in self._ranges if part is None), [self._view.facts.network])
-
-    @cached_property
-    def _ranges(self) -> list[tuple[IPv4Network, IPv4Network | None]]:
-        """Each shared IPv4 network, with its range if it has one."""
         facts = self._view.facts
-        held = holders(facts.shares)
-        return [(each.network, held_range(facts.network, each, held)) for own in facts.shares.values() for each in own]
+        shares = (share for of_member in facts.shares.values() for share in of_member)
+        return apart_from((share.network for share in shares if share not in facts.ranges), [facts.network])
 
     @cached_property
     def _ipv6_shares(self) -> Mapping[NodeKey, Collection[IPv6Network]]:

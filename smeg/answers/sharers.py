@@ -10,7 +10,6 @@ from smeg.answers.mesh_view import MeshView
 from smeg.answers.shares import ipv6_shares
 from smeg.documents.keys import NodeKey
 from smeg.model.kernel_routing import Address, Network
-from smeg.model.shares import held_range, holders
 
 
 class Sharer(Struct, frozen=True):
@@ -60,10 +59,8 @@ def _sharers(view: MeshView, family: int) -> Iterator[Sharer]:
         nodes = sorted(view.facts.annexes.keys() & view.table.keys())
         yield from (Sharer(view, node, network) for node in nodes for network in ipv6_shares(view, node))
         return
-    found = view.facts.shares
-    ranges = holders(found)
-    for node, share in ((node, share) for node, of_node in found.items() for share in of_node):
-        yield Sharer(view, node, share.network, share.site, held_range(view.facts.network, share, ranges))
+    for node, shares in view.facts.shares.items():
+        yield from (Sharer(view, node, each.network, each.site, view.facts.ranges.get(each)) for each in shares)
 
 
 def _moved(address: Address, network: Network) -> Address:

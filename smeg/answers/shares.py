@@ -15,7 +15,7 @@ from smeg.model.advertised_routes import may_advertise
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shared_here import read_network
-from smeg.model.shares import holders, may_ask_for_ipv4, range_of
+from smeg.model.shares import may_ask_for_ipv4
 from smeg.routing.advertisement_labels import networks_behind
 
 
@@ -59,12 +59,10 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
     annexes, routes = view.facts.annexes, view.routes
     used = {(ipv4.plain(route.prefix), route.via) for route in routes.ipv4} if routes is not None else set()
     used |= {(route.prefix, route.via) for route in view.chosen_routes}
-    found, mesh = view.facts.shares, view.facts.network
-    ranges = holders(found)
     for key in sorted(annexes.keys() & view.table.keys()):
         member = view.advertiser(key, own)
-        for share in found.get(key, ()):
-            part = range_of(mesh, share) if ranges.get(share.range) == share.location else None
+        for share in view.facts.shares.get(key, ()):
+            part = view.facts.ranges.get(share)
             yield {
                 "network": str(share.network),
                 **member,

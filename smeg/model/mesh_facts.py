@@ -23,7 +23,7 @@ from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.model.members import Members
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.model.settings.standing import NO_CLOCK
-from smeg.model.shares import Share, is_ipv4_wanted, shares
+from smeg.model.shares import Share, first_sites, held_range, holders, is_ipv4_wanted, shares
 from smeg.model.sites import Sites
 from smeg.replacing import replace
 
@@ -86,8 +86,16 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return shares(self.members, self.annexes)
 
     @cached_property
+    def ranges(self) -> Mapping[Share, IPv4Network]:
+        """The range of each of the `shares`, unless the share has no range or another site keeps that range."""
+        held = holders(self.shares)
+        all_shares = (share for of_member in self.shares.values() for share in of_member)
+        return {share: found for share in all_shares if (found := held_range(self.network, share, held))}
+
+    @cached_property
     def sites(self) -> Sites:
-        return Sites.of(self.network, self.shares)
+        with_range = (share for of_member in self.shares.values() for share in of_member if share in self.ranges)
+        return Sites({share.location: self.ranges[share] for share in with_range}, first_sites(self.shares))
 
     # Devices.
 

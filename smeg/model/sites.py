@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from ipaddress import IPv4Address, IPv4Network
 
 from msgspec import Struct
 
-from smeg.documents.keys import NodeKey
 from smeg.model.settings.given_names import Machine
-from smeg.model.shares import Location, Share, first_sites, held_range, holders
+from smeg.model.shares import Location
 
 
 class Sites(Struct, frozen=True):
@@ -17,17 +16,6 @@ class Sites(Struct, frozen=True):
     """The range of each shared network that has a range."""
     first_sites: Mapping[IPv4Network, str]
     """The site to which the plain addresses of each shared network lead."""
-
-    @classmethod
-    def of(cls, mesh_network: IPv4Network, shared: Mapping[NodeKey, Collection[Share]]) -> Sites:
-        range_holders = holders(shared)
-        ranges = {
-            share.location: mesh_range
-            for of_member in shared.values()
-            for share in of_member
-            if (mesh_range := held_range(mesh_network, share, range_holders))
-        }
-        return cls(ranges, first_sites(shared))
 
     def in_range(self, machine: Machine) -> IPv4Address | None:
         """The address of a machine in the range of its site. None if its network has no range."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from enum import Enum
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
@@ -18,7 +18,6 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.naming import MIN_BEGINNING, Named, Naming
 from smeg.model.settings.tags import tags_of_device
-from smeg.model.shares import Share, first_sites, held_range, holders
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes, networks_behind
@@ -135,7 +134,7 @@ class KnownEntities:
         advertisers = {key: annexes[key] for key in authors(annexes, is_for_routes) if key in members}
         self.others = (
             *_phones(facts),
-            *_networks(network, facts.shares, advertisers),
+            *_networks(facts, advertisers),
             replace(
                 INTERNET_ENTITY, via=frozenset(key for key, own in advertisers.items() if DEFAULT in advertised(own))
             ),
@@ -175,14 +174,14 @@ def _ipv4(mesh: IPv4Network, number: int) -> tuple[IPv4Network, ...]:
     return (IPv4Network(mesh[number]),) if number else ()
 
 
-def _networks(mesh: IPv4Network, shared: Mapping[NodeKey, Collection[Share]], advertisers: Annexes) -> Iterable[Entity]:
+def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
     """The networks behind members. Members that share one network at the same site replace each other."""
-    ranges, first_site = holders(shared), first_sites(shared)
+    shared, first_site = facts.shares, facts.sites.first_sites
     both_ways = {share.location for found in shared.values() for share in found if share.both_ways}
     through: dict[tuple[str, tuple[Network, ...]], set[NodeKey]] = {}
     for node, found in shared.items():
         for share in found:
-            part = held_range(mesh, share, ranges)
+            part = facts.ranges.get(share)
             networks: tuple[Network, ...] = (share.network, part) if part is not None else (share.network,)
             through.setdefault((share.site, networks), set()).add(node)
     for node, annexes in advertisers.items():
