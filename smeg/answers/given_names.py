@@ -15,7 +15,6 @@ from smeg.errors import Problem
 from smeg.gossip_versions import Since
 from smeg.model.naming import names_of
 from smeg.model.settings.given_names import GivenName, Machine, full_name
-from smeg.model.settings.name_merging import SETTING, merge
 from smeg.names.hosts_file import may_be_written
 from smeg.names.outside import OutsideNames
 from smeg.problems.names import NAME_GIVEN, NAMES_NEED_DNS, NAMES_NOT_ACCEPTED, NAMES_UNREADABLE
@@ -49,7 +48,7 @@ class NamesReport:
 
     def notes(self) -> Iterator[Problem]:
         view, states = self._view, {name: self._state(name) for name in self._given.by_key.values()}
-        if not merge(view.facts.settings.standing(SETTING).rivals).is_complete:
+        if not view.facts.settings.merged_names.is_complete:
             yield NAMES_UNREADABLE.problem(f"an admin of {view.name} has signed names that this node cannot read")
         if waiting := outermost(name.base for name, state in states.items() if state == "not-accepted"):
             message = f"{view.name} has names in {first_few(waiting)}, which this host has not accepted"

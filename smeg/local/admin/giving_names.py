@@ -26,7 +26,7 @@ from smeg.local.context import MeshContext
 from smeg.local.saving import Change
 from smeg.model.naming import names_of
 from smeg.model.settings.given_names import MAX_NAMES, WILDCARD, GivenName, GivenNames, full_name, key_of
-from smeg.model.settings.name_merging import SETTING, Decision, merge, names_in, pack
+from smeg.model.settings.name_merging import SETTING, Decision, pack
 from smeg.names.outside import endpoint_names
 
 _MAKE_ROOM = "remove some with `smeg-cli name remove`; a wildcard can replace many names"
@@ -67,7 +67,7 @@ class NameGiver:
 
     @method_carries_out(REMOVE_NAME)
     def remove(self, arguments: OneName) -> Change[ChangedName]:
-        key, decisions = self._key(arguments["name"], arguments), self._decisions()
+        key, decisions = self._key(arguments["name"], arguments), self._directory.facts.settings.merged_names.decisions
         # A forwarded domain may have a single label, such as `lan`.
         known = [decisions[each] for each in (key, f"{key}.") if each in decisions and (each == key or "." not in key)]
         if not known:
@@ -88,7 +88,7 @@ class NameGiver:
         return full_name(key, f"{self._directory.mesh_name}.{_zones(arguments)['zone']}")
 
     def _give(self, name: GivenName, arguments: NameTarget, refused: list[str]) -> Change[ChangedName]:
-        zones, present = _zones(arguments), names_in(self._decisions().values()).by_key
+        zones, present = _zones(arguments), self._directory.facts.settings.given_names.by_key
         if name.is_outside and (name.base == zones["zone"] or closest(name.base, zones["mesh_zones"])):
             raise LocalError("bad-argument", f"{name.base} is reserved for the zones of meshes", "use another domain")
         if name.key not in present:
@@ -113,20 +113,17 @@ class NameGiver:
             if device.name == label and (key == label or peer in names_of(members[device.first_peer or serving])):
                 raise LocalError("name-taken", f"{key} already leads to a device", "choose another name")
 
-    def _decisions(self) -> dict[str, Decision]:
-        return dict(merge(self._directory.setting(SETTING).rivals).decisions)
-
     def _decide(
         self, key: str, name: GivenName | None, arguments: Mapping[str, object], refused: list[str]
     ) -> Change[ChangedName]:
         """A decision that counts already is signed again only to settle a conflict."""
-        signer, standing, decisions = self._context.settings, self._directory.setting(SETTING), self._decisions()
-        before = decisions.get(key)
+        signer, merged = self._context.settings, self._directory.facts.settings.merged_names
+        before = merged.decisions.get(key)
         answer = ChangedName(
             name=self._full_name(key, arguments),
             domain=name.base if name is not None and name.is_outside else None,
             refused=refused,
-            changed=before is None or before.name != name or key in merge(standing.rivals).lost,
+            changed=before is None or before.name != name or key in merged.lost,
         )
         if not answer["changed"]:
             return Change(answer=answer)
@@ -135,7 +132,7 @@ class NameGiver:
         at = min(max(signer.time(), before.at + 1 if before is not None else 0), MAX_TIME)
 
         def value(number: int) -> bytes:
-            decisions[key] = Decision(key, name, (admin, number), at)
+            decisions = {**merged.decisions, key: Decision(key, name, (admin, number), at)}
             packed = pack(decisions)
             if len(packed) > LONGEST:
                 packed = pack({its_key: each for its_key, each in decisions.items() if each.name is not None})
@@ -143,7 +140,7 @@ class NameGiver:
                 raise LocalError("too-many-names", f"the names would take more than {LONGEST} bytes", _MAKE_ROOM)
             return packed
 
-        return Change(documents=signer.change(standing, value).documents, answer=answer)
+        return Change(documents=signer.change(self._directory.setting(SETTING), value).documents, answer=answer)
 
 
 def _zones(arguments: Mapping[str, object]) -> HostZones:

@@ -43,8 +43,12 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
         return ipv4.read_network(self.mesh, standing_of(ipv4.SETTING, self.documents.values()).setting)
 
     @cached_property
+    def merged_names(self) -> name_merging.MergedNames:
+        return name_merging.merge(self.standing(name_merging.SETTING).rivals)
+
+    @cached_property
     def given_names(self) -> GivenNames:
-        return name_merging.names_in(name_merging.merge(self.standing(name_merging.SETTING).rivals).decisions.values())
+        return name_merging.names_in(self.merged_names.decisions.values())
 
     @cached_property
     def evicted_devices(self) -> frozenset[bytes]:
