@@ -60,12 +60,11 @@ class MeshView(Struct):
     started: m.MeshStarted | None = None
     members: m.MembersChanged | None = None
     admin_count: int = 1
-    authority: m.AuthorityChanged | None = None
     liveness: m.LivenessChanged | None = None
     dead_since: Mapping[NodeKey, int] = field(default_factory=dict)
     """Since when each pruned member is dead, in seconds since 1970."""
     snapshot: m.FactsChanged | None = None
-    """The message that has brought the facts, `members` and `authority`."""
+    """The message that has brought the facts and `members`."""
     admitted: m.OwnCertificates | None = None
     digest: bytes = b""
     """The digest of the replica."""
@@ -128,15 +127,13 @@ class MeshView(Struct):
                 own = message.members.get(node)
                 self.is_member = own is not None
                 self.address = str(own.address) if own is not None else self.address
-            case m.AuthorityChanged():
-                self.authority = message
-                self.admin_count = len({admin.key for admin in message.admins})
             case m.LivenessChanged():
                 self.liveness = message
             case m.DeathsDated():
                 self.dead_since = message.since
             case m.FactsChanged():
                 self.snapshot = message
+                self.admin_count = len({admin.key for admin in message.authority.admins})
             case m.OwnCertificates():
                 self.admitted = message
             case m.AdvertisementsChanged():

@@ -163,7 +163,7 @@ def shared_name(view: MeshView, node: NodeKey) -> list[Problem]:
 def _past_is_kept(view: MeshView) -> list[Problem]:
     """A note if the documents of ephemeral members pile up because of an older release."""
     members = view.members.with_hidden if view.members is not None else view.table
-    credentials = view.authority.credentials.values() if view.authority is not None else ()
+    credentials = view.snapshot.authority.credentials.values() if view.snapshot is not None else ()
     if not members.with_older_release or not any(each.grant.ephemeral for each in credentials):
         return []
     older = first_few(member.record.name for member in members.values() if keeps_the_past(member))

@@ -10,9 +10,11 @@ from smeg.answers.allowed import Question, hosts_called
 from smeg.answers.mesh_view import MeshView
 from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRules, RulesInForce, RulesMistake
 from smeg.documents.addresses import node_id
+from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting
 from smeg.gossip_versions import Since
+from smeg.membership.admins import is_founder
 from smeg.model.enforced_rules import read_body
 from smeg.model.settings.standing import Rival
 from smeg.rules.access import Access, indexes
@@ -88,18 +90,13 @@ class RulesReport:
 
     def _signer(self, certificate: bytes) -> str:
         """The name of the member with the admin key for which this is the hash of a certificate."""
-        authority = self._view.authority
-        issuer = authority.issuers.get(certificate) if authority is not None else None
-        if issuer is None:
+        snapshot = self._view.snapshot
+        issuer = snapshot.authority.issuers.get(certificate) if snapshot is not None else None
+        if not isinstance(issuer, AdminCertificate):
             return ""
         if issuer.key in self._view.table:
             return self._view.display_name(NodeKey(issuer.key))
-        # The first admin key differs from the key of its node. That node is the one that no peer has admitted.
-        founders = [
-            member.record.name
-            for member in self._view.table.values()
-            if member.certified.countersigner is None and member.certified.serial == issuer.serial
-        ]
+        founders = [each.record.name for each in self._view.table.values() if is_founder(each.certified, issuer)]
         return founders[0] if len(founders) == 1 else "an admin"
 
     def _enforcement_row(self, key: NodeKey) -> EnforcingMember:

@@ -23,6 +23,7 @@ from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Member
 from smeg.documents.removes import AdminDocument
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
 from smeg.documents.tokens import Contact
+from smeg.membership.admins import is_founder
 from smeg.membership.presence import is_time_limited
 from smeg.membership.retired_tokens import RetiredTokens
 from smeg.model.former_members import FormerMembers
@@ -167,8 +168,7 @@ class MemberDirectory:
 
     def is_time_limited(self, certified: CertifiedNode) -> bool:
         """Whether a membership is meant to end with its certificate."""
-        issuer = self.issuers.get(certified.admin)
-        return is_time_limited(certified, issuer if isinstance(issuer, AdminCertificate) else None)
+        return is_time_limited(certified, self.issuers.get(certified.admin))
 
     def is_up(self, node: NodeKey) -> bool:
         """Whether the daemon of a member answers, as far as is known."""
@@ -197,19 +197,11 @@ class MemberDirectory:
         return frozenset(key for key, each in issuers if isinstance(each, AdminCertificate) and each.key == admin.key)
 
     def holder(self, admin: AdminCertificate) -> Member | None:
-        """The member that holds the key of this admin; None if no member does.
-
-        The key of the first admin is not the identity key of its node. That node is recognised by its certificate: it
-        has no countersignature, and its serial is that of the admin certificate, even after it was renewed.
-        """
+        """The member that holds the key of this admin; None if no member does."""
         everybody = self.everybody()
         if admin.key in everybody:
             return everybody[admin.key]
-        found = [
-            member
-            for member in everybody.values()
-            if member.certified.countersigner is None and member.certified.serial == admin.serial
-        ]
+        found = [member for member in everybody.values() if is_founder(member.certified, admin)]
         # Another admin could sign such a certificate for any node. So certificates that this admin signed itself take
         # precedence.
         found = [member for member in found if member.certified.admin in self.certificates_of(admin)] or found

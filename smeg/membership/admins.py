@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import PREFIX_BYTES
+from smeg.documents.records import PREFIX_BYTES, CertifiedNode
 from smeg.documents.removes import AdminChange
 from smeg.documents.signing import document_hash
 from smeg.membership.certificate_store import CertificateStore
@@ -91,6 +91,12 @@ class Admins:
                 still_valid = frozenset[bytes]().union(*(part.still_valid for part in parts))
                 removals.append(AdminRemoval(first, about.key, by, still_valid))
         return sorted(removals, key=lambda removal: (_seniority(removal.by), removal.change.hash))
+
+
+def is_founder(node: CertifiedNode, admin: AdminCertificate) -> bool:
+    """Whether a node has created the mesh with this admin key, which is not the node's own key. No peer has admitted
+    such a node, and its certificate has the serial of the admin's certificate, even after a renewal."""
+    return node.countersigner is None and node.serial == admin.serial
 
 
 def _seniority(admin: AdminCertificate) -> tuple[bool, int, int, bytes]:

@@ -32,6 +32,7 @@ from smeg.documents.removes import (
 )
 from smeg.documents.signed_settings import versions
 from smeg.documents.signing import document_hash
+from smeg.membership.admins import is_founder
 from smeg.membership.ledger import Ledger
 from smeg.model.ipv4 import plain
 from smeg.model.settings.setting_kinds import kind_of_setting
@@ -175,18 +176,11 @@ def _signed_lists(ledger: Ledger) -> list[HistoryList]:
 
 
 def _founder(ledger: Ledger, admin: AdminCertificate) -> str:
-    """The name of the node that created the mesh, if `admin` is the admin key that it made. Otherwise empty.
-
-    This key is not the node's own. The node is recognised by two facts: no peer let it in, and its certificate has the
-    same serial number as the admin's.
-    """
+    """The name of the node that created the mesh, if `admin` is the admin key that it made. Otherwise empty."""
     if admin.key == admin.root or NodeKey(admin.key) in ledger.replica.records:
         return ""
-    names = []
-    for record in ledger.replica.records.values():
-        certified = ledger.chain.certified(record.credential)
-        if certified is not None and certified.countersigner is None and certified.serial == admin.serial:
-            names.append(record.name)
+    nodes = ((record.name, ledger.roster.certified(node)) for node, record in ledger.replica.records.items())
+    names = [name for name, certified in nodes if certified is not None and is_founder(certified, admin)]
     return names[0] if len(names) == 1 else ""
 
 

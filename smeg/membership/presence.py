@@ -18,11 +18,11 @@ from math import inf
 
 from msgspec import Struct
 
-from smeg.documents.certificates import TERM, AdminCertificate
+from smeg.documents.certificates import TERM, AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.presence_reports import DAY, KEY_PREFIX_BYTES, MAX_NAMED_UP, PresenceReport, read_presence_report
 from smeg.documents.records import CertifiedNode, Record
-from smeg.membership.admins import Admins
+from smeg.membership.admins import Admins, is_founder
 from smeg.membership.certificate_store import CertificateStore
 from smeg.membership.replica import Replica
 
@@ -68,8 +68,7 @@ class Presence:
 
     def stays(self, certified: CertifiedNode, wall: int) -> bool:
         """Whether a node is a member although its certificate has expired."""
-        admin = self._chain.issuer(certified.admin)
-        if is_time_limited(certified, admin if isinstance(admin, AdminCertificate) else None):
+        if is_time_limited(certified, self._chain.issuer(certified.admin)):
             return False
         if self._sightings is None:
             self._sightings = self._read_reports((), wall)
@@ -86,14 +85,13 @@ class Presence:
         records = self._replica.records
         certificates = self._admins.current()
         admins = {admin.key for admin in certificates if admin.key in records}
-        # The key of the first admin is not the key of its node. That node is recognised by its serial number.
-        founder_serials = {admin.serial for admin in certificates if admin.key not in records}
+        founding_admins = [admin for admin in certificates if admin.key not in records]
         expired: set[NodeKey] = set()
         for node, record in records.items():
             certified = self._chain.certified(record.credential)
             if certified is not None and certified.expires <= wall:
                 expired.add(node)
-            if certified is not None and certified.countersigner is None and certified.serial in founder_serials:
+            if certified is not None and any(is_founder(certified, admin) for admin in founding_admins):
                 admins.add(node)
         return Sightings(records, expired, admins, ignored)
 
@@ -207,9 +205,9 @@ def _reported_nodes(nodes: list[NodeKey], index: int, report: PresenceReport) ->
         yield node
 
 
-def is_time_limited(certified: CertifiedNode, admin: AdminCertificate | None) -> bool:
+def is_time_limited(certified: CertifiedNode, admin: AdminCertificate | InviteCertificate | None) -> bool:
     """Whether a membership ends with its certificate, because an admin has limited it to less than half of the usual
     term and could have given more."""
     # A serial number is the time of signing, or later if a clock was ahead.
     lifetime = certified.expires - certified.serial
-    return admin is not None and 0 < lifetime < TERM / 2 and certified.expires < admin.grant.expires
+    return isinstance(admin, AdminCertificate) and 0 < lifetime < TERM / 2 and certified.expires < admin.grant.expires

@@ -66,7 +66,7 @@ class Play:
         """Note the deed, if it has signed something."""
         view = admin.dashboard.find("demo")
         for each in admin.versions(name):
-            key = view.authority.issuers[each.by].key
+            key = view.snapshot.authority.issuers[each.by].key
             is_own = key == admin.key if admin is not self.admins[0] else key not in view.table
             if is_own and not each.lineage.is_copy and (each.by, each.version) not in before:
                 self.deeds[name][each.by, each.version] = deed
