@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 
-from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.lineage import ChangeId
@@ -38,20 +37,13 @@ class SettingCopies(Behaviour):
         self._signer = context.settings
         self._examined: tuple[SettingsInForce, tuple[AdminCertificate, ...], int] | None = None
         """The values from which `_wanted` was computed."""
-        self._is_outdated = False
         self._wanted: list[Callable[[], Signed]] = []
         self._due_at: float | None = None
         self._paused_until = 0.0
-        self._conflicts: dict[str, Problem] = {}
-        """By code."""
-
-    def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.AuthorityChanged | m.MembersChanged):
-            self._is_outdated = True
+        self._conflicts: list[Problem] = []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        if self._is_outdated:
-            self._examine(schedule.now)
+        self._examine(schedule.now)
         saving = self._context.saving
         is_ready = self._due_at is not None and not (saving.has_unpublished_documents or self._directory.is_catching_up)
         if is_ready and schedule.is_due(self._due_at):
@@ -62,11 +54,10 @@ class SettingCopies(Behaviour):
         return []
 
     def problems(self) -> Iterable[Problem]:
-        return self._conflicts.values()
+        return self._conflicts
 
     def _examine(self, now: float) -> None:
         directory = self._directory
-        self._is_outdated = False
         values = directory.facts.settings, directory.admins, len(directory.members)
         if values == self._examined:
             return
@@ -82,7 +73,7 @@ class SettingCopies(Behaviour):
             self._due_at = None
         elif self._due_at is None:
             self._due_at = max(self._paused_until, now + self._delay(standings))
-        self._conflicts = {each.code: each for each in conflicts(directory, standings)}
+        self._conflicts = conflicts(directory, standings)
 
     def _copies(self, standings: Mapping[str, Standing]) -> Iterator[Callable[[], Signed]]:
         for standing in (standings[name] for name in TIMED if name in standings):

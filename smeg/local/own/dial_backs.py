@@ -165,17 +165,13 @@ class DialBacks:
 
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
-        self._members = Members()
         self._allowances = TokenBuckets(RATE, BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_ASKERS)
 
-    def update(self, message: m.MembersChanged) -> None:
-        self._members = message.members
-
-    def start_test(self, message: m.Received, now: float) -> list[Message]:
+    def start_test(self, message: m.Received, members: Members, now: float) -> list[Message]:
         """Start the test that a member has asked for. Raises `RemoteError`."""
         _, items = unpack(message.payload)
         number, secret = expect(items, NUMBER_BYTES, KEY_BYTES)
-        member = self._members.get(message.sender) if message.sender is not None else None
+        member = members.get(message.sender) if message.sender is not None else None
         if member is None:
             return []
         pinged = str(member.address) if member.record.protocol >= Since.PINGS else ""
@@ -185,14 +181,14 @@ class DialBacks:
         round_number = int.from_bytes(number, "big")
         return [m.DialBack(self._mesh, member, round_number, message.address, Secret(secret), message.line, pinged)]
 
-    def report_result(self, message: m.DialledBack) -> list[Message]:
+    def report_result(self, message: m.DialledBack, members: Members) -> list[Message]:
         """Send the result of a test to the member."""
         result = message.found
         octets = bytes((result.tcp, result.udp, result.outside)) if result is not None else b""
         if result is not None and result.unpublished:
             octets += ip_address(result.unpublished).packed
         items = [message.number.to_bytes(NUMBER_BYTES, "big"), octets]
-        member = self._members.get(message.member)
+        member = members.get(message.member)
         if member is not None and member.record.protocol >= Since.PINGS:
             items.append(bytes((message.ping_answered,)))
         payload = pack(PayloadKind.DIAL_BACK_RESULT, items)

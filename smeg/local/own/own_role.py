@@ -70,12 +70,9 @@ class OwnRole(Behaviour):
             case m.PortsOpened():
                 self._port_mapping = message
                 self._reachability.endpoints_changed(now)
-            case m.MembersChanged():
-                self._dial_backs.update(message)
-                self._reachability.update(message, now)
             case m.LinkRestored():
                 self._reachability.link_restored(now)
-            case m.LivenessChanged() | m.LinesMeasured():
+            case m.MembersChanged() | m.LivenessChanged() | m.LinesMeasured():
                 self._reachability.update(message, now)
 
     # The decision.
@@ -171,10 +168,10 @@ class OwnRole(Behaviour):
     def handle_dial_back(self, message: m.Received | m.DialledBack, now: float) -> list[Message]:
         """Handle a member's request for a test, the result of that test, or a member's answer to this node."""
         if isinstance(message, m.DialledBack):
-            return self._dial_backs.report_result(message)
+            return self._dial_backs.report_result(message, self._context.directory.members)
         try:
             if message.payload[:1] == PayloadKind.DIAL_BACK_REQUEST.value:
-                return self._dial_backs.start_test(message, now)
+                return self._dial_backs.start_test(message, self._context.directory.members, now)
             self._reachability.add_answer(message, now)
         except RemoteError:
             pass

@@ -74,6 +74,7 @@ class Wire:
         self.asker = Reachability(MESH.id, NODES[0].key, Random(1), Random(2).randbytes)
         self.asker.enabled = True
         self.others = {node.key: DialBacks(MESH.id) for node in NODES[1:]}
+        self.members = Members()
         self.expected: tuple[bytes, ...] = ()
         self.dialled = 0
         self.replies: list[tuple[int, object]] = []
@@ -82,8 +83,7 @@ class Wire:
 
     def know(self, message: m.MembersChanged) -> None:
         self.asker.update(message, self.now)
-        for other in self.others.values():
-            other.update(message)
+        self.members = message.members
 
     def lose(self, *dead: bytes) -> None:
         self.asker.update(m.LivenessChanged(MESH.id, None, frozenset(dead)), self.now)
@@ -108,13 +108,13 @@ class Wire:
             if not isinstance(message, m.SendMember):
                 continue
             asked = m.Received(MESH.id, message.channel, NODES[0].key, b"", message.payload, "192.0.2.1")
-            for attempt in self.others[message.to].start_test(asked, self.now):
+            for attempt in self.others[message.to].start_test(asked, self.members, self.now):
                 assert isinstance(attempt, m.DialBack)
                 assert x25519_public(attempt.secret) in self.expected
                 self.dialled += 1
                 self.asked = message.to
                 found = m.DialledBack(MESH.id, NODES[0].key, attempt.number, self.dial(attempt), bool(attempt.pinged))
-                for answer in self.others[message.to].report_result(found):
+                for answer in self.others[message.to].report_result(found, self.members):
                     assert isinstance(answer, m.SendMember)
                     back = m.Received(MESH.id, answer.channel, message.to, b"", answer.payload)
                     self.asker.add_answer(back, self.now)
@@ -339,18 +339,16 @@ def test_the_address_of_a_nat_is_tested_when_a_lost_connection_is_back(new_addre
 
 def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() -> None:
     backs = DialBacks(MESH.id)
-    backs.update(members(*NODES))
     wire = Wire(lambda _: m.DialBackResult(True, True, True))
     wire.know(members(*NODES))
     (_, question, *_) = [*wire.asker.act(Schedule(1.0))]
     assert isinstance(question, m.SendMember)
     asked = m.Received(MESH.id, question.channel, NODES[0].key, b"", question.payload, "198.51.100.9")
-    attempts = [attempt for _ in range(20) for attempt in backs.start_test(asked, 1.0)]
+    attempts = [attempt for _ in range(20) for attempt in backs.start_test(asked, wire.members, 1.0)]
     assert len(attempts) == BURST
     ledger = NodeLedger(MESH.id)
     ledger.take([*NODES[0].certificates, NODES[0].record(1, OwnRecord("silent")).raw])
-    backs.update(m.MembersChanged(MESH.id, Members.of(ledger.members)))
-    (attempt,) = backs.start_test(asked, 1000.0)
+    (attempt,) = backs.start_test(asked, ledger.members, 1000.0)
     assert isinstance(attempt, m.DialBack)
     assert (attempt.member.record.wireguard, attempt.pinged) == ((), str(attempt.member.address)), "only pinged"
 
