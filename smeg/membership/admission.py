@@ -9,7 +9,7 @@ countersignatures immediately, so it never gives away one use twice.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import (
@@ -24,14 +24,12 @@ from smeg.documents.certificates import (
 from smeg.documents.keys import NodeKey, Secret, possession, verify, x25519_public
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Remove, SettingPart
-from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
+from smeg.documents.tallies import INVITE_PREFIX_BYTES, uses_by_invite
 from smeg.documents.token_facts import TokenFacts
 from smeg.documents.tokens import token_proof_message
-from smeg.documents.verifier import Verifier, check_mesh
+from smeg.documents.verifier import check_mesh
 from smeg.errors import RemoteError
-from smeg.membership.chain import Chain
-from smeg.membership.replica import Replica
-from smeg.membership.roster import Roster
+from smeg.membership.ledger import Ledger
 from smeg.model.enforced_rules import SETTING
 from smeg.wire import PayloadKind, chunks, expect, pack
 
@@ -52,25 +50,15 @@ class MembershipEnded(RemoteError):
 class Admission:
     """`identity` is this node's seed, `curve` its CURVE secret key, and `wall` returns seconds since 1970."""
 
-    def __init__(
-        self,
-        chain: Chain,
-        replica: Replica,
-        roster: Roster,
-        verifier: Verifier,
-        identity: Secret,
-        curve: Secret,
-        wall: Callable[[], int],
-    ) -> None:
-        self._chain = chain
-        self._replica = replica
-        self._roster = roster
-        self._verifier = verifier
+    def __init__(self, ledger: Ledger, identity: Secret, curve: Secret, wall: Callable[[], int]) -> None:
+        self._chain = ledger.chain
+        self._replica = ledger.replica
+        self._roster = ledger.roster
+        self._past = ledger.past
+        self._verifier = ledger.verifier
         self._identity = identity
         self._curve = curve
         self._wall = wall
-        self.tallies: Collection[Tally] = ()
-        """The uses of ephemeral invitations whose credentials may have been dropped."""
         self.clock_error = 0
         """Seconds by which this host's clock is ahead of those of most members."""
         self.credential: bytes | None = None
@@ -209,7 +197,8 @@ class Admission:
         users = self._chain.users(invitation)
         if node in users or not invite.grant.ephemeral:
             return len(users - {node})
-        return uses_by_invite(self._chain.joined_with(invitation), self.tallies)[invitation[:INVITE_PREFIX_BYTES]]
+        uses = uses_by_invite(self._chain.joined_with(invitation), self._past.tallies)
+        return uses[invitation[:INVITE_PREFIX_BYTES]]
 
     def _check_earlier_membership(self, certificate: NodeCertificate) -> None:
         eviction = max(self._replica.evictions(certificate.key), key=lambda each: each.serial, default=None)

@@ -86,7 +86,7 @@ class Membership(Scheduled):
         self._wall = wall
         self._from_disk = list(documents)
         self.ledger = ledger
-        self._admission = Admission(ledger.chain, ledger.replica, ledger.roster, ledger.verifier, identity, curve, wall)
+        self._admission = Admission(ledger, identity, curve, wall)
         self._clocks = Clocks()
         self._is_overloaded = False
         self._peer_limits = AnswerLimits(self._count_refusal)
@@ -352,7 +352,6 @@ class Membership(Scheduled):
     # Requests of nodes that may not be known as members.
 
     def _answer_joiner(self, kind: PayloadKind, curve: bytes, items: list[bytes], now: float) -> list[Message]:
-        self._admission.tallies = self.ledger.past.tallies
         self._admission.clock_error = self._wall() - self._upkeep.likely_time(now)
         try:
             if self._first_state.arrival.is_awaited:

@@ -8,7 +8,7 @@ the longer the pause between two batches. After a quiet time, the first rumour r
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from smeg import messages as m
 from smeg.core import Message
@@ -40,9 +40,9 @@ class Rumours:
         self.due_at: float | None = None
         """When to call `send`; None while there is nothing to send."""
 
-    def add(self, changes: LedgerChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> float:
-        """Queue the accepted documents, and return `due_at`. `sender` is None for this node and for strangers. The
-        documents may wait until `pause` seconds after the last rumour."""
+    def add(self, changes: LedgerChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
+        """Queue the accepted documents. `sender` is None for this node and for strangers. The documents may wait until
+        `pause` seconds after the last rumour."""
         chain = self._ledger.chain
         for node, statements in changes.changed.items():
             if node in changes.newly_certified:
@@ -57,9 +57,8 @@ class Rumours:
         self._senders.add(sender)
         due_at = max(now, self._sent_at + max(RUMOUR_WINDOW, pause))
         self.due_at = due_at if self.due_at is None else min(self.due_at, due_at)
-        return self.due_at
 
-    def send(self, neighbours: Iterable[NodeKey], now: float) -> list[Message]:
+    def send(self, neighbours: Sequence[NodeKey], now: float) -> list[Message]:
         """Empty the queue. A neighbour from which all queued documents came is skipped."""
         to = tuple(key for key in neighbours if self._senders != {key})
         payloads = chunks(PayloadKind.DOCUMENTS, [*self._certificates, *self._statements.values()])
@@ -71,30 +70,24 @@ class Rumours:
         return [m.Spread(self._ledger.mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads] if to else []
 
 
-class ClientRumours:
+class ClientRumours(Rumours):
     """The documents that wait for the clients of this peer."""
 
     def __init__(self, ledger: Ledger) -> None:
-        self._ledger = ledger
-        self._rumours = Rumours(ledger)
+        super().__init__(ledger)
         self._clients = 0
         """How many clients got the last rumour."""
         self._sent_digest: bytes | None = None
         self.lagging_digest: bytes | None = None
         """While a batch waits: the digest of the clients that have got all earlier batches."""
 
-    @property
-    def due_at(self) -> float | None:
-        return self._rumours.due_at
-
-    def add(self, changes: LedgerChanges, sender: NodeKey | None, now: float, pause: float) -> None:
-        """See `Rumours.add`."""
+    def add(self, changes: LedgerChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
         pause = max(pause, PAUSE_PER_CLIENT * self._clients) if self._clients else 0.0
-        self._rumours.add(changes, sender, now, pause)
+        super().add(changes, sender, now, pause)
         if pause > RUMOUR_WINDOW:
             self.lagging_digest = self._sent_digest
 
-    def send(self, clients: Sequence[NodeKey], now: float) -> list[Message]:
-        self._clients = len(clients)
+    def send(self, neighbours: Sequence[NodeKey], now: float) -> list[Message]:
+        self._clients = len(neighbours)
         self._sent_digest, self.lagging_digest = self._ledger.replica.digest.of(), None
-        return self._rumours.send(clients, now)
+        return super().send(neighbours, now)

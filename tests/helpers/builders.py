@@ -312,9 +312,7 @@ class NodeLedger:
 
     def admission(self, node: Node, wall: int = WALL) -> Admission:
         """The `Admission` with which `node` admits others. `node` has to be a member here."""
-        admission = Admission(
-            self.chain, self.replica, self.roster, self.verifier, node.identity, node.curve, lambda: wall
-        )
+        admission = Admission(self.ledger, node.identity, node.curve, lambda: wall)
         admission.credential = node.credential
         return admission
 
