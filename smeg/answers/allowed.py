@@ -80,7 +80,7 @@ class Question:
             return found[:1] if found and (found[0].index is None or found[0].address == network) else _whole(found)
         if name == INTERNET:
             return judge.ends(name, is_source)
-        if name == ALL or (self._signed.rules is not None and name in self._signed.rules.groups):
+        if name == ALL or name in self._access.groups:
             return _whole(judge.ends(name, is_source))
         if hosts := hosts_called(self._access.entities, name):
             return [judge.end(self._access.entities.index(each)) for each in hosts]

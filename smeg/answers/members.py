@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from functools import lru_cache
-from ipaddress import IPv4Address, IPv6Network
+from ipaddress import IPv4Address
 from typing import Literal
 
 from smeg.answers.device_files import DeviceFiles
@@ -12,18 +11,18 @@ from smeg.answers.exits import offers_exit
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
 from smeg.answers.shares import ipv6_shares
-from smeg.commands.members import DeviceRow, MemberRights, MemberRow, MemberState, Offers, OtherAddresses, Traffic
+from smeg.commands.members import DeviceRow, MemberRow, MemberState, Offers, OtherAddresses, Traffic
 from smeg.commands.meshes import MeshRow
 from smeg.commands.values import NodeName
 from smeg.documents.addresses import node_id, overlay_address
-from smeg.documents.certificates import Grant, Role
+from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
+from smeg.local.admin.granting import grant_as_json
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.devices.sightings import sighting
 from smeg.model.devices.static_clients import StaticClient, spare_of
 from smeg.model.interface import PeerStats
-from smeg.model.ipv4 import plain
 from smeg.model.role_reasons import role_reason
 from smeg.model.settings.tags import tags_of_device
 from smeg.model.shares import Share
@@ -82,7 +81,7 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
             "protocol": member.record.protocol,
             "admitted_by": view.node_reference(certified.countersigner) if certified.countersigner else None,
             "expires": certified.expires,
-            "rights": _rights(certified.grant),
+            "rights": grant_as_json(certified.grant),
             **_traffic(view.handshakes.get(certified.wireguard)),
             **paths.fields(key),
             **_offers(view, key, facts.shares.get(key, ())),
@@ -155,15 +154,6 @@ def _offers(view: MeshView, key: NodeKey, ipv4_shares: Collection[Share]) -> Off
         return {"exit": False, "shares": []}
     networks = [*(share.network for share in ipv4_shares), *ipv6_shares(view, key)]
     return {"exit": offers_exit(view, key), "shares": list(map(str, networks))}
-
-
-def _rights(grant: Grant) -> MemberRights:
-    return {"role": grant.role.value, "prefixes": list(map(_prefix_text, grant.prefixes)), "exit": grant.exit}
-
-
-@lru_cache(maxsize=1024)
-def _prefix_text(prefix: IPv6Network) -> str:
-    return str(plain(prefix))
 
 
 def _role_reason(view: MeshView, member: Member, own: NodeKey) -> str:

@@ -48,6 +48,7 @@ class Access:
 
     def __init__(self, rules: Rules | None, names: Names, entities: Sequence[Entity]) -> None:
         self.rules = rules
+        self.groups = rules.groups if rules is not None else {}
         self.entities = entities
         self._names = names
         self._bitmaps: dict[str, int] = {}
@@ -72,13 +73,12 @@ class Access:
 
     def leaves(self, names: Iterable[str]) -> Iterator[str]:
         """These names, each once, with every group replaced by the names in it."""
-        groups = self.rules.groups if self.rules is not None else {}
         waiting = list(dict.fromkeys(names))
         seen = set(waiting)
         for name in waiting:
-            if name not in groups:
+            if name not in self.groups:
                 yield name
-            inner = [each for each in groups.get(name, ()) if each not in seen]
+            inner = [each for each in self.groups.get(name, ()) if each not in seen]
             seen.update(inner)
             waiting += inner
 
@@ -97,17 +97,16 @@ class Access:
 
     def _resolve(self, name: str) -> None:
         """Without recursion, because release 3 has signed groups that are hundreds deep."""
-        groups = self.rules.groups if self.rules is not None else {}
         waiting = [(name, False)]
         while waiting:
             name, is_ready = waiting.pop()
             if is_ready:
-                self._bitmaps[name] = self.bitmap(*groups[name])
+                self._bitmaps[name] = self.bitmap(*self.groups[name])
             elif name not in self._bitmaps:
                 # A group that contains itself adds nothing.
-                self._bitmaps[name] = 0 if name in groups else self._matching(name)
-                if name in groups:
-                    waiting += [(name, True), *((each, False) for each in groups[name])]
+                self._bitmaps[name] = 0 if name in self.groups else self._matching(name)
+                if name in self.groups:
+                    waiting += [(name, True), *((each, False) for each in self.groups[name])]
 
     def _matching(self, name: str) -> int:
         if name == ALL:

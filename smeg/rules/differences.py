@@ -101,9 +101,8 @@ def _services(rules: Iterable[ResolvedRule], sources: int) -> Services:
 
 def _describer(access: Access) -> Callable[[int], str]:
     """Makes a function that puts entities into words: as `all`, as a group, or by their names."""
-    groups = access.rules.groups if access.rules is not None else {}
     names: dict[int, str] = {}
-    for name in (ALL, *groups):
+    for name in (ALL, *access.groups):
         names.setdefault(access.bitmap(name), name)
         names.setdefault(access.bitmap(name) & access.initiators, name)
 

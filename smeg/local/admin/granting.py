@@ -7,6 +7,9 @@ A device can have only tags (`device_identity`).
 
 from __future__ import annotations
 
+from functools import lru_cache
+from ipaddress import IPv6Network
+
 from smeg.commands.admins import GRANT, ChangingRights, RightsOfNode
 from smeg.commands.members import MemberRights
 from smeg.documents.addresses import node_id
@@ -106,4 +109,9 @@ def changed_grant(before: Grant, arguments: ChangingRights) -> Grant:
 
 
 def grant_as_json(grant: Grant) -> MemberRights:
-    return {"role": grant.role.value, "prefixes": [str(plain(prefix)) for prefix in grant.prefixes], "exit": grant.exit}
+    return {"role": grant.role.value, "prefixes": list(map(_prefix_text, grant.prefixes)), "exit": grant.exit}
+
+
+@lru_cache(maxsize=1024)
+def _prefix_text(prefix: IPv6Network) -> str:
+    return str(plain(prefix))
