@@ -22,7 +22,6 @@ from smeg.dns_labels import label_or_text, readable
 from smeg.documents.signed_settings import LONGEST, Setting
 from smeg.errors import LocalError
 from smeg.foreign_json import parse_json
-from smeg.model.enforced_rules import SETTING
 from smeg.model.settings.rules_value import end_of_trial
 from smeg.public_addresses import has_public
 from smeg.replacing import replace
@@ -116,11 +115,6 @@ def rules_of(setting: Setting | None) -> SignedRules:
         return unpack(setting.value) if setting is not None else NO_RULES
     except ValueError:
         return SignedRules("")
-
-
-def rules_in(settings: Mapping[str, Setting]) -> SignedRules:
-    """The rules of a mesh with these settings."""
-    return rules_of(settings.get(SETTING))
 
 
 class Checked(Struct, frozen=True):

@@ -17,7 +17,7 @@ from smeg.model.settings import tags
 from smeg.model.settings.tag_merging import read_tags
 from smeg.replacing import replace
 from smeg.rules.services import read_service
-from smeg.rules.signed_rules import rules_in
+from smeg.rules.signed_rules import rules_of
 from tests.local.worlds import UntracedWorld
 
 MESH = "demo"
@@ -69,7 +69,7 @@ class Member(Host):
 
     def port_for_release_3(self) -> int:
         """The port in the highest version that it has."""
-        return port_in(rules_in(newest(self.dashboard.find(MESH).facts.settings.documents.values())).text)
+        return port_in(rules_of(newest(self.dashboard.find(MESH).facts.settings.documents.values()).get("rules")).text)
 
     def tags_of(self, member: Host) -> set[str]:
         rows = self.dashboard.members(MESH)["members"]

@@ -177,7 +177,7 @@ def standings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOC
     return {name: Standing(name, settings, removals, clock) for name, settings in versions(listed).items()}
 
 
-def standing_of(name: str, documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> Standing:
+def standing_of(name: str, documents: Iterable[AdminDocument]) -> Standing:
     """The standing of one setting, also if it was never signed."""
     relevant = (each for each in documents if not isinstance(each, SettingPart) or each.setting == name)
-    return standings(relevant, clock).get(name) or Standing(name, (), (), clock)
+    return standings(relevant).get(name) or Standing(name, (), (), NO_CLOCK)

@@ -11,7 +11,7 @@ from smeg import messages as m
 from smeg.documents.signed_settings import Setting
 from smeg.errors import LocalError
 from smeg.rules.reading import Rules
-from smeg.rules.signed_rules import rules_in
+from smeg.rules.signed_rules import rules_of
 from tests.local.worlds import quick_mesh
 
 
@@ -182,5 +182,5 @@ def test_tags_are_given_and_taken_away_at_once() -> None:
 
 
 def test_rules_that_cannot_be_read_allow_nothing() -> None:
-    damaged = rules_in({"rules": Setting("rules", 1, b"nonsense", b"", 0, b"")})
+    damaged = rules_of(Setting("rules", 1, b"nonsense", b"", 0, b""))
     assert damaged.rules == Rules()
