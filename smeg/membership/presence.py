@@ -47,7 +47,7 @@ class Presence:
         self._admins = admins
         self._sightings: Sightings | None = None
         """None until the certificate of a member has expired."""
-        self._refreshed_records: object = None
+        self._refreshed_records: Mapping[NodeKey, Record] | None = None
         self._refreshed_day = 0
 
     def copy_from(self, other: Presence) -> None:

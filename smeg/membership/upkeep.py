@@ -9,7 +9,7 @@ monotonic seconds, and all others are seconds since 1970.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from random import Random
 
 from smeg import messages as m
@@ -17,6 +17,8 @@ from smeg.core import Message
 from smeg.documents.certificates import MAX_TIME, InviteCertificate, Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import RECORD_TERM_SECONDS, Member
+from smeg.documents.removes import AdminDocument
+from smeg.documents.tallies import Tally
 from smeg.membership.clocks import ClockError, Clocks
 from smeg.membership.ledger import Ledger
 from smeg.membership.ledger_changes import LedgerChanges
@@ -46,11 +48,11 @@ class Upkeep:
         self._random = random
         self._renewal_due_at: float | None = None
         self._check_at: float | None = None
-        self._checked: object = None
+        self._checked: tuple[int, Mapping[NodeKey, Tally]] | None = None
         """The inputs of the last check for a tally."""
-        self._followed: object = None
+        self._followed: tuple[Mapping[NodeKey, Tally], bool] | None = None
         """The inputs of the last choice of the horizon."""
-        self._retired: object = None
+        self._retired: tuple[Mapping[NodeKey, AdminDocument], bool] | None = None
         """The inputs of the last search for documents of retired tokens."""
         self._has_given_up = False
 

@@ -14,7 +14,7 @@ class ConvergenceCheck:
 
     def __init__(self) -> None:
         self._equal_answers = 0
-        self._digest: object = None
+        self._digest: str | None = None
 
     def is_stable(self, answer: Convergence) -> bool:
         """Count the next answer. Returns whether the members have agreed on one digest for `STABLE_ANSWERS`."""
