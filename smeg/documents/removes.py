@@ -17,7 +17,7 @@ They share one format so that release 1, which knows only the first two, stores 
 they evict nodes that do not exist. `admin_documents.py` signs them.
 
 A new type needs a class here, a case in `_with_real_type`, a key in `remove_keys.py`, and a function that signs it.
-Replicas then store it without further changes, and the other actors find it in `AuthorityChanged.admin_documents`.
+Replicas then store it without further changes, and the other actors find it in `MeshFacts.settings.documents`.
 """
 
 from __future__ import annotations

@@ -58,7 +58,6 @@ class MemberDirectory:
         """The certificates of admins and the invitations, by hash."""
         self.admins: tuple[AdminCertificate, ...] = ()
         """The certificates of the current admins. The longest-serving admin comes first."""
-        self.admin_documents: Mapping[NodeKey, AdminDocument] = {}
         self.facts = MeshFacts.without_documents(mesh)
         self._credentials: Mapping[bytes, CertifiedNode] = {}
         self._tallies: tuple[Tally, ...] = ()
@@ -74,7 +73,6 @@ class MemberDirectory:
             case m.AuthorityChanged():
                 self.issuers = message.issuers
                 self.admins = message.admins
-                self.admin_documents = message.admin_documents
                 self._credentials, self._tallies = message.credentials, message.tallies
             case m.FactsChanged():
                 self.facts = message.facts
@@ -84,13 +82,13 @@ class MemberDirectory:
 
     def documents(self, kind: type[D]) -> list[D]:
         """The documents of one type that admins have signed."""
-        return [each for each in self.admin_documents.values() if isinstance(each, kind)]
+        return [each for each in self.facts.settings.documents.values() if isinstance(each, kind)]
 
     def setting(self, name: str) -> Standing:
         return self.facts.settings.standing(name)
 
     def retired_tokens(self) -> RetiredTokens:
-        return RetiredTokens(self.admin_documents.values())
+        return RetiredTokens(self.facts.settings.documents.values())
 
     def users_by_invite(self) -> dict[bytes, set[NodeKey]]:
         """For each invitation, all nodes that have joined with it, unless they were ephemeral and are dropped."""

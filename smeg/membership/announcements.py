@@ -54,7 +54,7 @@ class Announcements:
         self._last = m.FactsChanged(
             ledger.mesh,
             MeshFacts.without_documents(ledger.mesh),
-            m.AuthorityChanged(ledger.mesh, {}, (), {}),
+            m.AuthorityChanged(ledger.mesh, {}, ()),
             m.MembersChanged(ledger.mesh, self.members),
         )
 
@@ -91,15 +91,12 @@ class Announcements:
         if is_same and settings is self._last.facts.settings and not self.have_admins_signed():
             return last
         admins = self._ledger.roster.admins.current()
-        return m.AuthorityChanged(self._mesh, chain.issuers, admins, settings.documents, chain.credentials, tallies)
+        return m.AuthorityChanged(self._mesh, chain.issuers, admins, chain.credentials, tallies)
 
     def have_admins_signed(self) -> bool:
         """Whether the certificates or other documents of admins have changed since the last announcement."""
-        last = self._last.authority
-        return (
-            self._ledger.chain.issuers is not last.issuers
-            or self._ledger.replica.admin_documents is not last.admin_documents
-        )
+        issuers, documents = self._last.authority.issuers, self._last.facts.settings.documents
+        return self._ledger.chain.issuers is not issuers or self._ledger.replica.admin_documents is not documents
 
     def certain_members(self) -> Members:
         """The members, without those whose removals may still be on their way."""

@@ -9,7 +9,6 @@ from msgspec import Struct, field
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member
-from smeg.documents.removes import AdminDocument
 from smeg.documents.tallies import Tally
 from smeg.messages.people import Reply
 from smeg.model.arrival import Arrival
@@ -49,15 +48,14 @@ class MembersChanged(Struct, frozen=True):
 
 
 class AuthorityChanged(Struct, frozen=True):
-    """The documents that admins have signed. It is sent as a part of `FactsChanged`."""
+    """The certificates of a mesh. It is sent as a part of `FactsChanged`, and is also new whenever an admin has signed
+    another document."""
 
     mesh: str
     issuers: Mapping[bytes, AdminCertificate | InviteCertificate]
     """All certificates that can admit others, by hash."""
     admins: tuple[AdminCertificate, ...]
     """All admins, beginning with the one that has been an admin for longest."""
-    admin_documents: Mapping[NodeKey, AdminDocument]
-    """Evictions, settings and all else that admins have signed: see `documents.removes`."""
     credentials: Mapping[bytes, CertifiedNode] = field(default_factory=dict)
     """The certificates that have admitted nodes, by hash. This includes nodes that are gone."""
     tallies: tuple[Tally, ...] = ()

@@ -20,6 +20,6 @@ def facts_changed(
 ) -> m.FactsChanged:
     """`of_members` are further fields of `MembersChanged`."""
     facts = facts_of(mesh, members, annexes, admin_documents, wall)
-    authority = m.AuthorityChanged(mesh, {}, (), facts.settings.documents)
+    authority = m.AuthorityChanged(mesh, {}, ())
     snapshot = m.MembersChanged(mesh, members, **of_members)
     return m.FactsChanged(mesh, facts, authority, snapshot, snapshot.gone)

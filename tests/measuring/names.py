@@ -56,7 +56,7 @@ def serve(count: int, ready: Connection) -> None:
     zone.update(m.MeshStarted(credentials.mesh.id, MESH, "", ""))
     mesh, members = credentials.mesh.id, ledger.roster.members
     facts = replace(MeshFacts.without_documents(mesh), members=members)
-    zone.update(m.FactsChanged(mesh, facts, m.AuthorityChanged(mesh, {}, (), {}), m.MembersChanged(mesh, members)))
+    zone.update(m.FactsChanged(mesh, facts, m.AuthorityChanged(mesh, {}, ()), m.MembersChanged(mesh, members)))
     responder, server = Responder(zone), DnsServer(HERE, 0)
     ready.send(server.port)
     while True:

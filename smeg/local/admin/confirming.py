@@ -81,7 +81,7 @@ class Confirming(Behaviour):
     def _sign_list(self, part: int, nodes: set[NodeKey]) -> tuple[bytes, ...]:
         """The documents of a new list that includes these nodes. Empty if the current list has all of them."""
         admin, seed = self._context.authority.admin()
-        current = self._directory.admin_documents.get(confirmation_key(admin.key, part))
+        current = self._directory.facts.settings.documents.get(confirmation_key(admin.key, part))
         before = current.members if isinstance(current, Confirmation) else frozenset()
         if all(node[:PREFIX_BYTES] in before for node in nodes):
             return ()

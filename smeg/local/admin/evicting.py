@@ -131,7 +131,7 @@ def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[b
 def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:
     """An earlier eviction of this node that a new one would replace, because it has no lasting form. Release 1 signs
     such evictions."""
-    earlier = directory.admin_documents.get(node)
+    earlier = directory.facts.settings.documents.get(node)
     lasting = {each.invite for each in directory.documents(LastingEviction) if each.subject == node}
     return earlier if isinstance(earlier, NodeEviction) and earlier.invite not in lasting else None
 

@@ -45,7 +45,7 @@ class HistoryLists(Behaviour):
             parts[1 + entry[0] % HISTORY_LISTS].add(entry)
         admin, seed = context.authority.admin()
         for part in range(1, HISTORY_LISTS + 1):
-            before = context.directory.admin_documents.get(history_list_key(admin.key, part))
+            before = context.directory.facts.settings.documents.get(history_list_key(admin.key, part))
             # If there are too many entries, all admins choose the same ones.
             chosen = frozenset(sorted(parts[part])[:MAX_ADMITTED])
             if chosen != (before.entries if isinstance(before, HistoryList) else frozenset()):

@@ -88,7 +88,7 @@ class RetiringTokens(Behaviour):
     def _known_tokens(self) -> set[TokenFacts]:
         directory = self._directory
         tokens = {TokenFacts.of(each) for each in directory.issuers.values() if isinstance(each, InviteCertificate)}
-        tokens |= {each.token for each in directory.admin_documents.values() if each.token is not None}
+        tokens |= {each.token for each in directory.facts.settings.documents.values() if each.token is not None}
         own = self._context.authority.admin()[0].document.hash[:PREFIX_BYTES]
         return {token for token in tokens if token.issuer == own}
 

@@ -54,7 +54,7 @@ def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes],
     invites = ((key, each) for key, each in directory.issuers.items() if isinstance(each, InviteCertificate))
     lasting = used | {key for key, each in invites if each.issuer not in certificates}
     used_tags = set(map(tags.of_invitation, used))
-    for document in directory.admin_documents.values():
+    for document in directory.facts.settings.documents.values():
         made_at = document.made_at if isinstance(document, SettingPart) else document.at
         if document.by in certificates and made_at <= until:
             ranked.append((_rank(document, nodes, lasting, used_tags), made_at, document.hash))
