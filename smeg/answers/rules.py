@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from functools import reduce
+from functools import cached_property, reduce
 from operator import or_
 
 from smeg.answers.allowed import Question, hosts_called
@@ -12,7 +12,6 @@ from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRule
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.signed_settings import Setting
 from smeg.gossip_versions import Since
 from smeg.membership.admins import is_founder
 from smeg.model.enforced_rules import read_body
@@ -42,18 +41,16 @@ class RulesReport:
         self._meshes = meshes
         self._wall = wall
         self._standing = view.facts.settings.rules
+        self._current = self._standing.setting
 
-    @property
-    def _current(self) -> Setting | None:
-        return self._standing.setting
-
+    @cached_property
     def _entities(self) -> tuple[Entity, ...]:
         return known_entities(self._view.facts.at(self._wall))
 
     def show(self) -> RulesInForce:
         """The rules, and which members enforce them."""
         signed, present = rules_of(self._current), self._current
-        entities = self._entities()
+        entities = self._entities
         winner, lost = self._standing.winner, [self._lost_rules(each) for each in self._standing.lost]
         made = winner.change if winner is not None and winner.change.at else present
         rows = [self._enforcement_row(key) for key in self._view.table]
@@ -125,9 +122,9 @@ class RulesReport:
     def check(self, text: str) -> CheckedRules:
         """The mistakes in other rules, and the access that members would gain or lose by them."""
         former = map(node_id, self._view.gone.nodes())
-        checked = check_proposal(text, self._entities(), self._meshes, rules_of(self._current), former)
+        checked = check_proposal(text, self._entities, self._meshes, rules_of(self._current), former)
         signed = checked.signed
-        changes = [] if checked.mistakes else differences(rules_of(self._current), signed, self._entities())
+        changes = [] if checked.mistakes else differences(rules_of(self._current), signed, self._entities)
         allows = signed.rules is not None and bool(signed.rules.allow)
         outdated = None if checked.mistakes else objection_to_base(self._standing, read(text).rules.version)
         return {
@@ -146,13 +143,13 @@ class RulesReport:
     def why(self, source: str, destination: str, port: str) -> Allowed:
         """Whether a member reaches another one, and by which rule. Raises `LocalError`."""
         signed = rules_of(self._current)
-        question = Question(signed, self._entities(), self._view.id, {self._view.id: self._view.name, **self._meshes})
+        question = Question(signed, self._entities, self._view.id, {self._view.id: self._view.name, **self._meshes})
         version = self._current.version if self._current is not None and signed.text is not None else 0
         return {"mesh": self._view.name, **question.answer(source, destination, port), "version": version}
 
     def address_of(self, name: str) -> str:
         """The address by which other meshes know a member or a phone. Empty if there is no such one."""
-        found = hosts_called(self._entities(), name)
+        found = hosts_called(self._entities, name)
         return str(found[0].networks[0].network_address) if len(found) == 1 else ""
 
 

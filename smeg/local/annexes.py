@@ -61,7 +61,7 @@ class OwnAnnexes:
         self._advertised: m.AdvertisementsChanged | None = None
         self._replicated: Mapping[str, Annex] = {}
         """This node's annexes in the replica, which the other members know, too."""
-        self._changed = False
+        self.has_changes = False
         """Whether anything has changed since the last `revise`."""
         self._publish_at = 0.0
         self._left_out = 0
@@ -76,7 +76,7 @@ class OwnAnnexes:
 
     def set_advertisements(self, message: m.AdvertisementsChanged) -> None:
         self._advertised = message
-        self._changed = True
+        self.has_changes = True
 
     def adapt_to_replica(self, message: m.FactsChanged, now: float) -> bool:
         """Returns whether other members have newer annexes of this node than it has signed itself."""
@@ -84,7 +84,7 @@ class OwnAnnexes:
         self._replicated = message.facts.annexes.get(self._node, {})
         if self._writer is None or self._replicated is before or not self._writer.merge(self._replicated.values()):
             return False
-        self._changed = True
+        self.has_changes = True
         self._publish_at = max(self._publish_at, now + AFTER_CONFLICT)
         self._resume_evictions(self._writer)
         return True
@@ -100,7 +100,7 @@ class OwnAnnexes:
         """Publish this body under a label. An empty one withdraws the annex."""
         if body != self.body(label):
             self._bodies[label] = body
-            self._changed = True
+            self.has_changes = True
 
     def fits(self, label: str, body: bytes) -> bool:
         """Whether a body is small enough to be published."""
@@ -109,10 +109,6 @@ class OwnAnnexes:
         except LocalError:
             return False
         return True
-
-    @property
-    def has_changes(self) -> bool:
-        return self._changed
 
     @property
     def has_unsigned_bodies(self) -> bool:
@@ -124,13 +120,13 @@ class OwnAnnexes:
 
     def next_revision_at(self) -> float | None:
         """When to call `revise`. None if nothing has changed."""
-        return self._publish_at if self._changed and self._advertised is not None else None
+        return self._publish_at if self.has_changes and self._advertised is not None else None
 
     def revise(self, now: float) -> tuple[bytes, ...]:
         """Sign the annexes that differ from the published ones."""
         advertised = self._advertised
         assert self._writer is not None and advertised is not None
-        self._changed = False
+        self.has_changes = False
         bodies = {label: body for label, body in self._bodies.items() if body} | bodies_beside_routes(advertised)
         chosen = choose(self._mesh, advertised.advertisements, advertised.foreign_proofs, MAX_WITH_BODY - len(bodies))
         self._left_out = chosen.left_out
