@@ -1,7 +1,5 @@
 """The actor that finds out who is alive in one mesh, and who leads: owns `smeg.liveness.core.Heartbeat`."""
 
-from __future__ import annotations
-
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import CoreActor
 

@@ -1,7 +1,5 @@
 """The actor of the documents of one mesh, a CRDT of its members: owns `smeg.membership.core.Membership`."""
 
-from __future__ import annotations
-
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import CoreActor
 

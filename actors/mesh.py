@@ -1,7 +1,5 @@
 """The actor of this node's own part in one mesh: owns `smeg.local.core.Mesh`."""
 
-from __future__ import annotations
-
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import CoreActor
 

@@ -18,7 +18,6 @@ from smeg.documents.records import Member
 from smeg.errors import Problem
 from smeg.model.devices.static_clients import published
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.shares import shares
 from smeg.problems.kind import USUAL
 from smeg.problems.tunnels import NOT_ALIVE
 from smeg.routing.advertisement_labels import advertised
@@ -82,7 +81,7 @@ def _offers(view: MeshView, member: Member) -> Iterator[str]:
     prefixes = advertised(annexes).keys()
     if DEFAULT in prefixes:
         yield "an exit"
-    if prefixes - {DEFAULT} or shares(view.table, {member.key: annexes}):
+    if prefixes - {DEFAULT} or member.key in view.facts.shares:
         yield "shared networks"
     if published(annexes):
         yield "devices"

@@ -49,9 +49,6 @@ class ReceivedAdvertisements:
         self.pruned: frozenset[NodeKey] = frozenset()
         """The members that count as dead."""
         self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
-        self._scanned: Mapping[NodeKey, Mapping[str, Annex]] = {}
-        self._advertising: frozenset[NodeKey] = frozenset()
-        """The nodes that advertise something in the annexes `_scanned`."""
         self.chains: Mapping[NodeKey, ExitChain] = {}
         """The chains of the other exits that use exits. Empty unless this node is such an exit, too."""
         self.looping: frozenset[NodeKey] = frozenset()
@@ -77,9 +74,8 @@ class ReceivedAdvertisements:
         self.named_exit = ""
         if not policy.exit:
             return policy
-        self._scan()
         # An exit that withholds its route because of a loop still has its chain.
-        nodes = self._advertising.union(labelled(self.annexes, exit_chains.LABEL)) - {self._own}
+        nodes = authors(self.annexes, is_for_routes).union(labelled(self.annexes, exit_chains.LABEL)) - {self._own}
         exits = [each for each in map(self.members.get, nodes) if each is not None and each.certified.grant.exit]
         named = [each.key for each in exits if names_exit(policy.exit, node_id(each.key), each.record.name)]
         if (owner := owner_of_id(self.members.ranks.keys, policy.exit)) is not None:
@@ -90,11 +86,6 @@ class ReceivedAdvertisements:
             )
             self.named_exit = node_id(best)
         return replace(policy, exit=self.named_exit or policy.exit)
-
-    def _scan(self) -> None:
-        if self.annexes is not self._scanned:
-            self._scanned = self.annexes
-            self._advertising = authors(self.annexes, is_for_routes)
 
     def find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
         """Update `chains` and `looping`. The next `update` leaves these exits out."""
@@ -116,8 +107,7 @@ class ReceivedAdvertisements:
         meshes."""
         changed: dict[NodeKey, Advertisements] = {}
         self._returned = {node: at for node, at in self._returned.items() if at > now}
-        self._scan()
-        for node in sorted(self._advertising | self._verified.keys()):
+        for node in sorted(authors(self.annexes, is_for_routes) | self._verified.keys()):
             advertisements = self._advertisements(node, policy, overlays, own_grant, wall, now)
             before = self._valid.get(node, {})
             if advertisements is before:
