@@ -102,7 +102,8 @@ def _next_hop(member: NodeKey, view: View, hops: Hops, observed: Observed) -> No
         return planned
     if used in view.members[member].direct_endpoints or used == view.state_of(member).tcp:
         return member
-    return view.neighbours_by_endpoint.get(used, member)
+    # The silence of a relayed member is about its published endpoints, and says nothing about this endpoint.
+    return view.neighbours_by_endpoint.get(used, member if view.state_of(member).silence is None else planned)
 
 
 def _own_way(member: NodeKey, view: View, used: Endpoint | None) -> tuple[Way, Reason | None]:

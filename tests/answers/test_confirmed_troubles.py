@@ -6,6 +6,8 @@ import pytest
 
 from smeg import messages as m
 from smeg.answers.silences import DIAGNOSED_SECONDS, UNDIAGNOSED_SECONDS
+from smeg.documents.endpoints import Endpoint
+from smeg.model.interface import PeerStats
 from smeg.model.path_state import Cause, Diagnosis, PathState
 from smeg.replacing import replace
 from tests.answers.fed_dashboard import ENDPOINT, GOSSIP, HOME, LOCAL, NOW, OTHERS, OWN, FedDashboard
@@ -99,6 +101,16 @@ def test_the_long_silence_of_a_direct_tunnel_does_not_count_when_its_relay_falls
     fed.feed(m.PeerStatsRead(HOME.id, {}))
     assert fed.paths()[PEER.label] == "none"
     assert codes(fed, 1) == set()
+
+
+def test_the_long_silence_of_a_direct_tunnel_does_not_count_when_the_member_answers_from_an_unknown_endpoint() -> None:
+    """That may be the relay's former address, or a NAT in front of the member."""
+    fed, relay = FedDashboard(), OTHERS[1]
+    fed.change(silent={PEER.key: LONG_SILENT}, hops={PEER.key: relay.key})
+    endpoints = {PEER: Endpoint("198.51.100.9", 51820), relay: ENDPOINT}
+    stats = {node.wireguard_key: PeerStats(endpoint, 1.0, 0, 0) for node, endpoint in endpoints.items()}
+    fed.feed(m.PeerStatsRead(HOME.id, stats))
+    assert codes(fed, 100) == set()
 
 
 def test_the_log_blames_no_firewall_for_a_tunnel_that_has_just_fallen_silent() -> None:
