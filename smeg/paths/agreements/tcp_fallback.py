@@ -117,7 +117,7 @@ class TcpFallback:
         needed = self._needed()
         for key in self._begun:
             tunnel = self._tunnels[key]
-            if key not in needed or key in context.udp_restored:
+            if key not in needed or key in context.udp_restored or context.waits_for(key):
                 self._step(key, Event.ENDED)
             elif key not in context.silent:
                 self._step(key, Event.TUNNEL_ANSWERED)
