@@ -95,7 +95,7 @@ def test_the_other_actors_learn_once_that_the_daemon_has_stood_still() -> None:
 
 def seconds_without_acknowledgement(port: int) -> float | None:
     """How long the kernel waits on this process's connection to a port, before it ends the connection."""
-    for path in Path("/proc/self/fd").iterdir():
+    for path in filter(Path.is_socket, Path("/proc/self/fd").iterdir()):
         with suppress(OSError), socket.fromfd(int(path.name), socket.AF_INET, socket.SOCK_STREAM) as connection:
             if connection.getpeername() == (HOST, port):
                 return connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) / 1000
