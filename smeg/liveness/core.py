@@ -252,7 +252,8 @@ class Heartbeat(Scheduled):
         now = schedule.now
         members = self._recipients.members
         silent_peers = NOBODY if self._recipients.is_peer else self._probes.timed_out
-        inputs = (members.ranks, members.rings, members.metered, silent_peers, self._states.version)
+        is_overloaded = bool(self._lateness.is_overloaded)
+        inputs = (members.ranks, members.rings, members.metered, silent_peers, is_overloaded, self._states.version)
         if inputs == self._inputs:
             return self._report_liveness(silent_peers, now) if self._hiding.is_update_due(schedule) else []
         only_states_changed = inputs[:-1] == self._inputs[:-1]
@@ -264,7 +265,7 @@ class Heartbeat(Scheduled):
         detection_times = self._reports.detection_times(self._probes.watched, now)
         neighbours, observers = self._recipients.neighbours, self._recipients.observers
         self._detector.update(now)
-        self._recipients.update()
+        self._recipients.update(is_overloaded)
         if self._recipients.is_metered and self._recipients.observers != observers:
             self._beats.next_at = now
         self._anti_entropy.update()

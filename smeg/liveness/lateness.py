@@ -29,21 +29,24 @@ OVERLOAD_BEGINS = 8.0
 OVERLOAD_ENDS = 2.0
 """A node is overloaded when the delays of the last `OVERLOAD_WINDOW` seconds add up to `OVERLOAD_BEGINS` seconds, and
 until they add up to less than `OVERLOAD_ENDS` seconds."""
-MAX_COUNTED_DELAY = 2.0
-"""Seconds that one delay adds at most, because a machine that was paused once is not overloaded."""
+MAX_COUNTED_PAUSE = 2.0
+"""Seconds that one late timer adds at most, because a machine that was paused once is not overloaded."""
 
 
 class Lateness:
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
         self._asked_at: float | None = None
-        self._delays: deque[tuple[float, float]] = deque()
-        """When each remembered delay has ended, and its length."""
+        self._delays: deque[tuple[float, float, float]] = deque()
+        """When each remembered delay has ended, its length, and how much of it counts towards an overload."""
+        self._paused = 0.0
+        """The seconds of the present wait for an answer that do not count towards an overload."""
         self._longest = [0.0, 0.0]
         """The two longest of these delays."""
         self._lost = 0.0
         """The seconds that `working_time` has left out."""
-        self._is_overloaded: bool | None = None
+        self.is_overloaded: bool | None = None
+        """None until the first `update`."""
 
     @property
     def is_catching_up(self) -> bool:
@@ -53,7 +56,7 @@ class Lateness:
         """Ask the Gossip actor for a `CaughtUp`, unless an answer is awaited already."""
         if self.is_catching_up:
             return []
-        self._asked_at = now
+        self._asked_at, self._paused = now, 0.0
         return [m.CatchUp(self._mesh, now)]
 
     def caught_up(self, answer: m.CaughtUp, now: float) -> bool:
@@ -61,17 +64,20 @@ class Lateness:
         if answer.asked_at != self._asked_at:
             return False
         self._asked_at = None
-        self._add_delay(now - answer.asked_at, now)
+        self._add_delay(now - answer.asked_at, self._paused, now)
         return True
 
     def timer_was_late(self, seconds: float, now: float) -> None:
-        # Otherwise the delay of the answer will contain this time.
-        if not self.is_catching_up:
-            self._add_delay(seconds, now)
+        uncounted = max(0.0, seconds - MAX_COUNTED_PAUSE)
+        if self.is_catching_up:
+            # The delay of the answer will contain this time.
+            self._paused += uncounted
+        else:
+            self._add_delay(seconds, uncounted, now)
 
-    def _add_delay(self, seconds: float, now: float) -> None:
+    def _add_delay(self, seconds: float, uncounted: float, now: float) -> None:
         if seconds > LATE:
-            self._delays.append((now, seconds))
+            self._delays.append((now, seconds, seconds - uncounted))
             self._longest = nlargest(2, [*self._longest, seconds])
             self._lost += seconds - LATE
 
@@ -80,11 +86,13 @@ class Lateness:
         delays = self._delays
         while delays and delays[0][0] < now - REMEMBERED_SECONDS:
             if delays.popleft()[1] in self._longest:
-                self._longest = nlargest(2, [0.0, 0.0, *(seconds for _, seconds in delays)])
-        total = sum(min(seconds, MAX_COUNTED_DELAY) for at, seconds in delays if at > now - OVERLOAD_WINDOW)
-        was_overloaded = self._is_overloaded
-        self._is_overloaded = total >= (OVERLOAD_ENDS if was_overloaded else OVERLOAD_BEGINS)
-        return [m.OverloadChanged(self._mesh, self._is_overloaded)] if self._is_overloaded != was_overloaded else []
+                self._longest = nlargest(2, [0.0, 0.0, *(seconds for _, seconds, _ in delays)])
+        total = sum(counted for at, _, counted in delays if at > now - OVERLOAD_WINDOW)
+        if self._asked_at is not None:
+            total += now - self._asked_at - self._paused
+        was_overloaded = self.is_overloaded
+        self.is_overloaded = total >= (OVERLOAD_ENDS if was_overloaded else OVERLOAD_BEGINS)
+        return [m.OverloadChanged(self._mesh, self.is_overloaded)] if self.is_overloaded != was_overloaded else []
 
     def stall(self, now: float) -> float:
         """The seconds of patience that this node needs from others. Zero unless the node was late within a minute."""

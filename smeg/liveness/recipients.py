@@ -21,6 +21,8 @@ from smeg.model.rings import NOBODY
 
 CORRECT_EVERY = 1.0
 """Seconds between two replies to a member whose messages show that it is out of date."""
+FEW_WHILE_OVERLOADED = 10
+"""An overloaded peer with more clients than this counts as crowded."""
 CLIENT_CONTACTS = 4
 """A client whose own peers are silent sends heartbeats to this many of its contacts."""
 
@@ -61,10 +63,11 @@ class Recipients:
     def forget(self, key: NodeKey) -> None:
         self._corrected_at.pop(key, None)
 
-    def update(self) -> None:
+    def update(self, is_overloaded: bool = False) -> None:
         rings, offline, own = self.members.rings, self._states.offline, self._own
         self.own_clients = tuple(rings.clients_of(own, offline)) if self.is_peer else ()
-        self.crowd = frozenset(self.own_clients) if len(self.own_clients) > FEW_WATCHED else NOBODY
+        few = FEW_WHILE_OVERLOADED if is_overloaded else FEW_WATCHED
+        self.crowd = frozenset(self.own_clients) if len(self.own_clients) > few else NOBODY
         self._metered_clients = self.members.metered.intersection(self.own_clients)
         observers = rings.observers(own, offline)
         clients = self.without_metered(self.own_clients)

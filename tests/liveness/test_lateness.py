@@ -310,6 +310,27 @@ def test_overload_is_reported_while_it_lasts_and_not_for_one_pause() -> None:
     assert reports() == [False, True, False]
 
 
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_one_long_wait_for_the_gossip_actor_is_an_overload_unless_the_machine_was_paused(is_paused: bool) -> None:
+    peer = Peer(3)
+    peer.run(2.0)
+    peer.is_gossip_late = True
+    peer.receive(PING, peer.clients[0])
+    if is_paused:
+        peer.now += 30.0
+    peer.pass_time(1.0 if is_paused else 30.0)
+    assert [each for each in peer.emitted if isinstance(each, m.OverloadChanged)][-1].is_overloaded != is_paused
+
+
+@pytest.mark.parametrize(("clients", "beats_in_six_seconds"), [(3, 6), (20, 2)])
+def test_an_overloaded_peer_with_more_than_a_few_clients_sends_fewer_heartbeats(clients, beats_in_six_seconds) -> None:
+    peer = Peer(clients)
+    peer.run(15.0, delay=1.5)
+    peer.emitted.clear()
+    peer.run(6.0, delay=1.5)
+    assert set(Counter(to for to, _ in peer.sent(PayloadKind.BEAT)).values()) == {beats_in_six_seconds}
+
+
 @pytest.mark.parametrize(
     ("clients", "stall", "expected"), [(3, 0.9, [0]), (3, 2.5, [0, 2, 0]), (30, 6.0, [0]), (30, 8.0, [0, 8, 0])]
 )
