@@ -177,7 +177,8 @@ def test_a_key_that_is_no_longer_at_an_endpoint_does_not_make_the_new_key_fail(o
     client.transport.dial(x25519_public(new_secret(os.urandom)), (server.at(),), now)
     client.transport.dial(server.key, (server.at(),), now)
     client.step(now)
-    assert client.reasons() == set()
+    # libzmq's own thread may have ended the old key's handshake already.
+    assert server.key not in {event.curve for event in client.events_of(ConnectFailed)}
     assert until(lambda: client.events_of(Connected), server, client)
 
 
