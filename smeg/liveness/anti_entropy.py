@@ -81,10 +81,14 @@ class AntiEntropy:
         self._state_mismatches.keep_only(self._probes.watched)
 
     def compare(self, sender: NodeKey, beat: Beat, own_stall: float, now: float) -> list[Message]:
+        """Call this before the heartbeat counts as a sign of life."""
         wait = REPAIR_AFTER + min(beat.stall + own_stall, MAX_TIMEOUT)
         if sender in self._probes.watched:
             repair_root = self._root_mismatches.needs_repair(sender, beat.root == self.root, wait, now)
-            repair_states = self._state_mismatches.needs_repair(sender, beat.states == self._states.digest, wait, now)
+            # No news of earlier deaths is on its way to a client that has just joined or started.
+            is_new = not (beat.states or self._probes.watched[sender].was_heard) and sender in self._recipients.crowd
+            is_equal = beat.states == self._states.digest
+            repair_states = self._state_mismatches.needs_repair(sender, is_equal, 0.0 if is_new else wait, now)
         elif sender in self._recipients.members:
             # The sender believes that this node watches it, so it has missed some members or some deaths.
             differs = beat.root != self.root and now > self._root_changed_at + wait

@@ -201,8 +201,8 @@ class Heartbeat(Scheduled):
 
     def _receive_beat(self, sender: NodeKey, beat: Beat, own_stall: float, now: float) -> list[Message]:
         out = self._dissemination.ask_to_refute(sender, now) if sender in self._states.offline else []
-        self._detector.receive_beat(sender, beat.stall, now)
         out += self._anti_entropy.compare(sender, beat, own_stall, now)
+        self._detector.receive_beat(sender, beat.stall, now)
         is_metered = self._recipients.is_metered_client(sender)
         if (
             is_metered

@@ -260,6 +260,17 @@ def test_a_late_pong_does_not_end_the_grace_of_a_member_whose_stall_is_not_known
     assert peer.pruned == set()
 
 
+def test_a_crowded_peer_tells_a_new_client_of_earlier_deaths_at_once() -> None:
+    peer = Peer(60)
+    new, dead, *others = peer.clients
+    peer.run(1.0, beating=others)
+    peer.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(dead, 0, 1, MemberState.DEAD).raw]), others[0])
+    peer.pass_time(0.5)
+    peer.emitted.clear()
+    peer.hear([new, *others])
+    assert [to for to, _ in peer.sent(PayloadKind.STATE_UPDATES)] == [new]
+
+
 def test_repairs_for_all_clients_together_stay_within_the_budget() -> None:
     peer = Peer(60)
     peer.run(1.0)
