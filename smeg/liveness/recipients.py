@@ -63,7 +63,7 @@ class Recipients:
     def forget(self, key: NodeKey) -> None:
         self._corrected_at.pop(key, None)
 
-    def update(self, is_overloaded: bool = False) -> None:
+    def update(self, is_overloaded: bool) -> None:
         rings, offline, own = self.members.rings, self._states.offline, self._own
         self.own_clients = tuple(rings.clients_of(own, offline)) if self.is_peer else ()
         few = FEW_WHILE_OVERLOADED if is_overloaded else FEW_WATCHED

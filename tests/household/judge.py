@@ -67,7 +67,7 @@ class Judge:
     def see(self, look: Look) -> list[Wrong]:
         self._last = look
         began, self._happened_at = min(look.time, self._happened_at), inf
-        # What a machine has found in one network says nothing about the next, and a new daemon has found nothing.
+        # The time limit for a cause starts again when a machine moves, and when its daemon starts.
         moved, self._moves = self._situation.moves - self._moves, self._situation.moves.copy()
         self._due_since = {
             (machine, due): max(since, look.time - look.uptimes[machine])
