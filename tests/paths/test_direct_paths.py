@@ -186,3 +186,35 @@ def test_nats_that_let_nothing_through_are_tried_less_and_less_often() -> None:
     mesh.talk(3600.0)
     assert mesh.hops() == (None, None)
     assert mesh.messages < 120
+
+
+PUBLIC, SERVER_AT_HOME = Endpoint("home.example.org", 51820), Endpoint("192.168.1.9", 51820)
+PUBLIC_IPV6 = Endpoint("2001:db8::7", 51820)
+
+
+@pytest.mark.parametrize(
+    ("published", "reached_at", "is_probed"),
+    [
+        ([(PUBLIC, SERVER_AT_HOME)], [SERVER_AT_HOME], False),
+        # The router forwards another port.
+        ([(Endpoint(PUBLIC.host, 443), SERVER_AT_HOME)], [SERVER_AT_HOME], True),
+        # The client is in another network that has the same addresses as its home.
+        ([(PUBLIC, SERVER_AT_HOME)], [Endpoint("203.0.113.1", 51820)], True),
+        # A peer outside can tell the other client which port the router has chosen.
+        ([(PUBLIC, SERVER_AT_HOME), (OUTSIDE[PEERS[1].key],)], [SERVER_AT_HOME, OUTSIDE[PEERS[1].key]], True),
+    ],
+)
+def test_a_client_beside_the_only_server_sends_no_probes_from_the_port_that_their_router_forwards(
+    published: list[tuple[Endpoint, ...]], reached_at: list[Endpoint], is_probed: bool
+) -> None:
+    peers, ledger = PEERS[: len(published)], NodeLedger(MESH.id)
+    for node, endpoints in [*zip(peers, published, strict=True), *((client, ()) for client in CLIENTS)]:
+        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, wireguard=endpoints)).raw])
+    mesh = Cores([*peers, *CLIENTS], ledger, seed=1)
+    mesh.send_all(POLL)
+    tunnels = {peer.wireguard_key: PeerStats(at, 1.0, 1, 1) for peer, at in zip(peers, reached_at, strict=True)}
+    mesh.send(ONE, m.PeerStatsRead(MESH.id, tunnels))
+    mesh.send(TWO, m.TunnelsUsed(MESH.id, frozenset({ONE}), (PUBLIC_IPV6,)))
+    mesh.send(ONE, m.TunnelsUsed(MESH.id, frozenset({TWO}), (INSIDE,)))
+    mesh.run(1.0)
+    assert set(mesh.reports[ONE].dialled[TWO]) == {PUBLIC_IPV6, *([OUTSIDE[TWO]] if is_probed else [])}

@@ -8,7 +8,7 @@ from collections.abc import Set as AbstractSet
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Role
-from smeg.documents.endpoints import Endpoint
+from smeg.documents.endpoints import Endpoint, is_private, may_be_public_ipv4
 from smeg.documents.keys import NodeKey, Secret
 from smeg.model.interface import PeerStats
 from smeg.model.members import Members
@@ -165,6 +165,20 @@ class PathContext:
         """Whether a member seems to be in a network of this node, and accepts connections there."""
         member = self.members.get(key)
         return member is not None and bool(nearby(member.record.gossip, self.own_endpoints))
+
+    def is_own_port_forwarded_to_peer(self) -> bool:
+        """Whether all peers that can be dialled are in this node's private network, and the router seems to forward
+        the number of this node's WireGuard port to one of these peers."""
+        own_ports = {endpoint.port for endpoint in self.own_endpoints}
+        is_forwarded = False
+        for key in filter(self.is_live_peer, self.members.rings.peers):
+            record, reached_at = self.members[key].record, self.endpoint_of(key)
+            if not record.diallable:
+                continue
+            if reached_at is None or not (is_private(reached_at.host) and nearby([reached_at], self.own_endpoints)):
+                return False
+            is_forwarded |= any(may_be_public_ipv4(at.host) and at.port in own_ports for at in record.wireguard)
+        return is_forwarded
 
     def next_hops(self, message: PathMessage) -> list[NodeKey]:
         """The members to which this node gives a message.

@@ -19,7 +19,7 @@ from msgspec import Struct
 
 from smeg.core import Message
 from smeg.documents.certificates import Role
-from smeg.documents.endpoints import Endpoint
+from smeg.documents.endpoints import Endpoint, may_be_public_ipv4
 from smeg.documents.keys import NodeKey
 from smeg.model.members import Members
 from smeg.model.path_state import AgreedPath, Agreement
@@ -188,7 +188,12 @@ class DirectPaths:
         """The author of this message sends to the endpoints of this node. Send to those where the author may be. They
         include those that it publishes, if it can be dialled."""
         published = self._context.members[message.author].record.wireguard
-        path.endpoints = tuple(dict.fromkeys((*candidate_endpoints(message, self._context.own_endpoints), *published)))
+        candidates = candidate_endpoints(message, self._context.own_endpoints)
+        if self._context.is_own_port_forwarded_to_peer():
+            # The router could give the forwarded port to a probe, and would then bring this node all that the author
+            # sends to the peer. Little is lost: no peer outside can tell the author where to answer such probes.
+            candidates = tuple(endpoint for endpoint in candidates if not may_be_public_ipv4(endpoint.host))
+        path.endpoints = tuple(dict.fromkeys((*candidates, *published)))
         path.state = path.state.after(Event.ENDPOINTS_LEARNED)
         path.used_at = now
         path.fails_at = now + PROBE_TIMEOUT
