@@ -161,8 +161,8 @@ bench-names bench-pairs: bench
 
 # WORLD=real PATIENCE=3 takes an hour. Scenarios that this machine cannot play (status 3) are reported, and do not fail.
 scenario_world = $(if $(filter real,$(WORLD)),--world real --patience $(or $(PATIENCE),1) $(addprefix --nodes ,$(NODES)),--nodes $(or $(NODES),50))
-# With more hosts, this script's share of a core is too small for a join, and the newcomers are told to try again.
-own_size = scenarios/library/all-short-of-time.yaml
+# These scripts' shares of a core fit only their own sizes. Among 50 hosts, a join or the calm itself needs more.
+own_size = scenarios/library/all-short-of-time.yaml scenarios/library/late-leader.yaml
 scenarios: .venv/installed $(if $(filter real,$(WORLD)),| test-packages)
 	@$(bin)/smeg-scenario run --quiet --seeds $(or $(SEEDS),1) $(scenario_world) $(ARGS) \
 	  $(filter-out $(own_size),$(sort $(wildcard scenarios/library/*.yaml))) $(if $(filter real,$(WORLD)),|| [ $$? = 3 ])
