@@ -176,11 +176,12 @@ class Heartbeat(Scheduled):
     def _answer_ping(self, sender: NodeKey, now: float) -> list[Message]:
         self._isolation.add_contact(sender)
         pong = self._recipients.send(sender, pack(PayloadKind.PONG, []))
+        if now > self._lateness.read_until(now) + BEAT_EVERY and self._recipients.is_own_client(sender):
+            # This node is behind, so a pong would wait in the send queue together with the next heartbeat.
+            return []
         if sender in self._recipients.crowd:
-            # If thousands of clients ping at once, the next heartbeat answers most of them. While this node is behind,
-            # a pong would wait in the send queue together with that heartbeat.
-            is_behind = now > self._lateness.read_until(now) + BEAT_EVERY
-            return [pong] if not is_behind and self._recipients.may_work_for(sender, Cost.PING, now) else []
+            # If thousands of clients ping at once, the next heartbeat answers most of them.
+            return [pong] if self._recipients.may_work_for(sender, Cost.PING, now) else []
         # The sender may have missed a heartbeat because this node is late. Catching up measures the delay.
         return [pong, *self._lateness.catch_up(now)]
 

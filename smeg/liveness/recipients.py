@@ -92,6 +92,9 @@ class Recipients:
         """In a quiet mesh a peer leaves out the observers that are not primary."""
         return self._primary_observers if self.is_peer else self.for_heartbeats()
 
+    def is_own_client(self, key: NodeKey) -> bool:
+        return key in self._probes.watched and not self.members.rings.is_peer(key)
+
     def is_lost_client(self, sender: NodeKey) -> bool:
         """Whether the sender of a heartbeat is a client that this node does not watch. Its own peers are dead, behind a
         partition, or ignore it because its certificate has expired by their clocks."""

@@ -136,8 +136,9 @@ def test_a_late_crowded_peer_finds_a_death_although_pongs_wait_behind_other_mess
     assert peer.ever_pruned == {dead}
 
 
-def test_a_crowded_peer_leaves_pings_to_its_heartbeats_while_it_is_behind() -> None:
-    peer = Peer(60)
+@pytest.mark.parametrize("clients", [60, 40])
+def test_a_peer_leaves_the_pings_of_its_clients_to_its_heartbeats_while_it_is_behind(clients: int) -> None:
+    peer = Peer(clients)
     peer.run(2.0)
     peer.receive(PING, peer.clients[0])
     peer.is_gossip_late = True
