@@ -2,7 +2,7 @@
 
 1. Names, aliases and services arrive with the members' records, in `FactsChanged`. The `Zone` indexes them.
 2. A `DnsServer` listens at each configured address, by UDP and TCP. It only moves bytes.
-3. The `Responder` decodes a query, looks the name up with `Zone.find`, and encodes the answer.
+3. `smeg/names/choice.py` decides who answers. Mostly the `Responder` does, from the zone.
 4. If systemd-resolved runs, `ResolvedLinks` makes it send the queries for the meshes' zones here. So `dig` and all
    other programs of this host find the names.
 5. It also sends the queries for accepted outside domains here. `OutsideQueries` passes on what the zone does not have.
@@ -23,9 +23,11 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
 from smeg.edges.dns.resolved import ResolvedLinks
-from smeg.edges.serving.dns_server import DnsServer
+from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
+from smeg.names.choice import FromZone, OtherMember, Reply, ThisHost, choose_answerer
 from smeg.names.dns_messages import Responder
+from smeg.names.forwarding import ToOffice, ToUpstream
 from smeg.names.zone import Zone, reverse_zone
 from smeg.names.zone_meshes import SHORT
 from smeg.schedule import Schedule
@@ -61,7 +63,8 @@ class DnsActor(Actor):
         self._resolved = ResolvedLinks() if resolved else None
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
-        self._outside = OutsideQueries(self._zone)
+        self._outside = OutsideQueries()
+        self._asked_outside = 0
         self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=False, is_metered=is_metered)
         self._short_names_at = 0.0
         self._short_names_version = 0
@@ -130,8 +133,19 @@ class DnsActor(Actor):
         self._outside.forwarder.receive(now)
         for server in self._servers.values():
             for query in server.receive(self._zone.allows_client, now):
-                if not self._outside.take(query, query.client.is_loopback or query.client == server.address, now):
-                    query.reply(self._responder.answer(query.raw, query.tcp, now))
+                is_own = query.client.is_loopback or query.client == server.address
+                self._answer(query, ThisHost(self._zone) if is_own else OtherMember(self._zone), now)
+
+    def _answer(self, query: ReceivedQuery, asker: ThisHost | OtherMember, now: float) -> None:
+        choice = choose_answerer(query.raw, asker)
+        self._asked_outside += not isinstance(choice, FromZone)
+        match choice:
+            case FromZone():
+                query.reply(self._responder.answer(query.raw, query.tcp, now))
+            case Reply(raw):
+                query.reply(raw)
+            case ToOffice() | ToUpstream():
+                self._outside.pass_on(choice, query, now)
 
     def _listen(self, now: float) -> None:
         """Listen at all addresses where this actor does not listen yet."""
@@ -183,7 +197,7 @@ class DnsActor(Actor):
         """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""
         endpoints = tuple(server.endpoint for server in self._servers.values())
         zones = tuple(zone for mesh in self._zone.started for zone in self._zones(mesh))
-        counts = self._responder.asked + self._outside.asked, self._responder.dropped
+        counts = self._responder.asked + self._asked_outside, self._responder.dropped
         if counts != self._counts and schedule.is_due(self._count_at):
             self._counts, self._count_at = counts, schedule.now + REPORT_INTERVAL
         return [m.NamesServed(endpoints, *self._counts, zones)]

@@ -3,13 +3,8 @@
 1. The host's tables redirect to `DNS_PORT` what the users send to port 53 of any address, and what devices send to
    port 53 of this node. So a DNS server of the host is not in the way.
 2. An `ExitDnsListener` at each mesh interface gets the queries there. It only moves bytes.
-3. `smeg/names/exit_queries.py` answers some of them, and hides this host's other meshes.
-4. For a device, `smeg/names/device_names.py` answers the names of the meshes, and a forwarded domain goes to its DNS
-   server (`smeg/names/forwarding.py`).
-5. The `DnsForwarder` asks the resolvers of this host for the rest. The queries of a device with `--exit` take the way
-   of its traffic instead: if this host uses an exit, only that is asked, and if the traffic is blocked, nobody is.
-   For devices, the server of `deviceDns` takes the place of this host's resolvers.
-6. Updates, signed queries and queries without recursion go to the public server that the user has named.
+3. `smeg/names/choice.py` decides who answers each query.
+4. The `DnsForwarder` asks the other servers.
 """
 
 from __future__ import annotations
@@ -47,10 +42,10 @@ from smeg.model.exits import DNS_PORT
 from smeg.model.kernel_routing import Network, Packet
 from smeg.model.members import Members
 from smeg.model.mesh_facts import MeshFacts
+from smeg.names.choice import Device, ExitUser, FromZone, Reply, choose_answerer
 from smeg.names.device_names import NamesForDevices
-from smeg.names.dns_messages import empty_response
-from smeg.names.exit_queries import OtherMeshes, final_answer, for_named_server, other_meshes, read_query
-from smeg.names.forwarding import ToOffice, ToUpstream, destination, is_multicast_name
+from smeg.names.exit_queries import OtherMeshes, other_meshes
+from smeg.names.forwarding import PassedOn, ToDeviceDns, ToExit, ToNamedServer, ToOffice, ToResolvers
 from smeg.names.resolver_silence import ResolverSilence
 from smeg.names.zone import Zone
 from smeg.problems.exits import EXIT_DNS_UNUSABLE, EXIT_NO_RESOLVER
@@ -213,68 +208,52 @@ class ExitDnsActor(Actor):
         return found
 
     def _answer(self, received: RedirectedQuery, served: _Served, now: float) -> None:
-        is_device = received.client in self._clients.get(served.mesh, ())
-        if not (is_device or self._is_exit) or not self._allowance.take(received.client.packed, now):
-            received.reply(None)
-        elif is_device:
-            self._answer_device(received, served.mesh, now)
-        else:
-            self._answer_user(received, served.mesh, now)
+        asker = self._asker(received, served.mesh, now)
+        match choice := Reply(None) if asker is None else choose_answerer(received.raw, asker):
+            case Reply(raw):
+                received.reply(raw)
+            case FromZone():
+                assert isinstance(asker, Device), "an exit's user has no zone"
+                received.reply(asker.names.answer(received.raw, received.tcp, now))
+            case _ if self._forwarder.pending >= MAX_PENDING or self._pending[received.client] >= MAX_PENDING_OF_USER:
+                received.reply(None)
+            case _:
+                self._pending[received.client] += 1
+                self._pass_on(choice, received, now)
 
-    def _answer_user(self, received: RedirectedQuery, mesh: str, now: float) -> None:
-        hidden = self._other_meshes(mesh)
-        query = read_query(received.raw, hidden, self._node)
-        is_ordinary = isinstance(query, dns.message.Message) and query.flags & dns.flags.RD
-        special = None if is_ordinary else for_named_server(received.raw)
-        if special is not None and (server := self._public_server(received)) is not None:
-            if self._admit(received):
-                done = partial(self._reply, received, special, OtherMeshes())
-                self._forwarder.ask_server(server, special, received.raw, received.tcp, done, now)
-        elif isinstance(query, dns.message.Message):
-            self._forward(received, query, hidden, now)
-        else:
-            received.reply(query)
-
-    def _answer_device(self, received: RedirectedQuery, mesh: str, now: float) -> None:
-        names = self._names.visible_from(mesh)
-        if names is None:
-            received.reply(None)
-            return
+    def _asker(self, received: RedirectedQuery, mesh: str, now: float) -> Device | ExitUser | None:
+        """None if the query gets no answer."""
+        has_exit = self._clients.get(mesh, {}).get(received.client)
+        if (has_exit is None and not self._is_exit) or not self._allowance.take(received.client.packed, now):
+            return None
+        if has_exit is None:
+            return ExitUser(self._other_meshes(mesh), self._node, partial(self._public_server, received))
+        if (names := self._names.visible_from(mesh)) is None:
+            return None
         hidden = self._other_meshes(*(each.mesh for each in names.meshes))
-        query = read_query(received.raw, hidden, self._node, names.has)
-        if not isinstance(query, dns.message.Message):
-            received.reply(query)
-            return
-        to = destination(names.zone, query)
-        if isinstance(to, bytes):
-            received.reply(to)
-        elif isinstance(to, ToOffice):
-            if self._admit(received):
-                done = partial(self._reply, received, query, OtherMeshes())
-                self._forwarder.ask_office(to, query, received.raw, received.tcp, done, now)
-        elif to is None and names.has(query):
-            received.reply(names.answer(received.raw, received.tcp, now))
-        elif is_multicast_name(query):
-            received.reply(empty_response(query, dns.rcode.NXDOMAIN).to_wire())
-        else:
-            upstream, reply = to or ToUpstream(), received.reply
-            corrected = replace(received, reply=lambda answer: reply(upstream.corrected(query, answer)))
-            self._forward_for_device(corrected, query, hidden, mesh, now)
-
-    def _forward_for_device(
-        self, received: RedirectedQuery, query: dns.message.Message, hidden: OtherMeshes, mesh: str, now: float
-    ) -> None:
         host = self._hosts.get(mesh) or m.HostForDevices(mesh)
-        if not self._clients[mesh][received.client] or host.is_direct:
-            if self._device_server is None:
-                self._forward(received, query, hidden, now)
-            elif self._admit(received):
-                done = partial(self._reply, received, query, hidden)
-                self._ask_device_server(query, received.raw, received.tcp, done, now)
-        elif host.exit_interface:
-            self._forward(received, query, hidden, now, host.exit_interface)
-        else:
-            received.reply(final_answer(query, None, hidden))
+        return Device(names, hidden, self._node, host, has_exit, self._device_server)
+
+    def _pass_on(self, to: PassedOn, received: RedirectedQuery, now: float) -> None:
+        raw, tcp, reply = received.raw, received.tcp, partial(self._reply, received)
+        if isinstance(to, ToOffice):
+            self._forwarder.ask_office(to, raw, tcp, reply, now)
+            return
+
+        def done(answer: bytes | None) -> None:
+            if isinstance(to, ToResolvers):
+                self._record(to.query, now, answer)
+            reply(to.corrected(answer))
+
+        match to:
+            case ToResolvers():
+                self._forwarder.ask(to.query, raw, tcp, done, now)
+            case ToExit():
+                self._forwarder.ask(to.query, raw, tcp, done, now, to.interface)
+            case ToDeviceDns():
+                self._ask_device_server(to.query, raw, tcp, done, now)
+            case ToNamedServer():
+                self._forwarder.ask_server(to.server, to.query, raw, tcp, done, now)
 
     def _ask_device_server(self, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
         def record(answer: bytes | None) -> None:
@@ -289,34 +268,11 @@ class ExitDnsActor(Actor):
             self._hidden[visible] = other_meshes(self._zone, *visible)
         return self._hidden[visible]
 
-    def _forward(
-        self, received: RedirectedQuery, query: dns.message.Message, hidden: OtherMeshes, now: float, through: str = ""
-    ) -> None:
-        """`through`: the interface behind which the exit has to answer. Empty for the resolvers of this host."""
-
-        def done(answer: bytes | None) -> None:
-            if not through:
-                self._record(query, now, answer)
-            self._reply(received, query, hidden, answer)
-
-        if self._admit(received):
-            self._forwarder.ask(query, received.raw, received.tcp, done, now, through)
-
-    def _admit(self, received: RedirectedQuery) -> bool:
-        """Count a query as pending until `_reply`. If too many are pending, the query ends without an answer."""
-        if self._forwarder.pending >= MAX_PENDING or self._pending[received.client] >= MAX_PENDING_OF_USER:
-            received.reply(None)
-            return False
-        self._pending[received.client] += 1
-        return True
-
-    def _reply(
-        self, received: RedirectedQuery, query: dns.message.Message, hidden: OtherMeshes, answer: bytes | None
-    ) -> None:
+    def _reply(self, received: RedirectedQuery, answer: bytes) -> None:
         self._pending[received.client] -= 1
         if not self._pending[received.client]:
             del self._pending[received.client]
-        received.reply(final_answer(query, answer, hidden))
+        received.reply(answer)
 
     def _record(self, query: dns.message.Message, asked_at: float, answer: bytes | None) -> None:
         self._silence.record(query, is_resolved(answer), asked_at, self.runtime.now(), is_refused(answer))

@@ -8,7 +8,7 @@ A member takes the alias `web`, and a program on another one looks it up:
 3. `web` alone leads there only if it meant nothing else on this host before (`short_names.py`).
 
 Admins give further names (`smeg/model/settings/given_names.py`, `docs/reference/given-names.md`). `outside.py` decides
-which of them count outside the mesh's zone, and `forwarding.py` which other server is asked there.
+which of them count outside the mesh's zone, and `choice.py` who answers each query.
 
 Where names are kept in /etc/hosts, `actors/hosts.py` has a zone, too, and `hosts_file.py` makes lines of it.
 """

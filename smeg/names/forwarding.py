@@ -1,10 +1,7 @@
-"""Decides who answers a query in an accepted domain, and corrects the answers of other servers. Nothing raises.
+"""The servers to which `choice.py` passes a query on, and the corrections of their answers. Nothing raises.
 
-| Query | Who answers |
-|---|---|
-| for the addresses of a given name | the zone |
-| in a forwarded domain | the DNS server of that domain, and nobody else |
-| any other | the host's upstream servers, except below `.local`, which they must not be asked for (RFC 6762) |
+Each class has `corrected`, which takes the server's answer, or None if there was none, and returns the bytes for the
+asker.
 
 An office's DNS server answers with the addresses that its machines have there. At home, other machines may have the
 same addresses. So the answers are moved into the range of the site.
@@ -24,7 +21,6 @@ import dns.message
 import dns.rcode
 import dns.rrset
 from dns.rdata import Rdata
-from dns.rdataclass import RdataClass
 from dns.rdatatype import RdataType
 from dns.rdtypes.IN.A import A
 from dns.rdtypes.IN.AAAA import AAAA
@@ -32,32 +28,68 @@ from dns.rdtypes.svcbbase import MandatoryParam, ParamKey, SVCBBase
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
-from smeg.domains import is_within
 from smeg.model.settings.given_names import Machine
-from smeg.names.dns_messages import empty_response, labels_of, max_answer_size
+from smeg.names.dns_messages import empty_response, max_answer_size
+from smeg.names.exit_queries import OtherMeshes, final_answer
 from smeg.names.named_mesh import NamedMesh
-from smeg.names.zone import Zone
-from smeg.names.zone_meshes import dotted
 
-_ABOUT_ADDRESSES = (RdataType.A, RdataType.AAAA, RdataType.CNAME, RdataType.HTTPS, RdataType.SVCB, RdataType.ANY)
-"""Public records of these types would lead a program past the target of a given name."""
 _PROOFS = (RdataType.RRSIG, RdataType.NSEC, RdataType.NSEC3)
 _HINTS = (ParamKey.IPV4HINT, ParamKey.IPV6HINT)
 
 
 class ToUpstream(Struct, frozen=True):
+    """The servers behind this host's resolver, which has itself sent the query to the daemon."""
+
+    query: dns.message.Message
     is_given: bool = False
     """Whether the zone has addresses for the name."""
     is_endpoint: bool = False
 
-    def corrected(self, query: dns.message.Message, answer: bytes | None) -> bytes | None:
-        """A resolver would conclude from NXDOMAIN that a given name has no addresses, either."""
-        if self.is_given and answer and dns.rcode.from_flags(int.from_bytes(answer[2:4]), 0) == dns.rcode.NXDOMAIN:
-            return empty_response(query, dns.rcode.NOERROR).to_wire()
-        return answer
+    def corrected(self, answer: bytes | None) -> bytes:
+        if answer is None:
+            return empty_response(self.query, dns.rcode.SERVFAIL).to_wire()
+        answer = self.query.id.to_bytes(2) + answer[2:]
+        return _without_denial(self.query, answer) if self.is_given else answer
+
+
+class _ForGuest(Struct, frozen=True):
+    """The query of a device or of an exit's user, who must not learn of this host's other meshes."""
+
+    query: dns.message.Message
+    hidden: OtherMeshes = OtherMeshes()
+    is_given: bool = False
+
+    def corrected(self, answer: bytes | None) -> bytes:
+        final = final_answer(self.query, answer, self.hidden)
+        return _without_denial(self.query, final) if self.is_given else final
+
+
+class ToResolvers(_ForGuest, frozen=True):
+    """The servers that the programs of this host ask."""
+
+
+class ToDeviceDns(_ForGuest, frozen=True, kw_only=True):
+    server: tuple[str, int]
+
+
+class ToExit(_ForGuest, frozen=True, kw_only=True):
+    interface: str
+    """The interface behind which this host's exit has to answer."""
+
+
+class ToNamedServer(_ForGuest, frozen=True, kw_only=True):
+    server: tuple[str, int]
+    """The public server to which the asker has sent the query."""
+
+
+def _without_denial(query: dns.message.Message, answer: bytes) -> bytes:
+    """A resolver would conclude from NXDOMAIN that a given name has no addresses, either."""
+    is_denied = dns.rcode.from_flags(int.from_bytes(answer[2:4]), 0) == dns.rcode.NXDOMAIN
+    return empty_response(query, dns.rcode.NOERROR).to_wire() if is_denied else answer
 
 
 class ToOffice(Struct, frozen=True):
+    query: dns.message.Message
     mesh: NamedMesh
     server: NodeKey | Machine
 
@@ -66,8 +98,9 @@ class ToOffice(Struct, frozen=True):
         """The only interface by which the query may leave. Empty if the server is this host or its neighbour."""
         return "" if self.mesh.is_here(self.server) else self.mesh.interface
 
-    def corrected(self, query: dns.message.Message, answer: bytes | None, tcp: bool) -> bytes:
-        """The bytes for the client. SERVFAIL if the server was silent, or if its answer cannot be read."""
+    def corrected(self, answer: bytes | None, tcp: bool) -> bytes:
+        """SERVFAIL if the server was silent, or if its answer cannot be read."""
+        query = self.query
         try:
             response = dns.message.from_wire(answer or b"", raise_on_truncation=True)
             response.id = query.id
@@ -98,36 +131,12 @@ class ToOffice(Struct, frozen=True):
         return None if record.rdtype in _PROOFS else record
 
 
+PassedOn = ToOffice | ToUpstream | ToResolvers | ToDeviceDns | ToExit | ToNamedServer
+
+
 def _without_hints(record: SVCBBase) -> Rdata:
     params = {key: value for key, value in record.params.items() if key not in _HINTS}
     mandatory = params.pop(ParamKey.MANDATORY, None)
     if mandatory is not None and (keys := [key for key in mandatory.keys if key not in _HINTS]):
         params[ParamKey.MANDATORY] = MandatoryParam(keys)
     return type(record)(record.rdclass, record.rdtype, record.priority, record.target, params)
-
-
-def destination(zone: Zone, query: dns.message.Message) -> ToOffice | ToUpstream | bytes | None:
-    """The server to ask for a query with one question, or the answer. None if the zone answers, and for names outside
-    the accepted domains."""
-    question = query.question[0]
-    labels = labels_of(question.name)
-    name, mesh_id = dotted(labels), zone.accepting_mesh(labels)
-    if mesh_id is None:
-        return None
-    if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
-        return empty_response(query, dns.rcode.REFUSED).to_wire()
-    mesh, given = zone.started.get(mesh_id), zone.outside.find(name)
-    if mesh_id not in zone.outside.given or (given is not None and mesh is None):
-        # The mesh is still starting, and the name may be private.
-        return empty_response(query, dns.rcode.SERVFAIL).to_wire()
-    if given is not None and not given.is_forwarded and question.rdtype in _ABOUT_ADDRESSES:
-        return None
-    if mesh is not None and given is not None and (forwarded := mesh.given.forwarded(f"{name}.")) is not None:
-        return ToOffice(mesh, forwarded.target) if given is forwarded else None
-    if is_multicast_name(query):
-        return None if given is not None else empty_response(query, dns.rcode.NXDOMAIN).to_wire()
-    return ToUpstream(given is not None, zone.outside.is_endpoint(name))
-
-
-def is_multicast_name(query: dns.message.Message) -> bool:
-    return is_within(dotted(labels_of(query.question[0].name)), "local")

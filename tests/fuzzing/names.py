@@ -8,9 +8,9 @@ import dns.message
 import dns.rrset
 
 from smeg.model.settings.given_names import GivenName
-from smeg.names.dns_messages import Responder, asked_name, ordinary_query
+from smeg.names.choice import ThisHost, choose_answerer
+from smeg.names.dns_messages import Responder
 from smeg.names.exit_queries import final_answer, other_meshes, query_for_exit, read_query
-from smeg.names.forwarding import destination
 from tests.fuzzing.target import Target
 from tests.names.named_meshes import alias, members, zone_of
 from tests.names.office import NAS, zone_with
@@ -22,7 +22,7 @@ class Dns(Target):
         self._responder, self._hidden, self._seconds = Responder(zone), other_meshes(zone), count()
         self._short_query = dns.message.make_query("paris.", "A")
         self._outside = zone_with(GivenName("paris.", NAS, True), GivenName("*.org.", NAS), accepted=("paris", "org"))
-        self._office = destination(self._outside, self._short_query)
+        self._office = choose_answerer(self._short_query.to_wire(), ThisHost(self._outside))
 
     def examples(self):
         yield query_for_exit().to_wire()
@@ -43,9 +43,7 @@ class Dns(Target):
         answer = self._responder.answer(data, False, next(self._seconds))
         assert answer is None or answer[:2] == data[:2]
         final_answer(self._short_query, data, self._hidden)
-        self._office.corrected(self._short_query, data, False)
-        asked_name(data)
-        if (ordinary := ordinary_query(data)) is not None:
-            destination(self._outside, ordinary)
+        self._office.corrected(data, False)
+        choose_answerer(data, ThisHost(self._outside))
         query = read_query(data, self._hidden, "exit")
         return isinstance(query, dns.message.Message) and bool(final_answer(query, None, self._hidden))

@@ -1,4 +1,4 @@
-"""Who is asked for a name in an accepted domain, and what becomes of the answer of an office's DNS server."""
+"""What becomes of the answers of other DNS servers."""
 
 from __future__ import annotations
 
@@ -8,49 +8,17 @@ import dns.rcode
 import dns.rrset
 import pytest
 
-from smeg import messages as m
 from smeg.model.settings.given_names import GivenName
-from smeg.names.forwarding import ToUpstream, destination
-from smeg.names.zone import Zone
-from tests.names.named_meshes import HOME
+from smeg.names.choice import ThisHost, choose_answerer
+from smeg.names.forwarding import ToUpstream
 from tests.names.office import GATE, MOVED, NAS, WEB, zone_with
 
 QUERY = dns.message.make_query("nas.office.lan", "A")
 
 
-def asked(zone: Zone, name: str, kind: str) -> str:
-    to = destination(zone, dns.message.make_query(name, kind))
-    if isinstance(to, bytes):
-        return dns.rcode.to_text(dns.message.from_wire(to).rcode())
-    return "zone" if to is None else type(to).__name__
-
-
-@pytest.mark.parametrize(
-    ("name", "kind", "expected"),
-    [
-        ("NAS.office.lan", "A", "ToOffice"), ("_ldap._tcp.corp.local", "SRV", "ToOffice"),
-        ("office.lan", "AXFR", "REFUSED"), ("wiki.office.lan", "A", "zone"), ("wiki.office.lan", "MX", "zone"),
-        ("a.example.org", "A", "zone"), ("a.example.org", "HTTPS", "zone"), ("a.example.org", "MX", "ToUpstream"),
-        ("_acme-challenge.example.org", "TXT", "ToUpstream"), ("vpn.example.org", "A", "ToUpstream"),
-        ("example.org", "A", "ToUpstream"), ("tv.flat.local", "A", "NXDOMAIN"), ("nas\\.office.lan", "A", "zone"),
-    ],
-)  # fmt: skip
-def test_who_is_asked(name: str, kind: str, expected: str) -> None:
-    forwarded = [GivenName(key, NAS, True) for key in ("office.lan.", "corp.local.")]
-    given = [GivenName(key, WEB.key) for key in ("wiki.office.lan.", "*.example.org.")]
-    zone = zone_with(*forwarded, *given, accepted=("office.lan", "corp.local", "flat.local", "example.org"))
-    assert asked(zone, name, kind) == expected
-
-
-def test_nobody_is_asked_while_the_mesh_is_loading() -> None:
-    zone = Zone(())
-    zone.update(m.NamesAccepted({"office.lan": HOME.id}))
-    assert asked(zone, "nas.office.lan", "A") == "SERVFAIL"
-
-
 def corrected(answer: bytes | None, server: object = NAS) -> dns.message.Message:
-    office = destination(zone_with(GivenName("office.lan.", server, True), accepted=("office.lan",)), QUERY)
-    return dns.message.from_wire(office.corrected(QUERY, answer, False))
+    zone = zone_with(GivenName("office.lan.", server, True), accepted=("office.lan",))
+    return dns.message.from_wire(choose_answerer(QUERY.to_wire(), ThisHost(zone)).corrected(answer, False))
 
 
 @pytest.mark.parametrize("server", [NAS, GATE.key], ids=["machine", "sharing member"])
@@ -83,5 +51,5 @@ def test_an_answer_that_cannot_be_corrected_is_not_passed_on() -> None:
 def test_an_upstream_server_cannot_deny_that_a_given_name_exists() -> None:
     answer = dns.message.make_response(QUERY)
     answer.set_rcode(dns.rcode.NXDOMAIN)
-    passed_on = (ToUpstream(is_given).corrected(QUERY, answer.to_wire()) for is_given in (True, False))
+    passed_on = (ToUpstream(QUERY, is_given).corrected(answer.to_wire()) for is_given in (True, False))
     assert [dns.message.from_wire(each).rcode() for each in passed_on] == [dns.rcode.NOERROR, dns.rcode.NXDOMAIN]

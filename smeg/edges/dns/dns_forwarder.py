@@ -108,17 +108,15 @@ class DnsForwarder:
         """Send a query to this server alone."""
         self._begin(_Lookup(query, raw, tcp, done, [server], now))
 
-    def ask_office(
-        self, office: ToOffice, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float
-    ) -> None:
+    def ask_office(self, office: ToOffice, raw: bytes, tcp: bool, done: Callable[[bytes], None], now: float) -> None:
         """Send a query to the server of a forwarded domain. `done` gets the corrected answer, or SERVFAIL."""
 
         def correct(answer: bytes | None) -> None:
-            done(office.corrected(query, answer, tcp))
+            done(office.corrected(answer, tcp))
 
         servers = [(str(address), PORT) for address in office.mesh.server_addresses(office.server)]
         # The mark keeps the query from being diverted to an exit.
-        self._begin(_Lookup(query, raw, tcp, correct, servers, now, office.interface, DIRECT_MARK))
+        self._begin(_Lookup(office.query, raw, tcp, correct, servers, now, office.interface, DIRECT_MARK))
 
     def _begin(self, lookup: _Lookup) -> None:
         self._silent_until = {each: until for each, until in self._silent_until.items() if until > lookup.began_at}

@@ -1,0 +1,162 @@
+"""Chooses who answers a DNS query. Both DNS actors call `choose_answerer`, and only carry out its result. No query
+raises an exception. The first row that applies decides:
+
+| Who asks | The query is | The result is |
+|---|---|---|
+| an exit's user | an update, signed, or without recursion, and was sent to a public server | `ToNamedServer` |
+| an exit's user, a device | malformed, for `localhost`, or for a name in a hidden mesh | `Reply` |
+| an exit's user | any other | `ToResolvers` |
+| another member | in an accepted domain, which the owner has accepted only for this host | `Reply`: REFUSED |
+| this host, a device | in an accepted domain: a zone transfer, or the mesh is still starting | `Reply`: an error |
+| this host, a device | for the addresses of a given name | `FromZone` |
+| this host, a device | in a forwarded domain | `ToOffice` |
+| this host, a device | below `.local` in an accepted domain; no server may be asked (RFC 6762) | `Reply`: NXDOMAIN |
+| this host | any other in an accepted domain | `ToUpstream` |
+| this host, another member | any other | `FromZone` |
+| a device | for a name in its mesh, or in a bridged mesh | `FromZone` |
+| a device | below `.local` | `Reply`: NXDOMAIN |
+| a device with `--exit` | any other, while this host uses an exit | `ToExit` |
+| a device with `--exit` | any other, while its traffic is blocked | `Reply`: SERVFAIL |
+| a device | any other | `ToDeviceDns` if that key is set, or `ToResolvers` |
+
+`forwarding.py` has the results that name another server, and corrects the answers of these servers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import dns.flags
+import dns.message
+import dns.rcode
+from dns.rdataclass import RdataClass
+from dns.rdatatype import RdataType
+from msgspec import Struct
+
+from smeg import messages as m
+from smeg.domains import is_within
+from smeg.names.device_names import VisibleNames
+from smeg.names.dns_messages import asked_name, empty_response, labels_of, ordinary_query
+from smeg.names.exit_queries import OtherMeshes, final_answer, for_named_server, read_query
+from smeg.names.forwarding import PassedOn, ToDeviceDns, ToExit, ToNamedServer, ToOffice, ToResolvers, ToUpstream
+from smeg.names.zone import Zone
+from smeg.names.zone_meshes import dotted
+
+_ABOUT_ADDRESSES = (RdataType.A, RdataType.AAAA, RdataType.CNAME, RdataType.HTTPS, RdataType.SVCB, RdataType.ANY)
+"""Public records of these types would lead a program past the target of a given name."""
+
+
+class ThisHost(Struct, frozen=True):
+    zone: Zone
+
+
+class OtherMember(Struct, frozen=True):
+    """A member that asks at this node's `dnsAddress`."""
+
+    zone: Zone
+
+
+class Device(Struct, frozen=True):
+    names: VisibleNames
+    hidden: OtherMeshes
+    peer_id: str
+    host: m.HostForDevices
+    has_exit: bool
+    """Whether the device sends all its traffic to this host."""
+    device_dns: tuple[str, int] | None = None
+
+
+class ExitUser(Struct, frozen=True):
+    hidden: OtherMeshes
+    exit_id: str
+    named_server: Callable[[], tuple[str, int] | None]
+    """Returns the server to which the query was sent, if the user may reach that server through this exit."""
+
+
+class Reply(Struct, frozen=True):
+    raw: bytes | None
+    """None if the query gets no answer."""
+
+
+class FromZone(Struct, frozen=True):
+    """The zone of the asker has the answer."""
+
+
+Asker = ThisHost | OtherMember | Device | ExitUser
+Choice = Reply | FromZone | PassedOn
+
+
+def choose_answerer(raw: bytes, asker: Asker) -> Choice:
+    match asker:
+        case ExitUser():
+            return _for_exit_user(raw, asker)
+        case Device():
+            return _for_device(raw, asker)
+    zone = asker.zone
+    is_accepted = zone.outside.accepted and zone.accepting_mesh(asked_name(raw)) is not None
+    if not is_accepted or (query := ordinary_query(raw)) is None:
+        return FromZone()
+    if isinstance(asker, OtherMember):
+        return _error(query, dns.rcode.REFUSED)
+    return _in_accepted_domain(query, zone) or FromZone()
+
+
+def _for_exit_user(raw: bytes, user: ExitUser) -> Choice:
+    query = read_query(raw, user.hidden, user.exit_id)
+    is_ordinary = isinstance(query, dns.message.Message) and query.flags & dns.flags.RD
+    special = None if is_ordinary else for_named_server(raw)
+    if special is not None and (server := user.named_server()) is not None:
+        return ToNamedServer(special, server=server)
+    return ToResolvers(query, user.hidden) if isinstance(query, dns.message.Message) else Reply(query)
+
+
+def _for_device(raw: bytes, device: Device) -> Choice:
+    hidden, host = device.hidden, device.host
+    query = read_query(raw, hidden, device.peer_id, device.names.has)
+    if not isinstance(query, dns.message.Message):
+        return Reply(query)
+    choice = _in_accepted_domain(query, device.names.zone)
+    if isinstance(choice, Reply | ToOffice):
+        return choice
+    if choice is None and device.names.has(query):
+        return FromZone()
+    if _is_multicast_name(query):
+        return _error(query, dns.rcode.NXDOMAIN)
+    is_given = choice is not None and choice.is_given
+    if device.has_exit and not host.is_direct:
+        if not host.exit_interface:
+            return Reply(final_answer(query, None, hidden))
+        return ToExit(query, hidden, is_given, interface=host.exit_interface)
+    if device.device_dns is not None:
+        return ToDeviceDns(query, hidden, is_given, server=device.device_dns)
+    return ToResolvers(query, hidden, is_given)
+
+
+def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToOffice | ToUpstream | None:
+    """None if the zone has the answer, and for names outside the accepted domains."""
+    question = query.question[0]
+    labels = labels_of(question.name)
+    name, mesh_id = dotted(labels), zone.accepting_mesh(labels)
+    if mesh_id is None:
+        return None
+    if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
+        return _error(query, dns.rcode.REFUSED)
+    mesh, given = zone.started.get(mesh_id), zone.outside.find(name)
+    if mesh_id not in zone.outside.given or (given is not None and mesh is None):
+        # The mesh is still starting, and the name may be private.
+        return _error(query, dns.rcode.SERVFAIL)
+    if given is not None and not given.is_forwarded and question.rdtype in _ABOUT_ADDRESSES:
+        return None
+    if mesh is not None and given is not None and (forwarded := mesh.given.forwarded(f"{name}.")) is not None:
+        return ToOffice(query, mesh, forwarded.target) if given is forwarded else None
+    if _is_multicast_name(query):
+        return None if given is not None else _error(query, dns.rcode.NXDOMAIN)
+    return ToUpstream(query, given is not None, zone.outside.is_endpoint(name))
+
+
+def _is_multicast_name(query: dns.message.Message) -> bool:
+    return is_within(dotted(labels_of(query.question[0].name)), "local")
+
+
+def _error(query: dns.message.Message, rcode: dns.rcode.Rcode) -> Reply:
+    return Reply(empty_response(query, rcode).to_wire())

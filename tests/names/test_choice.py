@@ -1,0 +1,95 @@
+"""Who answers a query, by its name and by who asks."""
+
+from __future__ import annotations
+
+import dns.flags
+import dns.message
+import dns.rcode
+import pytest
+
+from smeg import messages as m
+from smeg.model.settings.given_names import GivenName
+from smeg.names.choice import Asker, Device, ExitUser, OtherMember, Reply, ThisHost, choose_answerer
+from smeg.names.device_names import NamesForDevices
+from smeg.names.exit_queries import OtherMeshes
+from smeg.names.zone import Zone
+from smeg.names.zone_meshes import APEX
+from tests.names.named_meshes import HOME
+from tests.names.office import NAS, WEB, snapshots, zone_with
+
+GIVEN = [
+    *(GivenName(key, NAS, True) for key in ("office.lan.", "corp.local.")),
+    *(GivenName(key, WEB.key) for key in ("wiki.office.lan.", "*.example.org.")),
+]
+ACCEPTED = ("office.lan", "corp.local", "flat.local", "example.org")
+SERVER = ("192.0.2.53", 53)
+DIRECT, BLOCKED = m.HostForDevices(HOME.id, is_direct=True), m.HostForDevices(HOME.id)
+THROUGH_EXIT = m.HostForDevices(HOME.id, "smeg-home")
+
+
+def answerer(asker: Asker, name: str, kind: str = "A", flags: int = dns.flags.RD) -> str:
+    choice = choose_answerer(dns.message.make_query(name, kind, flags=flags).to_wire(), asker)
+    if isinstance(choice, Reply):
+        return dns.rcode.to_text(dns.message.from_wire(choice.raw).rcode())
+    return type(choice).__name__
+
+
+def device(host: m.HostForDevices = DIRECT, has_exit: bool = False, device_dns=None) -> Device:
+    names = NamesForDevices(APEX)
+    for message in snapshots(*GIVEN, accepted=ACCEPTED):
+        names.update(message)
+    return Device(names.visible_from(HOME.id), OtherMeshes(), "peer", host, has_exit, device_dns)
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "for_host", "for_member", "for_device"),
+    [
+        ("web.home.smeg", "AAAA", "FromZone", "FromZone", "FromZone"),
+        ("NAS.office.lan", "A", "ToOffice", "REFUSED", "ToOffice"),
+        ("_ldap._tcp.corp.local", "SRV", "ToOffice", "REFUSED", "ToOffice"),
+        ("office.lan", "AXFR", "REFUSED", "REFUSED", "REFUSED"),
+        ("wiki.office.lan", "A", "FromZone", "REFUSED", "FromZone"),
+        ("wiki.office.lan", "MX", "FromZone", "REFUSED", "FromZone"),
+        ("a.example.org", "A", "FromZone", "REFUSED", "FromZone"),
+        ("a.example.org", "HTTPS", "FromZone", "REFUSED", "FromZone"),
+        ("a.example.org", "MX", "ToUpstream", "REFUSED", "ToResolvers"),
+        ("_acme-challenge.example.org", "TXT", "ToUpstream", "REFUSED", "ToResolvers"),
+        ("vpn.example.org", "A", "ToUpstream", "REFUSED", "ToResolvers"),
+        ("example.org", "A", "ToUpstream", "REFUSED", "ToResolvers"),
+        ("tv.flat.local", "A", "NXDOMAIN", "REFUSED", "NXDOMAIN"),
+        ("printer.local", "A", "FromZone", "FromZone", "NXDOMAIN"),
+        ("nas\\.office.lan", "A", "FromZone", "FromZone", "ToResolvers"),
+        ("example.com", "A", "FromZone", "FromZone", "ToResolvers"),
+    ],
+)
+def test_who_answers(name: str, kind: str, for_host: str, for_member: str, for_device: str) -> None:
+    zone = zone_with(*GIVEN, accepted=ACCEPTED)
+    askers = ThisHost(zone), OtherMember(zone), device()
+    assert [answerer(asker, name, kind) for asker in askers] == [for_host, for_member, for_device]
+
+
+def test_nobody_is_asked_while_the_mesh_is_loading() -> None:
+    zone = Zone(())
+    zone.update(m.NamesAccepted({"office.lan": HOME.id}))
+    assert answerer(ThisHost(zone), "nas.office.lan") == "SERVFAIL"
+
+
+@pytest.mark.parametrize(
+    ("host", "has_exit", "expected"),
+    [
+        (DIRECT, True, "ToDeviceDns"),
+        (THROUGH_EXIT, True, "ToExit"),
+        (BLOCKED, True, "SERVFAIL"),
+        (THROUGH_EXIT, False, "ToDeviceDns"),
+    ],
+)
+def test_the_public_queries_of_a_device_with_exit_take_the_way_of_its_traffic(host, has_exit, expected) -> None:
+    assert answerer(device(host, has_exit, SERVER), "example.com") == expected
+
+
+@pytest.mark.parametrize(
+    ("flags", "named", "expected"),
+    [(dns.flags.RD, SERVER, "ToResolvers"), (0, SERVER, "ToNamedServer"), (0, None, "ToResolvers")],
+)
+def test_only_a_query_without_recursion_goes_to_the_server_that_an_exits_user_has_named(flags, named, expected) -> None:
+    assert answerer(ExitUser(OtherMeshes(), "exit", lambda: named), "example.com", flags=flags) == expected
