@@ -155,7 +155,11 @@ class HostMeshes:
         """The problem that internet traffic is blocked, because there is no exit."""
         if not self.keeps_in or self.settings.exit.or_direct or self._has_exit():
             return None
-        return exit_gone(self.last_exit, self.settings.exit.use is True)
+        blocks_ipv4 = self.settings.exit.use is True
+        has_devices = any(mesh.on_host.devices for mesh in self._meshes.values())
+        return exit_gone(
+            self.last_exit, blocks_ipv4, blocks_ipv4 and has_devices and not self.settings.exit.local_names
+        )
 
     def _knows_withheld_exit(self) -> bool:
         return any(

@@ -54,6 +54,8 @@ EXIT_GONE = ProblemKind(
     Gravity.PROBLEM,
     "Internet traffic is blocked, because the host is set to use an exit, and no exit is available.",
     "it goes on when an exit is back; to go on without one, run `smeg-cli exit off`",
+    devices="it goes on when an exit is back; to go on without one, run `smeg-cli exit off`; to let only the queries "
+    "to a DNS server in this host's network pass, run `smeg-cli exit use --local-names`",
     explains=(EXIT_NO_RESOLVER,),
 )
 RESOLVER_ON_LINK = ProblemKind(

@@ -92,7 +92,11 @@ def exit_loop(names: Iterable[str]) -> Problem:
     return EXIT_LOOP.problem(message)
 
 
-def exit_gone(name: str, blocks_ipv4: bool) -> Problem:
+def exit_gone(name: str, blocks_ipv4: bool, blocks_devices: bool = False) -> Problem:
+    """`blocks_devices`: whether the block also stops the DNS queries that this peer passes on for its devices."""
     why = f"the exit {name} is gone" if name else "there is no exit"
     message = f"{'Traffic' if blocks_ipv4 else 'IPv6 traffic'} to the internet is blocked, because {why}"
+    if blocks_devices:
+        also = "this also blocks the DNS queries of this peer's devices to the internet, even without --exit"
+        return EXIT_GONE.problem(f"{message}; {also}", "devices")
     return EXIT_GONE.problem(message)

@@ -111,7 +111,10 @@ def _failures(plan: FilePlan) -> Iterator[str]:
         yield "while the tunnel is on but fails, the device has no internet"
     elif server := plan.second_dns_server:
         where = ", which answers only in its own network" if is_private(server) else ""
-        yield f"while the tunnel fails, the device asks the DNS server {server}{where}; `--dns mesh` leaves it out"
+        yield (
+            f"while the tunnel fails, the device asks the DNS server {server}{where}, except on Linux with "
+            "systemd-resolved, where it finds no names; `--dns mesh` leaves that server out"
+        )
     elif plan.dns_servers and not apart_from(parse_networks(plan.dns_servers), plan.routed):
         yield (
             "while the tunnel is on but fails, the device finds no names, not even those of the internet; "

@@ -11,6 +11,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.host.meshes import HostMeshes
 from smeg.model import ipv4, withheld_offers
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.static_clients import NEVER, StaticClient
 from smeg.model.exits import ExitSwitch
 from smeg.model.host_plan import Filter, HostSettings
 from smeg.model.load_sharing import DEFAULT
@@ -40,6 +42,17 @@ def test_the_command_keeps_traffic_in_at_once_and_the_configuration_from_the_fir
         assert problem.message.startswith(f"{blocked} to the internet is blocked")
         meshes.handle(m.HostConfigured(HostSettings()))
         assert (meshes.keeps_in, meshes.blocked_problem()) == (False, None)
+
+
+@pytest.mark.parametrize(
+    ("has_device", "local_names", "is_named"), [(True, False, True), (False, False, False), (True, True, False)]
+)
+def test_a_peer_without_its_exit_says_that_the_queries_of_its_devices_are_blocked(has_device, local_names, is_named):
+    meshes = HostMeshes(HostSettings(ACCEPTING, ExitSwitch(use=True, local_names=local_names)), kept_in=False)
+    phone = StaticClient("phone", bytes(range(32)), NEVER, DeviceDetails(bytes(range(32))))
+    for message in (READY, m.StaticClientsServed(HOME, (phone,) if has_device else ()), WITH_EXIT, WITHOUT_EXIT):
+        meshes.handle(message)
+    assert ("DNS queries of this peer's devices" in meshes.blocked_problem().message) is is_named
 
 
 def test_the_block_of_an_earlier_daemon_stays_only_while_an_exit_is_wanted() -> None:
