@@ -21,14 +21,13 @@ from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.addresses import overlay_prefix
 from smeg.edges.dns.resolved import ResolvedLinks
 from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
 from smeg.names.choice import FromZone, OtherMember, Reply, ThisHost, choose_answerer
 from smeg.names.dns_messages import Responder
 from smeg.names.forwarding import ToOffice, ToUpstream
-from smeg.names.zone import Zone, reverse_zone
+from smeg.names.zone import Zone
 from smeg.names.zone_meshes import SHORT
 from smeg.schedule import Schedule
 
@@ -178,7 +177,7 @@ class DnsActor(Actor):
 
     def _zones(self, mesh: str) -> tuple[str, ...]:
         """The zones of a mesh for which resolvers have to ask this server."""
-        return (*self._zone.mesh_zones(mesh), ".".join(reverse_zone(overlay_prefix(mesh))))
+        return (*self._zone.mesh_zones(mesh), *self._zone.reverse_zones(mesh))
 
     def _update_short_names(self, schedule: Schedule) -> Iterable[Message]:
         """Allow as short names the labels that have no other meaning on this host."""

@@ -237,6 +237,7 @@ class HostActor(Actor):
             yield from (checked for checked, _ in self._outcome.offers)
             yield from self._outcome.for_devices
             yield self._outcome.closed_to_users
+            yield self._outcome.ipv4_routed
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
         yield m.ExitImpaired(self.kind.value, _NO_INTERNET if self._counters.internet.is_lasting else "")
         for blocked in filter(None, blocks):

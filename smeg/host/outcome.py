@@ -149,6 +149,10 @@ class Outcome(Struct, frozen=True, dict=True):
     # Offers.
 
     @cached_property
+    def ipv4_routed(self) -> m.Ipv4Routed:
+        return m.Ipv4Routed({mesh.id: mesh.address.network for mesh in self.layout.meshes if mesh.address is not None})
+
+    @cached_property
     def closed_to_users(self) -> m.ClosedToUsers:
         layout = self.layout
         nowhere = (ip_network(str(each)) for each in ANY_DNS_SERVER)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv6Network
+from collections.abc import Mapping
+from ipaddress import IPv4Network, IPv6Network
 
 from msgspec import Struct
 
@@ -76,6 +77,13 @@ class OffersChecked(Struct, frozen=True):
     failed: frozenset[IPv6Network] = frozenset()
     reason: str = ""
     """Why they have failed, in words for the other members."""
+
+
+class Ipv4Routed(Struct, frozen=True):
+    """The IPv4 networks that this host routes into its meshes, by mesh id. A mesh is missing if this host has no IPv4
+    address there, for example because its network clashes with another network of the host."""
+
+    networks: Mapping[str, IPv4Network]
 
 
 class HostForDevices(Struct, frozen=True):

@@ -26,7 +26,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
-from ipaddress import IPv4Address, IPv6Address, IPv6Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 from msgspec import Struct, field
 
@@ -100,7 +100,13 @@ class Zone(ZoneMeshes):
             return self._find_by_name(name[: -len(self.apex)])
         if name[-2:] == _REVERSE:
             return self._reverse(name[:-2])
-        return self._reverse_ipv4(name) if name[4:] == _REVERSE_IPV4 else None
+        return self._reverse_ipv4(name) if name[-2:] == _REVERSE_IPV4 else None
+
+    def reverse_zones(self, mesh: str) -> tuple[str, ...]:
+        """The zones with the names of a mesh's addresses. Other networks may have the same private IPv4 addresses, so
+        the zone for IPv4 belongs to the mesh only while this host routes these addresses into the mesh."""
+        ipv6, network = dotted(reverse_zone(overlay_prefix(mesh))), self._routed_ipv4.get(mesh)
+        return (ipv6,) if network is None else (ipv6, dotted(_reverse_ipv4_zone(network)))
 
     # Forward look-ups.
 
@@ -224,12 +230,23 @@ class Zone(ZoneMeshes):
         return self._pointer(mesh, IPv6Address(int(digits, 16)), apex) or LookupResult(apex, exists=False)
 
     def _reverse_ipv4(self, name: Name) -> LookupResult | None:
-        """Other networks may have the same private addresses. So each address in use is a zone of its own."""
+        """Outside the `reverse_zones`, each address in use is a zone of its own."""
+        apex = name[-4:]
+        for mesh_id, network in self._routed_ipv4.items():
+            if mesh_id in self.started and _reverse_ipv4_zone(network) == apex:
+                if name == apex:
+                    return LookupResult(apex, records={"NS": (Target(self.server),)})
+                # A part of an address must not get NXDOMAIN, because there may be names below it (RFC 8020).
+                missing = LookupResult(apex, exists=len(name) == len(apex) + 1)
+                return self._ipv4_pointer([self.started[mesh_id]], name, apex) or missing
+        return self._ipv4_pointer(self.started.values(), name, name)
+
+    def _ipv4_pointer(self, meshes: Iterable[NamedMesh], name: Name, apex: Name) -> LookupResult | None:
         try:
-            address = IPv4Address(".".join(reversed(name[:4])))
+            address = IPv4Address(dotted(name[-3::-1]))
         except ValueError:
             return None
-        return next(filter(None, (self._pointer(mesh, address, name) for mesh in self.started.values())), None)
+        return next(filter(None, (self._pointer(mesh, address, apex) for mesh in meshes)), None)
 
     def _pointer(self, mesh: NamedMesh, address: IPv4Address | IPv6Address, apex: Name) -> LookupResult | None:
         if not (labels := mesh.labels_at(address)):
@@ -241,6 +258,11 @@ class Zone(ZoneMeshes):
 def reverse_zone(prefix: IPv6Network) -> Name:
     """The zone of a mesh's /64 in `ip6.arpa`."""
     return reverse_name(prefix.network_address)[_ADDRESS_LABELS - _PREFIX_LABELS :]
+
+
+def _reverse_ipv4_zone(network: IPv4Network) -> Name:
+    """The zone of a mesh's /16 in `in-addr.arpa`."""
+    return tuple(network.network_address.reverse_pointer.split("."))[2:]
 
 
 def _address_records(addresses: tuple[IPv4Address | IPv6Address, ...]) -> dict[str, tuple[Data, ...]]:

@@ -30,6 +30,7 @@ class ZoneMeshes:
         self.started: dict[str, NamedMesh] = {}
         """The meshes that have started, by id, in the order of their start."""
         self._short_names: Mapping[str, str] = {}
+        self._routed_ipv4: Mapping[str, IPv4Network] = {}
         self._snapshots = 0
         self.version = 0
         """Grows whenever an answer changes."""
@@ -51,6 +52,8 @@ class ZoneMeshes:
                 changed, mesh.routes = mesh.routes.shares != message.shares, message
             case m.LivenessChanged(mesh_id, pruned=pruned):
                 changed = self._mesh(mesh_id).index.set_pruned(pruned)
+            case m.Ipv4Routed(networks):
+                changed, self._routed_ipv4 = networks != self._routed_ipv4, networks
             case m.MeshStarted(mesh_id, name):
                 mesh = self._mesh(mesh_id)
                 changed = mesh_id not in self.started or mesh.name != name

@@ -21,8 +21,8 @@ from tests.helpers.nodes import PATIENCE, Node, start_mesh, wait_for, wait_until
 
 MESH = "home"
 PAGE = (Path(__file__).parents[2] / "docs" / "reference/dns.md").read_text()
-EXAMPLE = "e.2.4.9.9.a.9.d.a.2.b.b.1.5.d.f.ip6.arpa"
-"""The reverse zone in the examples on the page."""
+EXAMPLES = ("e.2.4.9.9.a.9.d.a.2.b.b.1.5.d.f.ip6.arpa", "98.10.in-addr.arpa")
+"""The reverse zones in the examples on the page."""
 DNSMASQ = ("--no-daemon", "--conf-file=dnsmasq.conf", "--log-facility=-")
 RESOLVED = shutil.which("systemd-resolved", path=f"{os.environ['PATH']}:/usr/lib/systemd:/lib/systemd")
 BUS = """<busconfig><type>system</type><listen>unix:path=/run/dbus/system_bus_socket</listen><auth>EXTERNAL</auth>
@@ -42,6 +42,10 @@ def nodes(world: World) -> list[Node]:
     made[1] = Node(made[1].host, backend, dnsAddress="::1", dnsZone="internal")
     start_mesh(made, MESH)
     wait_until_all_alive(made, MESH)
+    made[0].call("set-ipv4", mesh=MESH, range="172.20.0.0/16")
+    for node in made:
+        wait_for(f"{node.name} has IPv4", lambda node=node: "20.172.in-addr.arpa" in reverse_zones(node), 20)
+        wait_for("it knows the others", lambda node=node: all(row["ipv4"] for row in node.members(MESH).values()), 20)
     made[2].ask_in_process("put-alias", MESH, "web")
     made[2].ask_in_process("set-service", MESH, "http", "--port", "8080", "--text", "path=/")
     for node in made:
@@ -96,6 +100,7 @@ def check(node: Node, server: str, *options: str, zone: str = f"{MESH}.smeg") ->
         assert dig(node, server, *options, "AAAA", f"{name}.{zone}") == [row["address"]]
         expected = f"{'web' if name == 'n3' else name}.{zone}."
         assert dig(node, server, *options, "-x", row["address"]) == [expected]
+        assert dig(node, server, *options, "-x", row["ipv4"]) == [expected]
     assert dig(node, server, *options, "AAAA", f"web.{zone}") == [members["n3"]["address"]]
     assert dig(node, server, *options, "SRV", f"_http._tcp.web.{zone}") == [f"0 0 8080 web.{zone}."]
     assert dig(node, server, *options, "TXT", f"_http._tcp.web.{zone}") == ['"path=/"']
@@ -107,8 +112,13 @@ def check(node: Node, server: str, *options: str, zone: str = f"{MESH}.smeg") ->
 def example(heading: str, node: Node) -> str:
     """The configuration file below this heading of the page, for the mesh of this node."""
     (text,) = re.findall(rf"^## {heading}$.*?^ *```ini$(.*?)^ *```$", PAGE, re.MULTILINE | re.DOTALL)
-    (zone,) = [zone for zone in node.call("status")["names"]["zones"] if zone.endswith("ip6.arpa")]
-    return dedent(text).replace(EXAMPLE, zone)
+    for shown, zone in zip(EXAMPLES, reverse_zones(node), strict=True):
+        text = text.replace(shown, zone)
+    return dedent(text)
+
+
+def reverse_zones(node: Node) -> list[str]:
+    return [zone for zone in node.call("status")["names"]["zones"] if zone.endswith(".arpa")]
 
 
 @contextmanager
@@ -128,6 +138,15 @@ def resolver(node: Node, program: str, text: str, *argv: str) -> Iterator[None]:
 def test_the_daemon_itself_answers_for_all(nodes: list[Node]) -> None:
     for node in (nodes[0], nodes[2]):
         check(node, "::1", "-p", "51753")
+
+
+def test_the_reverse_zone_is_left_to_a_network_that_clashes_with_the_mesh(nodes: list[Node]) -> None:
+    node, route = nodes[0], ("172.20.200.0/24", "dev", "eth0")
+    node.host.run(["ip", "route", "add", *route])
+    wait_for("only the zone for IPv6 is left", lambda: len(reverse_zones(node)) == 1, 20)
+    assert "status: REFUSED" in node.host.run(["dig", "@::1", "-p", "51753", "-x", "172.20.200.1"]).stdout
+    node.host.run(["ip", "route", "delete", *route])
+    wait_for("the zone for IPv4 is back", lambda: len(reverse_zones(node)) == 2, 20)
 
 
 def test_dnsmasq_asks_it(nodes: list[Node]) -> None:
@@ -177,7 +196,8 @@ def test_resolved_is_told_to_ask_it_for_the_names_of_its_meshes_and_no_others(no
     assert node.call("status")["problems"] == []
     assert {row["state"] for row in node.ask("doctor")["checks"] if row["check"] == "dns"} == {"good"}
     assert "[::1]:51753" in node.host.run(["resolvectl", "status"]).stdout
-    assert node.members(MESH)["n3"]["address"] in node.host.run(["resolvectl", "query", "web"]).stdout
+    web, query = node.members(MESH)["n3"]["address"], ["resolvectl", "query", "web"]
+    wait_for("it completes short names", lambda: web in node.host.run(query, check=False).stdout, 20)
     keep_short_names_of_others(node)
     node.call("new-mesh", name="other")
     wait_for("it is told of a new mesh", lambda: claimed() == {*usual, "~other.internal"}, 20)

@@ -149,6 +149,10 @@ def test_no_other_line_of_the_hosts_file_changes(folder: Path, odd: dict) -> Non
         r.RegisterAtResolved("smeg-none", "[::1]:5353", ("example.org",)),
         r.RegisterAtResolved("smeg-none", "[::2]:5353", ("home.smeg",)),
         *(r.RegisterAtResolved("smeg-none", "[::1]:5353", (domain,)) for domain in ("lan", ".office.lan")),
+        *(
+            r.RegisterAtResolved("smeg-none", "[::1]:5353", (f"{network}.in-addr.arpa",))
+            for network in ("10", "0.203", "32.172", "1.168.192")
+        ),
         r.RegisterAtResolved("none0", "[::1]:5353", ("home.smeg",)),
         r.ChangeIptables("iptables", "-D", "INPUT", ["-m ../x"]),
         r.ChangeIptables("true", "-D", "INPUT", []),
@@ -160,6 +164,12 @@ def test_no_other_line_of_the_hosts_file_changes(folder: Path, odd: dict) -> Non
 def test_an_odd_request_is_refused(folder: Path, odd: r.Request) -> None:
     with pytest.raises(LocalError, match="refused"):
         root_helper.ask(odd, object)
+
+
+@pytest.mark.parametrize("network", ["98.10", "31.172", "168.192"])
+def test_the_reverse_zone_of_a_private_network_may_be_registered(folder: Path, network: str) -> None:
+    error = root_helper.ask(r.RegisterAtResolved("smeg-none", "[::1]:5353", (f"{network}.in-addr.arpa",)), str)
+    assert "resolvectl" in error, "the helper runs the program, which cannot know this interface"
 
 
 def test_a_slow_hook_delays_no_other_hook_and_is_killed_with_its_call(folder: Path) -> None:

@@ -6,6 +6,7 @@ from itertools import permutations
 
 import pytest
 
+from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.model import ipv4
 from smeg.model.devices.details import DeviceDetails
@@ -38,3 +39,19 @@ def test_names_lead_to_the_ipv4_address_and_back(annexes: tuple[tuple[str, bytes
         assert zone.find(labels(address.reverse_pointer)).records == {"PTR": (Target((name, "home", "smeg")),)}
     assert zone.find(labels(NETWORK[8].reverse_pointer)) is None
     assert zone.find(labels("a.b.c.d.in-addr.arpa")) is None
+
+
+def test_the_reverse_zone_of_the_network_is_served_only_while_the_host_routes_the_network_into_the_mesh() -> None:
+    ledger = NodeLedger(HOME.id)
+    ledger.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.body(7)).raw])
+    zone, unused = zone_of(ledger.members), labels(NETWORK[8].reverse_pointer)
+    version, apex = zone.version, unused[2:]
+    zone.update(m.Ipv4Routed({HOME.id: NETWORK}))
+    assert zone.version > version
+    assert zone.reverse_zones(HOME.id)[1:] == (".".join(apex),)
+    assert "NS" in zone.find(apex).records
+    found = [zone.find(name) for name in (unused[1:], unused, ("x", *unused), ("x", *unused[1:]))]
+    assert [(each.apex, each.exists) for each in found] == [(apex, True), *[(apex, False)] * 3]
+    assert zone.find(apex[1:]) is None
+    zone.update(m.Ipv4Routed({}))
+    assert (zone.reverse_zones(HOME.id)[1:], zone.find(unused), zone.find(apex)) == ((), None, None)

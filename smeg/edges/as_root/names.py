@@ -21,7 +21,10 @@ from smeg.edges.system.command_sequence import CommandSequence
 from smeg.edges.system.root_requests import RegisterAtResolved, WriteHosts
 from smeg.names.hosts_file import may_be_written
 
-_REVERSE_ZONE_OF_MESH = re.compile(r"([0-9a-f]\.){14}d\.f\.ip6\.arpa")
+_REVERSE_ZONE_OF_MESH = re.compile(
+    r"([0-9a-f]\.){14}d\.f\.ip6\.arpa|([0-9]{1,3}\.10|(1[6-9]|2[0-9]|3[01])\.172|168\.192)\.in-addr\.arpa"
+)
+"""A /64 in fd00::/8, or a private /16."""
 _hosts_file = cache(HostsFile)
 _writing = threading.Lock()
 Accepted = Callable[[], Container[str]]
