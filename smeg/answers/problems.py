@@ -78,8 +78,10 @@ def path_problems(view: MeshView, own: NodeKey, now: float, policy: RoutePolicy 
 
 
 def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
-    """One problem for all living peers that packets do not reach."""
-    silent = [key for key in view.silent_tunnels if key in view.table and view.table.rings.is_peer(key)]
+    """One problem for all living peers that packets do not reach. A stopped daemon removes its tunnels, so a peer whose
+    daemon is down does not count."""
+    running = (key for key in view.silent_tunnels if key in view.table and key not in view.down)
+    silent = list(filter(view.table.rings.is_peer, running))
     if not silent or view.hears_nobody:
         return []
     paths = PathReport(view, own, now)

@@ -48,6 +48,12 @@ def test_a_client_that_answers_neither_by_its_tunnel_nor_by_gossip_is_not_called
     assert codes(troubled("not-reached", Cause.NO_REPORT), 200) == set()
 
 
+def test_no_firewall_is_blamed_for_the_silent_tunnel_of_a_peer_whose_daemon_is_down() -> None:
+    fed = troubled("unreachable")
+    fed.feed(m.LivenessChanged(HOME.id, OWN.key, frozenset(), frozenset({PEER.key})))
+    assert "unreachable" not in codes(fed, 200)
+
+
 def test_a_peer_that_hears_nobody_calls_no_member_alive() -> None:
     fed = troubled("unreachable")
     fed.feed(m.HearingChanged(HOME.id, True))
