@@ -87,7 +87,9 @@ class IsMissing(NamedTuple):
     member: str
 
     def is_named_by(self, finding: Finding) -> bool:
-        return self.member in finding.members or finding.code in ("alone", "no-peer")
+        # `doctor` repeats the note `alone` under a code of its own.
+        is_alone = finding.code == "no-peer" or finding.message.startswith("no other member of home answers")
+        return is_alone or self.member in finding.members
 
     def __str__(self) -> str:
         return f"that {self.member} does not answer"

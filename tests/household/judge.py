@@ -65,10 +65,13 @@ class Judge:
         self._happened_at = time
 
     def see(self, look: Look) -> list[Wrong]:
+        were_alone = {machine for machine in self._last.said if self._is_alone(machine)}
         self._last = look
         began, self._happened_at = min(look.time, self._happened_at), inf
-        # The time limit for a cause starts again when a machine moves, and when its daemon starts.
+        # The time limit for a cause starts again when a machine moves or reaches a member again, and when its daemon
+        # starts.
         moved, self._moves = self._situation.moves - self._moves, self._situation.moves.copy()
+        moved.update(machine for machine in were_alone & look.said.keys() if not self._is_alone(machine))
         self._due_since = {
             (machine, due): max(since, look.time - look.uptimes[machine])
             for (machine, due), since in self._due_since.items()
@@ -102,6 +105,9 @@ class Judge:
         for (other, due), since in self._named_since.items():
             if other == machine and since <= began and not is_named(due, findings):
                 yield Wrong("no cause in doctor", machine, str(due), _lacking(due, findings))
+
+    def _is_alone(self, machine: str) -> bool:
+        return self._missed(machine, inf) == set(MEMBERS) - {machine}
 
     def _is_over(self, since: float) -> bool:
         return self._last.time - since >= self._limit

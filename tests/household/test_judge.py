@@ -87,6 +87,17 @@ def test_a_daemon_that_has_just_started_has_30_seconds_again(bench: Bench) -> No
     assert bench.watch(1, "ada") == {("no cause", "ada")}
 
 
+def test_a_server_that_hears_a_member_again_has_30_seconds_again_to_say_who_is_missing(bench: Bench) -> None:
+    bench.situation.absent.update(ada="asleep", bo="asleep", nas="off")
+    alone = Finding("note", "alone", "no other member of home answers", "")
+    assert bench.watch(60, "server", server=alone) == set()
+    assert bench.doctor("server", alone._replace(code="daemon")) == []
+    del bench.situation.absent["ada"], bench.situation.absent["bo"]
+    others = dict.fromkeys(("ada", "bo"), not_alive("no answer from nas"))
+    assert bench.watch(30, "nas", **others) == set()
+    assert bench.watch(1, "nas", **others) == {("no cause", "server")}
+
+
 def test_a_request_that_has_failed_while_an_event_was_brought_about_counts(bench: Bench) -> None:
     bench.judge.see_requests(bench.now, {pair: "ada" not in pair for pair in permutations(MEMBERS, 2)})
     assert bench.watch(5, ada=no_peer()) == set()
