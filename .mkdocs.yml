@@ -29,6 +29,7 @@ nav:
           - guides/office-names.md
           - guides/https.md
           - guides/pi-hole.md
+          - guides/containers.md
       - Access:
           - guides/restrict-access.md
           - guides/second-admin.md

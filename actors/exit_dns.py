@@ -44,6 +44,7 @@ from smeg.model.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.names.choice import Device, ExitUser, FromZone, Reply, choose_answerer
 from smeg.names.device_names import NamesForDevices
+from smeg.names.dns_messages import repeated
 from smeg.names.exit_queries import OtherMeshes, other_meshes
 from smeg.names.forwarding import PassedOn, ToDeviceDns, ToExit, ToNamedServer, ToOffice, ToResolvers
 from smeg.names.resolver_silence import ResolverSilence
@@ -150,11 +151,9 @@ class ExitDnsActor(Actor):
     def act(self, schedule: Schedule) -> Iterable[Message]:
         self._forwarder.act(schedule)
         for query in self._silence.due_tests(schedule):
-            self._forwarder.ask(
-                query, _repeated(query), False, partial(self._record, query, schedule.now), schedule.now
-            )
+            self._forwarder.ask(query, repeated(query), False, partial(self._record, query, schedule.now), schedule.now)
         for query in self._device_server_silence.due_tests(schedule):
-            self._ask_device_server(query, _repeated(query), False, lambda answer: None, schedule.now)
+            self._ask_device_server(query, repeated(query), False, lambda answer: None, schedule.now)
         for served in self._served.values():
             served.listener.act(schedule)
         is_impaired = self._is_exit and self._silence.is_lasting
@@ -292,12 +291,6 @@ class ExitDnsActor(Actor):
                 self._logged_errors.add(error.errno)
                 self.runtime.log("warning", "cannot find the DNS server that a query names", problem=str(error))
             return None
-
-
-def _repeated(query: dns.message.Message) -> bytes:
-    """A new query with the same question."""
-    (question,) = query.question
-    return dns.message.make_query(question.name, question.rdtype).to_wire()
 
 
 def make_exit_dns(runtime: Runtime, keys: Keys, zone: str, is_exit: bool, device_server: Server | None) -> ExitDnsActor:

@@ -137,6 +137,7 @@ class HostActor(Actor):
         """While an interface is left, packets of members still arrive, and everything stays."""
         if not self._is_released and not mesh_interfaces() & self._meshes.interfaces:
             self._filters.clear()
+            self._meshes.settings = replace(self._meshes.settings, answers_containers=False)
             for problem in self._check().exit_problems():
                 self.runtime.log("warning", "the host is not left as it should be", problem=str(problem))
         self._is_released = True
@@ -238,6 +239,7 @@ class HostActor(Actor):
             yield from self._outcome.for_devices
             yield self._outcome.closed_to_users
             yield self._outcome.ipv4_routed
+            yield m.ContainerBridges(self._outcome.layout.facts.container_bridges)
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
         yield m.ExitImpaired(self.kind.value, _NO_INTERNET if self._counters.internet.is_lasting else "")
         for blocked in filter(None, blocks):

@@ -184,4 +184,5 @@ class ActorFactory:
 
 def host_settings(config: Config) -> HostSettings:
     switch, shared = config.exit_in_force, config.shared_in_force
-    return HostSettings(config.routes, switch, shared, Mode(config.forwarding), config.packet_filter == "manage")
+    opens_firewalls = config.packet_filter == "manage"
+    return HostSettings(config.routes, switch, shared, Mode(config.forwarding), opens_firewalls, config.container_dns)

@@ -70,6 +70,12 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
     if config.has_interfaces:
         actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
         actors[ActorKind.EXIT_DNS] = _exit_dns(runtime, config)
+    if config.has_interfaces and config.container_dns:
+        from actors.container_dns import ContainerDnsActor
+
+        # The short names come from the actors for these two keys.
+        sources = (config.dns_zone, bool(config.dns_address), bool(config.hosts_file))
+        actors[ActorKind.CONTAINER_DNS] = OptionalActor(lambda _: ContainerDnsActor(runtime, config.dns_zone), sources)
     table = None if config.has_interfaces else DryRunRulesTable
     actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
     return actors

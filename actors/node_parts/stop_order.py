@@ -23,6 +23,7 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
             ActorKind.ROUTING,
             ActorKind.HOST,
             ActorKind.EXIT_DNS,
+            ActorKind.CONTAINER_DNS,
             ActorKind.RULES,
             ActorKind.PROBER,
             ActorKind.PORT_MAPPING,

@@ -42,8 +42,11 @@ class ShortNameKeeper:
         return self._last[1]
 
     def report(self, clashes: Iterable[m.ShortNameClash]) -> list[m.ShortNamesDecided]:
-        """The message for `status`. Call this when the names are in force."""
-        return [m.ShortNamesDecided(self._source, tuple(clashes), self._unsaved)]
+        """The message for `status` and for containers. Call this when the names are in force."""
+        clashes, given = tuple(clashes), self._last[1].given if self._last is not None else {}
+        lost = {clash.long for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
+        in_force = {label: name.mesh for label, name in given.items() if name.long not in lost}
+        return [m.ShortNamesDecided(self._source, clashes, self._unsaved, in_force)]
 
     def close(self) -> None:
         self._resolver.close()

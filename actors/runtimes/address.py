@@ -24,6 +24,7 @@ class ActorKind(StrEnum):
     HOST = "exit"
     """`status` and the metrics keep the name that this actor had in release 3."""
     EXIT_DNS = "exit-dns"
+    CONTAINER_DNS = "container-dns"
     RULES = "rules"
     MESH = "mesh"
     MEMBERSHIP = "membership"

@@ -19,7 +19,7 @@ Slot = tuple[ActorKind, str]
 MESH_ACTORS = (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.MEMBERSHIP, ActorKind.HEARTBEAT, ActorKind.MESH)
 """The actors that every mesh has, in the order in which they are started."""
 
-_ZONE_KEEPERS = (ActorKind.DNS, ActorKind.HOSTS, ActorKind.EXIT_DNS)
+_ZONE_KEEPERS = (ActorKind.DNS, ActorKind.HOSTS, ActorKind.EXIT_DNS, ActorKind.CONTAINER_DNS)
 """The actors that know the names and networks of the meshes."""
 NAME_SERVICES = (ActorKind.DNS, ActorKind.HOSTS)
 """The actors that make names known on this host."""
@@ -112,14 +112,15 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.ExitImpaired: (ActorKind.ROUTING,),
     m.ClosedToUsers: (ActorKind.EXIT_DNS,),
     m.ExitDnsServed: (ActorKind.HOST,),
-    m.Ipv4Routed: (ActorKind.DNS,),
+    m.Ipv4Routed: (ActorKind.DNS, ActorKind.CONTAINER_DNS),
     m.HostForDevices: (ActorKind.NODE, ActorKind.EXIT_DNS),
+    m.ContainerBridges: (ActorKind.CONTAINER_DNS,),
     m.UplinkChanged: (ActorKind.ROUTING, ActorKind.CONTROL),
     m.NetworksLost: (ActorKind.ROUTING, ActorKind.CONTROL),
     m.NamesAccepted: (ActorKind.CONTROL, *_ZONE_KEEPERS),
     m.AcceptanceApplied: (ActorKind.CONTROL,),
     m.NamesServed: (ActorKind.CONTROL,),
-    m.ShortNamesDecided: (ActorKind.CONTROL,),
+    m.ShortNamesDecided: (ActorKind.CONTROL, ActorKind.CONTAINER_DNS),
     m.MetricsServed: (ActorKind.CONTROL,),
     m.MetricsAsked: (ActorKind.CONTROL,),
     m.MetricsPage: (ActorKind.METRICS,),
@@ -188,6 +189,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.PORT_MAPPING,
         ActorKind.HOST,
         ActorKind.EXIT_DNS,
+        ActorKind.CONTAINER_DNS,
         ActorKind.RULES,
         *NAME_SERVICES,
     ),
@@ -203,6 +205,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.MEMBERSHIP,
         ActorKind.DNS,
         ActorKind.EXIT_DNS,
+        ActorKind.CONTAINER_DNS,
         ActorKind.HEARTBEAT,
         ActorKind.WIREGUARD_DEVICE,
         ActorKind.PATHS,
@@ -270,6 +273,7 @@ STATES = frozenset(
         m.ExitDnsServed,
         m.Ipv4Routed,
         m.HostForDevices,
+        m.ContainerBridges,
         m.UplinkChanged,
         m.NetworksLost,
         m.NamesAccepted,

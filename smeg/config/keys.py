@@ -46,6 +46,7 @@ from smeg.config.values import (
 from smeg.dns_labels import LABEL_RULE as NAME_WORDS
 from smeg.documents.profile import MAX_SERVICES, Service
 from smeg.domains import MAX_DOMAINS
+from smeg.model.exits import CONTAINER_DNS
 from smeg.model.hooks import MAX_COMMANDS, Command
 from smeg.model.load_sharing import MAX_WEIGHT
 from smeg.model.route_policy import PrefixRule
@@ -295,6 +296,9 @@ class FileConfig:
         ValueType("an IP address, with or without a port ([address]:port for IPv6)", dns_server),
         "The DNS server, such as a Pi-hole, that this peer asks when its devices look up names outside the meshes.",
         default="the servers of this host", max_values=1)] = field(default=(), kw_only=True)
+    container_dns: Annotated[bool, Key(
+        BOOLEAN, f"Whether to answer the DNS queries that the containers of this host send to {CONTAINER_DNS}.",
+    )] = field(default=False, kw_only=True)
     hosts_file: Annotated[str, Key(
         ValueType("an absolute path, such as /etc/hosts", optional_file),
         "A file to keep the names of all members in, so that every program on this host can use them.",

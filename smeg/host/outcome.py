@@ -30,6 +30,7 @@ from smeg.problems.host import (
     TABLES_NOT_HELD,
 )
 from smeg.problems.kind import USUAL
+from smeg.problems.names import CONTAINER_DNS_UNUSABLE
 from smeg.problems.nftables import nft_remedy
 
 _RESOLVED_STUB = IPv4Address("127.0.0.53")
@@ -87,6 +88,9 @@ class Outcome(Struct, frozen=True, dict=True):
             yield self.dns_problem
         if self.layout.devices and applied.table_error:
             yield no_names(applied.table_error)
+        if self.layout.settings.answers_containers and (error := applied.table_error):
+            message = f"containers find no names, because nftables did not accept a table: {error}"
+            yield CONTAINER_DNS_UNUSABLE.problem(message, nft_remedy(error))
 
     def exit_problems(self) -> Iterator[Problem]:
         """The problems for which a command about the use of an exit fails."""

@@ -4,7 +4,7 @@
 |---|---|---|
 | 1. guard | `_guard_addresses`: outsiders do not reach the mesh addresses. | |
 | 2. remember | `_remember_requests`: answers will leave the way that the request came. | |
-| 3. translate | `ranges.py`; `_redirect_queries` for DNS | the same, after step 4 |
+| 3. translate | `ranges.py`; `_redirect_queries` and `_redirect_containers` for DNS | the same, after step 4 |
 | 4. mark | `_mark_arriving` | `_mark_own` |
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
 | 6. filter | `_filter`: who may pass through this host. Then `rules_filter.py`: the rules of each mesh. | the same |
@@ -39,7 +39,7 @@ from smeg.host.layout import Layout
 from smeg.host.loops import loop_chains
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, Chains, TableForBothFamilies, collapsed, only
 from smeg.host.ranges import translate_ranges
-from smeg.model.exits import ANY_DNS_SERVER, DNS_PORT, GOSSIP_DSCP
+from smeg.model.exits import ANY_DNS_SERVER, CONTAINER_DNS, DNS_PORT, GOSSIP_DSCP
 from smeg.model.host_plan import MeshOnHost
 from smeg.model.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.model.kernel_routing import DEAD_END
@@ -67,6 +67,7 @@ _SENT = 'oifname != "lo"'
 _REQUEST, _ANSWER = "ct direction original", "ct direction reply"
 _TCP_OR_UDP = "meta l4proto { tcp, udp }"
 _QUERY = f"{_TCP_OR_UDP} th dport 53"
+_FOR_CONTAINER_DNS = f"ip daddr {CONTAINER_DNS} {_QUERY}"
 _FOR_NAMED_SERVER = "udp dport 53 @th,80,8 != 1"
 """DNS messages that no other server can answer: updates, and queries that want no recursion. In an ordinary query, the
 first byte of the flags has only the bit for recursion (RFC 1035, 4.1.1)."""
@@ -84,8 +85,8 @@ def packet_path(layout: Layout) -> str:
     }
     table = TableForBothFamilies(layout.networks(), interfaces)
     steps = (
-        _guard_addresses, _remember_requests, translate_ranges, _redirect_queries, _mark_arriving, _mark_own, _filter,
-        _translate_sources, _keep_in, loop_chains, _count,
+        _guard_addresses, _remember_requests, translate_ranges, _redirect_queries, _redirect_containers, _mark_arriving,
+        _mark_own, _filter, _translate_sources, _keep_in, loop_chains, _count,
     )  # fmt: skip
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
         if name not in EXIT_CHAINS or 4 in layout.kept_in:
@@ -173,6 +174,17 @@ def _redirect_queries(layout: Layout) -> Chains:
         ]  # fmt: skip
 
 
+def _redirect_containers(layout: Layout) -> Chains:
+    if layout.settings.answers_containers:
+        to_daemon = f"{_FOR_CONTAINER_DNS} redirect to :{DNS_PORT}"
+        arriving = [f"{only(4)} iifname @containers {to_daemon}"]
+        yield "container_queries", "nat hook prerouting priority dstnat - 10", arriving
+        # Containers that use the host's network get the same DNS server from Docker.
+        yield "own_container_queries", "nat hook output priority -110", [to_daemon]
+        # A bridge may be too new for this table. The container asks again.
+        yield "stray_container_queries", "filter hook forward priority filter - 20", [f"{_FOR_CONTAINER_DNS} drop"]
+
+
 def _mark_arriving(layout: Layout) -> Chains:
     """A packet without a mark takes the exit if there is one, and never a route to a shared IPv4 network."""
     rules = [
@@ -203,6 +215,7 @@ def _mark_own(layout: Layout) -> Chains:
         f'{_ANSWER} ct mark {_DIRECT} {_GO_DIRECT} comment "answers"',
         f'meta mark {_DIRECT} {_STAY_DIRECT} comment "WireGuard, and the daemon"',
         "daddr @meshes accept",
+        f"{_FOR_CONTAINER_DNS} {_GO_DIRECT}" if layout.settings.answers_containers else "",
         f"daddr @direct_dns {_QUERY} {_GO_DIRECT}",
         f"{_QUERY} {_TAKE_EXIT}" if layout.keeps_dns_in else "",
         "daddr @near accept",

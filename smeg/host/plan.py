@@ -22,6 +22,7 @@ from smeg.model.kernel_routing import (
     UNMARKED_TABLE,
     Network,
 )
+from smeg.model.openings import FOR_CONTAINERS
 from smeg.replacing import replace
 
 _EVERYTHING: dict[int, Network] = {4: IPv4Network("0.0.0.0/0"), 6: IPv6Network("::/0")}
@@ -43,7 +44,7 @@ def plan_host(
     layout = Layout(settings, tuple(usable), facts, keeps_in)
     forwarding = ForwardingPlan(layout, is_filtered)
     must_hold = keeps_in or has_rules or layout.is_exit or bool(layout.shares or layout.exit_devices)
-    is_needed = keeps_in or bool(usable or facts.mesh_addresses)
+    is_needed = keeps_in or settings.answers_containers or bool(usable or facts.mesh_addresses)
     return layout, HostPlan(
         keeps_in=keeps_in,
         packet_path=Filter(packet_path(layout), is_held=must_hold) if is_needed else None,
@@ -53,7 +54,7 @@ def plan_host(
         rules=frozenset(routing_rules(layout, gossip_ports)),
         sysctls=forwarding.sysctls(),
         lasting_sysctls=forwarding.lasting_sysctls(),
-        openings=tuple(forwarding.openings()),
+        openings=(*forwarding.openings(), *([FOR_CONTAINERS] if settings.answers_containers and is_filtered else [])),
         clashes=clashes,
     )
 

@@ -110,6 +110,12 @@ class ExitDnsServed(Struct, frozen=True):
     """Set if it cannot listen at another one."""
 
 
+class ContainerBridges(Struct, frozen=True):
+    """The names of the Linux bridges that connect only containers and virtual machines."""
+
+    by_index: Mapping[int, str]
+
+
 class ClosedToUsers(Struct, frozen=True):
     """The networks in which the daemon asks no DNS server for the users of its exit. The server would take them for
     this host."""

@@ -72,13 +72,15 @@ class ShortNameClash(Struct, frozen=True):
 
 
 class ShortNamesDecided(Struct, frozen=True):
-    """The short names of members that clash on this host."""
+    """The short names of members on this host."""
 
     source: str
     """The actor that makes these names known: `hosts` or `dns`."""
     clashes: tuple[ShortNameClash, ...]
     unsaved: Problem | None = None
     """Why the meanings of the names are not on disk."""
+    in_force: Mapping[str, str] = {}
+    """The short names that lead to members, each with the id of its mesh."""
 
 
 class MetricsServed(Struct, frozen=True):

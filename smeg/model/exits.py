@@ -9,7 +9,10 @@ GOSSIP_DSCP = 3
 """The code point (DSCP, RFC 2474) in the packets of gossip connections. ZeroMQ cannot set a firewall mark, so packet
 filters of this host recognise the connections by it. It is one of those for local use, and asks for no priority."""
 DNS_PORT = 5383
-"""The port at which the daemon of an exit gets the DNS queries of its users, and a peer those of its devices."""
+"""The port at which the daemon gets the DNS queries of an exit's users, of devices and of containers."""
+CONTAINER_DNS = IPv4Address("169.254.53.53")
+"""The DNS server that containers name. No interface has this address, so the same setting fits every host and bridge,
+and the DNS servers that listen at the addresses of bridges keep their queries."""
 ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
 NO_ANSWER = "exit-no-answer"

@@ -29,6 +29,8 @@ class HostSettings(Struct, frozen=True):
     shared: SharedHere = field(default_factory=SharedHere)
     forwarding: Mode = Mode.MESH
     opens_firewalls: bool = True
+    answers_containers: bool = False
+    """Whether the daemon answers the DNS queries of containers."""
 
 
 class MeshOnHost(Struct, frozen=True):
@@ -118,6 +120,8 @@ class HostFacts(Struct, frozen=True):
     """The host's other routable IPv6 addresses, also those on loopback."""
     ipv6_tables: frozenset[int] = frozenset()
     """The tables in which mesh interfaces have IPv6 routes."""
+    container_bridges: Mapping[int, str] = field(default_factory=dict)
+    """The names of the `links` that are for containers, by their index."""
 
     @property
     def has_ipv6_policy_routing(self) -> bool:

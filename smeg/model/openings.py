@@ -6,6 +6,8 @@ from ipaddress import IPv4Network, IPv6Network
 
 from msgspec import Struct
 
+from smeg.model.exits import DNS_PORT
+
 
 class Opening(Struct, frozen=True):
     """The packets of one family, 4 or 6, that pass through the interface of one mesh."""
@@ -25,3 +27,7 @@ class Opening(Struct, frozen=True):
     """The port of this host to which the DNS queries of members are redirected, by UDP and TCP; 0 for none."""
     guarded: tuple[IPv4Network | IPv6Network, ...] = ()
     """All networks from which answers come, if smegmesh's own table stops their other packets. Otherwise empty."""
+
+
+FOR_CONTAINERS = Opening("containers", 4, dns_port=DNS_PORT)
+"""The redirected DNS queries of containers. Their bridges come and go, so the firewall rules name no interface."""

@@ -1,18 +1,20 @@
-"""Chooses who answers a DNS query. Both DNS actors call `choose_answerer`, and only carry out its result. No query
+"""Chooses who answers a DNS query. The DNS actors call `choose_answerer`, and only carry out its result. No query
 raises an exception. The first row that applies decides:
 
 | Who asks | The query is | The result is |
 |---|---|---|
 | an exit's user | an update, signed, or without recursion, and was sent to a public server | `ToNamedServer` |
-| an exit's user, a device | malformed, for `localhost`, or for a name in a hidden mesh | `Reply` |
+| an exit's user, a container, a device | malformed, for `localhost`, or for a name in a hidden mesh | `Reply` |
 | an exit's user | any other | `ToResolvers` |
 | another member | in an accepted domain, which the owner has accepted only for this host | `Reply`: REFUSED |
-| this host, a device | in an accepted domain: a zone transfer, or the mesh is still starting | `Reply`: an error |
-| this host, a device | for the addresses of a given name | `FromZone` |
-| this host, a device | in a forwarded domain | `ToOffice` |
-| this host, a device | below `.local` in an accepted domain; no server may be asked (RFC 6762) | `Reply`: NXDOMAIN |
+| this host, a container, a device | in an accepted domain: a zone transfer, or the mesh is starting | `Reply` |
+| this host, a container, a device | for the addresses of a given name | `FromZone` |
+| this host, a container, a device | in a forwarded domain | `ToOffice` |
+| this host, a container, a device | below `.local` in an accepted domain (RFC 6762) | `Reply`: NXDOMAIN |
 | this host | any other in an accepted domain | `ToUpstream` |
 | this host, another member | any other | `FromZone` |
+| a container | for a name in a mesh of this host, or for a short name | `FromZone` |
+| a container | any other | `ToResolvers` |
 | a device | for a name in its mesh, or in a bridged mesh | `FromZone` |
 | a device | below `.local` | `Reply`: NXDOMAIN |
 | a device with `--exit` | any other, while this host uses an exit | `ToExit` |
@@ -35,6 +37,7 @@ from msgspec import Struct
 
 from smeg import messages as m
 from smeg.domains import is_within
+from smeg.names.container_names import ContainerZone
 from smeg.names.device_names import VisibleNames
 from smeg.names.dns_messages import asked_name, empty_response, labels_of, ordinary_query
 from smeg.names.exit_queries import OtherMeshes, final_answer, for_named_server, read_query
@@ -54,6 +57,10 @@ class OtherMember(Struct, frozen=True):
     """A member that asks at this node's `dnsAddress`."""
 
     zone: Zone
+
+
+class Container(Struct, frozen=True):
+    zone: ContainerZone
 
 
 class Device(Struct, frozen=True):
@@ -82,7 +89,7 @@ class FromZone(Struct, frozen=True):
     """The zone of the asker has the answer."""
 
 
-Asker = ThisHost | OtherMember | Device | ExitUser
+Asker = ThisHost | OtherMember | Container | Device | ExitUser
 Choice = Reply | FromZone | PassedOn
 
 
@@ -92,6 +99,8 @@ def choose_answerer(raw: bytes, asker: Asker) -> Choice:
             return _for_exit_user(raw, asker)
         case Device():
             return _for_device(raw, asker)
+        case Container():
+            return _for_container(raw, asker.zone)
     zone = asker.zone
     is_accepted = zone.outside.accepted and zone.accepting_mesh(asked_name(raw)) is not None
     if not is_accepted or (query := ordinary_query(raw)) is None:
@@ -108,6 +117,18 @@ def _for_exit_user(raw: bytes, user: ExitUser) -> Choice:
     if special is not None and (server := user.named_server()) is not None:
         return ToNamedServer(special, server=server)
     return ToResolvers(query, user.hidden) if isinstance(query, dns.message.Message) else Reply(query)
+
+
+def _for_container(raw: bytes, zone: ContainerZone) -> Choice:
+    query = read_query(raw, OtherMeshes(), node=None)
+    if not isinstance(query, dns.message.Message):
+        return Reply(query)
+    choice = _in_accepted_domain(query, zone)
+    if isinstance(choice, Reply | ToOffice):
+        return choice
+    if choice is None and zone.has(labels_of(query.question[0].name)):
+        return FromZone()
+    return ToResolvers(query, is_given=choice is not None and choice.is_given)
 
 
 def _for_device(raw: bytes, device: Device) -> Choice:

@@ -18,15 +18,13 @@ import dns.message
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
-from smeg.names.dns_messages import Responder, labels_of
+from smeg.names.dns_messages import Responder, labels_of, with_recursion_available
 from smeg.names.zone import LookupResult, Zone
 from smeg.names.zone_meshes import Name
 from smeg.replacing import replace
 
 _OF_ZONE = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)
 _OF_BRIDGES = (m.MeshStarted, m.AdvertisementsChanged)
-_RECURSION_AVAILABLE = 0x80
-"""A bit in the fourth byte of a DNS message."""
 M = TypeVar("M", bound=Message)
 
 
@@ -68,9 +66,7 @@ class VisibleNames:
         return found is not None and found.apex != self.zone.apex
 
     def answer(self, raw: bytes, tcp: bool, now: float) -> bytes | None:
-        answer = self._responder.answer(raw, tcp, now)
-        # Some resolvers distrust a server that says that it finds no other names.
-        return answer and answer[:3] + bytes([answer[3] | _RECURSION_AVAILABLE]) + answer[4:]
+        return with_recursion_available(self._responder.answer(raw, tcp, now))
 
 
 class NamesForDevices:

@@ -59,6 +59,8 @@ MAX_CACHED_QUERY = 300
 """Bytes of the longest query whose answer is cached."""
 
 _HEADER_SIZE = 12
+_RECURSION_AVAILABLE = 0x80
+"""A bit in the fourth byte of a DNS message."""
 _MIN_SERVICE_SIZE = 20
 """Bytes of the shortest SRV record."""
 _IN = RdataClass.IN
@@ -220,6 +222,17 @@ def empty_response(query: dns.message.Message, rcode: dns.rcode.Rcode) -> dns.me
     response = dns.message.make_response(query, recursion_available=True, our_payload=MAX_UDP_SIZE, pad=0)
     response.set_rcode(rcode)
     return response
+
+
+def with_recursion_available(answer: bytes | None) -> bytes | None:
+    """Some resolvers distrust a server that says that it finds no other names."""
+    return answer and answer[:3] + bytes([answer[3] | _RECURSION_AVAILABLE]) + answer[4:]
+
+
+def repeated(query: dns.message.Message) -> bytes:
+    """A new query with the same question."""
+    (question,) = query.question
+    return dns.message.make_query(question.name, question.rdtype).to_wire()
 
 
 def error_header(flags: dns.flags.Flag, rcode: dns.rcode.Rcode) -> bytes:

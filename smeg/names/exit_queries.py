@@ -109,10 +109,10 @@ def _is_signed(raw: bytes) -> bool:
 
 
 def read_query(
-    raw: bytes, hidden: OtherMeshes, node: str, is_own: Callable[[dns.message.Message], bool] = lambda _: False
+    raw: bytes, hidden: OtherMeshes, node: str | None, is_own: Callable[[dns.message.Message], bool] = lambda _: False
 ) -> dns.message.Message | bytes | None:
     """The query if the host's resolvers have to answer it, or if it `is_own`. Otherwise the answer, or None if there is
-    to be none. `node` is the id of this exit."""
+    to be none. `node` is the id of this exit, if the asker may learn it."""
     flags = query_flags(raw)
     if flags is None:
         return None
@@ -132,11 +132,11 @@ def read_query(
     return query
 
 
-def _localhost(query: dns.message.Message, node: str) -> dns.message.Message:
+def _localhost(query: dns.message.Message, node: str | None) -> dns.message.Message:
     question, response = query.question[0], empty_response(query, dns.rcode.NOERROR)
     if address := _LOOPBACK.get(question.rdtype):
         response.answer = [dns.rrset.from_text(question.name, TTL, RdataClass.IN, question.rdtype, address)]
-    if any(isinstance(option, dns.edns.NSIDOption) for option in query.options):
+    if node is not None and any(isinstance(option, dns.edns.NSIDOption) for option in query.options):
         response.use_edns(0, payload=MAX_UDP_SIZE, options=[dns.edns.NSIDOption(_EXIT_ID + node.encode())])
     return response
 

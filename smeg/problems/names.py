@@ -20,6 +20,21 @@ DEVICE_DNS_UNUSABLE = ProblemKind(
     explains=(),
     **NFT_REMEDIES,
 )
+CONTAINER_DNS_UNUSABLE = ProblemKind(
+    "container-dns-unusable",
+    Gravity.PROBLEM,
+    "The node cannot answer the DNS queries of the host's containers.",
+    port="`ss -lntup 'sport = {port}'` shows which program has that port",
+    explains=(),
+    **NFT_REMEDIES,
+)
+CONTAINERS_NO_RESOLVER = ProblemKind(
+    "containers-no-resolver",
+    Gravity.NOTE,
+    "The host's DNS servers do not resolve the queries that the daemon passes on for containers.",
+    "check that this host finds public names; if its DNS server is a container, give that container other upstream "
+    "servers than {address}",
+)
 RESOLVED_UNTOLD = ProblemKind(
     "resolved-untold",
     Gravity.PROBLEM,

@@ -33,6 +33,7 @@ dnsPort: 53
 dnsResolved: false
 dnsZone: .Mesh.Internal.
 deviceDns: 127.0.0.1
+containerDns: true
 hostsFile: /etc/hosts
 meshes:
   office:
@@ -94,6 +95,7 @@ WRONG = {
     "dnsResolved": "1",
     "dnsZone": "home.local",
     "deviceDns": "pi.hole",
+    "containerDns": "docker0",
     "acceptNames": "work.smeg",
     "hostsFile": "hosts",
     "preUp": "true",

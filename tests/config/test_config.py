@@ -71,6 +71,7 @@ def test_every_key_takes_effect() -> None:
         dns_resolved=False,
         dns_zone="mesh.internal",
         device_dns=(PublicEndpoint("127.0.0.1", 53),),
+        container_dns=True,
         hosts_file="/etc/hosts",
         meshes={
             "office": {

@@ -12,11 +12,11 @@ from typing import Any
 
 from scenarios.real.hosts import Host, World
 from smeg.errors import Problem
-from smeg.model.openings import Opening
+from smeg.model.openings import FOR_CONTAINERS, Opening
 
 HOME, WORK, OFFICE = "smeg-home", "smeg-work", "office"
 NUMBERS = {HOME: 1, WORK: 2, OFFICE: 3}
-DNS_PORT = 5300
+DNS_PORT = FOR_CONTAINERS.dns_port
 SYSTEM = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 CALLER = f"""
 import pickle, sys

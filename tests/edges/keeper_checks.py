@@ -51,6 +51,7 @@ EVERYTHING = Case(
     ExitSwitch(use=True, offer=True),
     SharedHere((Share(LAN, "oslo"),), {LAN_6: True}, both_ways=frozenset({LAN, LAN_6})),
     meshes=(replace(SERVING, has_ipv4_exit=True, shared=(FAR_LAN, FAR_LAN_6)), WORK),
+    answers_containers=True,
 )
 NOTHING = Case(meshes=())
 

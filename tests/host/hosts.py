@@ -57,11 +57,13 @@ class Case:
     meshes: tuple[MeshOnHost, ...] = (HOME,)
     facts: HostFacts = field(default_factory=lambda: HostFacts((UPLINK, INSIDE), sysctls=sysctls()))
     accepts_defaults: bool = False
+    answers_containers: bool = False
 
     @property
     def settings(self) -> HostSettings:
         behind = self.advertised.union(self.shared.ipv6, [DEFAULT] if self.exit.offer else [])
-        return HostSettings(RoutePolicy(behind, shares=self.shared.ipv4), self.exit, self.shared, self.mode)
+        routes = RoutePolicy(behind, shares=self.shared.ipv4)
+        return HostSettings(routes, self.exit, self.shared, self.mode, answers_containers=self.answers_containers)
 
     def planned(self, is_filtered: bool = True) -> tuple[Layout, HostPlan]:
         shares = tuple(replace(each, range=each.range or 130 + at) for at, each in enumerate(self.shared.ipv4))

@@ -9,7 +9,8 @@ import pytest
 
 from smeg import messages as m
 from smeg.model.settings.given_names import GivenName
-from smeg.names.choice import Asker, Device, ExitUser, OtherMember, Reply, ThisHost, choose_answerer
+from smeg.names.choice import Asker, Container, Device, ExitUser, OtherMember, Reply, ThisHost, choose_answerer
+from smeg.names.container_names import ContainerZone
 from smeg.names.device_names import NamesForDevices
 from smeg.names.exit_queries import OtherMeshes
 from smeg.names.zone import Zone
@@ -66,6 +67,32 @@ def test_who_answers(name: str, kind: str, for_host: str, for_member: str, for_d
     zone = zone_with(*GIVEN, accepted=ACCEPTED)
     askers = ThisHost(zone), OtherMember(zone), device()
     assert [answerer(asker, name, kind) for asker in askers] == [for_host, for_member, for_device]
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "expected"),
+    [
+        ("web.home.smeg", "A", "FromZone"),
+        ("nobody.home.smeg", "A", "FromZone"),
+        ("WEB", "A", "FromZone"),
+        ("web._short.smeg", "A", "FromZone"),
+        ("gate._short.smeg", "A", "FromZone"),
+        ("gate", "A", "ToResolvers"),
+        ("db.other.smeg", "A", "ToResolvers"),
+        ("nas.office.lan", "A", "ToOffice"),
+        ("a.example.org", "A", "FromZone"),
+        ("a.example.org", "MX", "ToResolvers"),
+        ("tv.flat.local", "A", "NXDOMAIN"),
+        ("printer.local", "A", "ToResolvers"),
+        ("example.com", "A", "ToResolvers"),
+        ("example.com", "AXFR", "REFUSED"),
+    ],
+)
+def test_who_answers_a_container_whose_host_has_only_the_short_name_web(name: str, kind: str, expected: str) -> None:
+    zone = ContainerZone(APEX)
+    for message in (*snapshots(*GIVEN, accepted=ACCEPTED), m.ShortNamesDecided("hosts", (), None, {"web": HOME.id})):
+        zone.update(message)
+    assert answerer(Container(zone), name, kind) == expected
 
 
 def test_nobody_is_asked_while_the_mesh_is_loading() -> None:

@@ -11,16 +11,17 @@ from msgspec import Struct
 
 from smeg.edges.firewalls.firewall_chains import FilterChain, FilterRule
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.model.openings import Opening
+from smeg.model.openings import FOR_CONTAINERS, Opening
 from smeg.replacing import replace
 
 COMMENT_PREFIX = "smegmesh "
 """Marks a rule as one of smegmesh's. The interface follows, and then all that tells the rule from its others."""
 _ACCEPTS = re.compile(r'"accept"|-j ACCEPT')
+_NAMES_INTERFACE = re.compile(r'"iif(name)?"| -i ')
 
 
 class AcceptRule(Struct, frozen=True):
-    """One rule that accepts packets. It names a mesh interface."""
+    """One rule that accepts packets."""
 
     comment: str
     in_interface: str = ""
@@ -59,7 +60,8 @@ class AcceptRule(Struct, frozen=True):
         """The command for ufw. Empty for `established`, because ufw itself accepts them."""
         if self.redirected_to:
             protocol, port = self.redirected_to
-            return f"ufw allow in on {self.in_interface} to any port {port} proto {protocol}"
+            interface = f" on {self.in_interface}" if self.in_interface else ""
+            return f"ufw allow in{interface} to any port {port} proto {protocol}"
         words = [f"in on {self.in_interface.replace('*', '+')}"] if self.in_interface else []
         words += [f"out on {self.out_interface.replace('*', '+')}"] if self.out_interface else []
         words += [f"from {self.source}"] if self.source else []
@@ -150,10 +152,11 @@ def _forward_rules(chain: FilterChain, opening: Opening) -> Iterator[AcceptRule]
 
 
 def _input_rules(opening: Opening) -> Iterator[AcceptRule]:
+    interface = "" if opening == FOR_CONTAINERS else opening.interface
     if port := opening.dns_port:
         for protocol in ("udp", "tcp"):
             comment = f"{_name(opening)} DNS {protocol} {port}"
-            yield AcceptRule(comment, opening.interface, redirected_to=(protocol, port))
+            yield AcceptRule(comment, interface, redirected_to=(protocol, port))
 
 
 def _owners_rules(chain: FilterChain) -> list[str]:
@@ -177,8 +180,11 @@ def _owner_accepts(chain: FilterChain, rule: AcceptRule) -> bool:
     assert rule.redirected_to is not None
     protocol, port = rule.redirected_to
     to_port = re.compile(rf'"protocol":"{protocol}","field":"dport".*\b{port}\b|-p {protocol} .*--dport {port}\b')
-    for text in _owners_rules(chain):
-        if _ACCEPTS.search(text) and _names(text, rule.in_interface):
+    for text in filter(_ACCEPTS.search, _owners_rules(chain)):
+        if not rule.in_interface:
+            if to_port.search(text) and not _NAMES_INTERFACE.search(text):
+                return True
+        elif _names(text, rule.in_interface):
             only_interface = text.count('"match":') == 1 or re.fullmatch(r"-A \S+ -i \S+ -j ACCEPT", text)
             if only_interface or to_port.search(text):
                 return True

@@ -1,5 +1,5 @@
 """Opens the firewalls of other programs for the packets that this host forwards for members, and for the DNS queries
-that it answers as an exit.
+that it answers.
 
 If a chain drops packets by default, accept rules are inserted at its beginning (`firewall_rules`); firewalld gets a
 policy instead (`firewalld`). Other programs reload their firewalls at any time, so `Firewalls.ensure` has to be called
@@ -33,7 +33,7 @@ from smeg.edges.system.commands import TIMEOUT, run
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.root_requests import ChangeIptables
 from smeg.errors import LocalError, Problem
-from smeg.model.openings import Opening
+from smeg.model.openings import FOR_CONTAINERS, Opening
 from smeg.problems.host import PACKET_FILTER
 
 MAX_ROUNDS = 4
@@ -55,7 +55,11 @@ class _Request(Struct, frozen=True):
 
     @property
     def is_empty(self) -> bool:
-        return not any(each.between_members or each.beyond or each.behind or each.dns_port for each in self.openings)
+        return not _needs_rules(self.openings)
+
+
+def _needs_rules(openings: Collection[Opening]) -> bool:
+    return any(each.between_members or each.beyond or each.behind or each.dns_port for each in openings)
 
 
 class Firewalls:
@@ -150,9 +154,10 @@ class Firewalls:
                 self._run(chain, change)
         for chain in filter(_is_closed_firewalld, self._chains):
             # firewall-cmd is slow, and firewalld logs an error when it is asked for a policy that it does not have.
-            if not request.is_empty or any(f"policy_{firewalld.POLICY}" in text for text in chain.reachable_rules):
+            of_meshes = [each for each in request.openings if each != FOR_CONTAINERS]
+            if _needs_rules(of_meshes) or any(f"policy_{firewalld.POLICY}" in text for text in chain.reachable_rules):
                 is_alone = request.existing <= request.interfaces
-                if error := self._policy.ensure(request.openings, request.manage, is_alone):
+                if error := self._policy.ensure(of_meshes, request.manage, is_alone):
                     self._errors[chain.program, chain.name] = error
         return is_current
 
@@ -170,7 +175,8 @@ class Firewalls:
         names = " and ".join(dict.fromkeys(chain.manager for chain, _ in closed))
         forwards = any(chain.hook == "forward" for chain, _ in closed)
         packets = "packets that this host forwards for" if forwards else "DNS queries of"
-        message = f"the firewall ({names}) drops IPv{opening.family} {packets} the members on {opening.interface}"
+        senders = "containers" if opening == FOR_CONTAINERS else f"the members on {opening.interface}"
+        message = f"the firewall ({names}) drops IPv{opening.family} {packets} {senders}"
         if errors := "; ".join(dict.fromkeys(error for chain, _ in closed if (error := self._error(chain)))):
             message += f": {errors}"
         typed = " && ".join(dict.fromkeys(command for _, commands in closed for command in commands))

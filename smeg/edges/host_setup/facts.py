@@ -45,7 +45,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
     routes = routes_to({*networks, *PRIVATE, *ALWAYS_ASKED, *map(ip_network, resolvers)})
     wide = [route for route in routes if route.is_wide and route.kind == "unicast" and not route.is_own]
     defaults = [route for route in wide if not route.prefix.prefixlen]
-    links, own, indexes = [], [], {}
+    links, own, indexes, bridges = [], [], {}, {}
     for index, name in socket.if_nameindex():
         families = frozenset(route.prefix.version for route in defaults if route.interface == name)
         if name.startswith(MESH_PREFIX):
@@ -55,6 +55,8 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
             # A bridge with a default route is an uplink, whatever its ports look like.
             is_for_containers = not families and is_container_bridge(name)
             links.append(HostLink(name, tuple(addresses[index]), families, is_tunnel(name), is_for_containers))
+            if is_for_containers:
+                bridges[index] = name
     gateways = (route.gateway for route in defaults if route.gateway is not None)
     return HostFacts(
         links=tuple(links),
@@ -72,6 +74,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         ),
         outside_ipv6=outside_ipv6(),
         ipv6_tables=frozenset(route.table for route in ip.routes(6) if route.index in indexes.values()),
+        container_bridges=bridges,
     )
 
 

@@ -1,7 +1,8 @@
-"""The sockets at which an exit gets the DNS queries of its users: UDP and TCP of both families, at one interface.
+"""The sockets at which the daemon gets redirected DNS queries: UDP and TCP of both families, at one interface.
 
-They are bound to the interface, not to an address. So only members reach them, even without a packet filter, and they
-work for addresses that the interface gets later. They never wait, and do not interpret queries or answers.
+They are bound to the interface, not to an address. So only the members or containers behind that interface reach them,
+even without a packet filter, and they work for addresses that the interface gets later. They never wait, and do not
+interpret queries or answers.
 """
 
 from __future__ import annotations

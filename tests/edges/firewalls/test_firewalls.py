@@ -10,6 +10,7 @@ from contextlib import closing
 
 import pytest
 
+from smeg.model.openings import FOR_CONTAINERS
 from smeg.replacing import replace
 from tests.edges.gateway import DNS_PORT, HOME, OFFICE, WORK, Gateway, network, opening
 from tests.helpers.left_out import need
@@ -188,6 +189,21 @@ def test_only_redirected_queries_of_members_are_let_in(unused_gateway: Gateway, 
     gateway.sh(problem.hint.split("`")[1])
     assert gateway.ensure(wanted[0], manage=False) == {}
     assert gateway.answers(HOME, 4, 53, 30) == ["udp", "tcp"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("firewall", CLOSED_INPUT)
+def test_the_printed_command_lets_the_queries_of_containers_in(unused_gateway: Gateway, firewall: str) -> None:
+    gateway, wanted = unused_gateway, FOR_CONTAINERS
+    gateway.serve_dns()
+    gateway.sh(firewall)
+    problem = gateway.ensure(wanted, manage=False)[wanted]
+    assert problem.message.endswith("DNS queries of containers")
+    assert gateway.answers(OFFICE, 4, 53, 0.1) == []
+    gateway.sh(problem.hint.split("`")[1])
+    assert gateway.ensure(wanted, manage=False) == {}
+    assert gateway.answers(OFFICE, 4, 53, 30) == ["udp", "tcp"]
+    assert gateway.answers(OFFICE, 4, DNS_PORT, 0.1) == []
 
 
 def test_rules_of_an_earlier_daemon_go_after_the_new_ones_have_come(gateway: Gateway) -> None:

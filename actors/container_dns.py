@@ -1,0 +1,174 @@
+"""The actor that answers the DNS queries of this host's containers, if the key `containerDns` is set.
+
+1. The host's table redirects to `DNS_PORT` what containers send to port 53 of `CONTAINER_DNS`.
+2. An `ExitDnsListener` at each bridge for containers gets the queries there, and nothing that arrives elsewhere. The
+   listener at loopback is for containers that use the host's network.
+3. `smeg/names/choice.py` decides who answers each query.
+4. The `DnsForwarder` asks the host's resolvers as any program does. So the queries take the exit, or are blocked.
+"""
+
+from __future__ import annotations
+
+import errno
+import socket
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+
+import dns.message
+
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from smeg import messages as m
+from smeg.allowance import TokenBucket, TokenBuckets
+from smeg.core import Message
+from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_refused, is_resolved
+from smeg.edges.dns.nameservers import Server, program_resolvers
+from smeg.edges.serving.dns_server import ReceivedQuery
+from smeg.edges.serving.exit_dns import ExitDnsListener
+from smeg.edges.serving.tcp_server import Address
+from smeg.errors import Problem
+from smeg.model.exits import CONTAINER_DNS, DNS_PORT
+from smeg.names.choice import Container, FromZone, Reply, choose_answerer
+from smeg.names.container_names import ContainerZone
+from smeg.names.dns_messages import Responder, repeated, with_recursion_available
+from smeg.names.forwarding import ToOffice, ToResolvers
+from smeg.names.resolver_silence import ResolverSilence
+from smeg.problems.names import CONTAINER_DNS_UNUSABLE, CONTAINERS_NO_RESOLVER
+from smeg.schedule import Schedule
+
+RETRY_INTERVAL = 2.0
+"""Seconds between two attempts to listen at an interface."""
+RATE, BURST = 4000.0, 8000.0
+"""Queries per second that are answered, and in a row after a pause."""
+RATE_OF_CONTAINER, BURST_OF_CONTAINER = 2000.0, 4000.0
+MAX_PENDING, MAX_PENDING_OF_CONTAINER = 512, 192
+"""Queries that wait for another server: in all, and from one address. Any more get no answer."""
+_MAX_CONTAINERS = 4096
+"""Addresses whose rate is remembered."""
+
+
+class ContainerDnsActor(Actor):
+    kind = ActorKind.CONTAINER_DNS
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        zone: str,
+        port: int = DNS_PORT,
+        resolvers: Callable[[], Sequence[Server]] = program_resolvers,
+    ) -> None:
+        super().__init__(runtime)
+        self._port = port
+        self._zone = ContainerZone(tuple(zone.split(".")))
+        self._responder = Responder(self._zone)
+        self._resolvers = resolvers
+        self._forwarder = DnsForwarder(lambda: [each for each in resolvers() if each[0] != str(CONTAINER_DNS)])
+        self._silence = ResolverSilence()
+        self._bridges = m.ContainerBridges({})
+        self._listeners: dict[int, ExitDnsListener] = {}
+        """By the index of the interface, which differs when the interface has been made again."""
+        self._listen_at: float | None = 0.0
+        self._unusable: Problem | None = None
+        self._allowance = TokenBuckets(RATE_OF_CONTAINER, BURST_OF_CONTAINER, TokenBucket(RATE, BURST), _MAX_CONTAINERS)
+        self._pending: Counter[Address] = Counter()
+        self._waiting: dict[tuple[bytes, bool], list[OnAnswer]] = {}
+        """The receivers of each answer that the resolvers owe: by the query without its id, and whether it is TCP."""
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        self._zone.update(message)
+        match message:
+            case m.Readable():
+                self._forwarder.receive(now)
+                for listener in self._listeners.values():
+                    for received in listener.receive(now):
+                        self._answer(received, now)
+            case m.ContainerBridges():
+                self._bridges, self._listen_at = message, now
+            case m.SleptOrMoved():
+                self._silence.forget()
+        return []
+
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        if schedule.is_due(self._listen_at):
+            self._listen()
+            self._listen_at = None if self._unusable is None else schedule.now + RETRY_INTERVAL
+            schedule.wake_at(self._listen_at)
+        for query in self._silence.due_tests(schedule):
+            self._ask_resolvers(query, repeated(query), False, lambda answer: None, schedule.now)
+        self._forwarder.act(schedule)
+        for listener in self._listeners.values():
+            listener.act(schedule)
+        return []
+
+    def problems(self) -> Iterable[Problem]:
+        if self._unusable is not None:
+            yield self._unusable
+        if self._silence.is_lasting:
+            servers = ", ".join(host for host, _ in self._resolvers())
+            message = f"no DNS server of this host resolves the queries of containers: {servers}"
+            yield CONTAINERS_NO_RESOLVER.problem(message, address=CONTAINER_DNS)
+
+    def close(self) -> None:
+        self.address.watch(())
+        self._forwarder.close()
+        for listener in self._listeners.values():
+            listener.close()
+
+    def _listen(self) -> None:
+        """Listen at loopback and at the bridges, and at no other interface."""
+        wanted = {socket.if_nametoindex("lo"): "lo", **self._bridges.by_index}
+        self.address.watch(())
+        self._unusable = None
+        for index in self._listeners.keys() - wanted.keys():
+            self._listeners.pop(index).close()
+        for index in sorted(wanted.keys() - self._listeners.keys()):
+            try:
+                self._listeners[index] = ExitDnsListener(wanted[index], self._port)
+            except OSError as error:
+                # A bridge may be gone again already.
+                if error.errno != errno.ENODEV:
+                    place = f"port {self._port} of {wanted[index]}"
+                    message = f"the DNS queries of containers cannot be answered at {place}: {error.strerror}"
+                    self._unusable = CONTAINER_DNS_UNUSABLE.problem(message, "port", port=self._port)
+        self.address.watch((self._forwarder.descriptor, *(each.descriptor for each in self._listeners.values())))
+
+    def _answer(self, received: ReceivedQuery, now: float) -> None:
+        raw, tcp, client, reply = received.raw, received.tcp, received.client, partial(self._reply, received)
+        is_allowed = self._allowance.take(client.packed, now)
+        match choice := choose_answerer(raw, Container(self._zone)) if is_allowed else Reply(None):
+            case Reply(answer):
+                received.reply(answer)
+            case FromZone():
+                received.reply(with_recursion_available(self._responder.answer(raw, tcp, now)))
+            case _ if self._pending.total() >= MAX_PENDING or self._pending[client] >= MAX_PENDING_OF_CONTAINER:
+                received.reply(None)
+            case ToOffice():
+                self._pending[client] += 1
+                self._forwarder.ask_office(choice, raw, tcp, reply, now)
+            case ToResolvers():
+                self._pending[client] += 1
+                self._ask_resolvers(choice.query, raw, tcp, lambda answer: reply(choice.corrected(answer)), now)
+
+    def _ask_resolvers(self, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
+        """Equal queries share one lookup. So a query goes round only once if the resolver is a container that asks this
+        actor in turn."""
+        key = raw[2:], tcp
+
+        def finish(answer: bytes | None) -> None:
+            self._silence.record(query, is_resolved(answer), now, self.runtime.now(), is_refused(answer))
+            for receiver in self._waiting.pop(key):
+                receiver(answer)
+
+        if key in self._waiting:
+            self._waiting[key].append(done)
+        else:
+            self._waiting[key] = [done]
+            self._forwarder.ask(query, raw, tcp, finish, now)
+
+    def _reply(self, received: ReceivedQuery, answer: bytes) -> None:
+        self._pending[received.client] -= 1
+        if not self._pending[received.client]:
+            del self._pending[received.client]
+        received.reply(answer)
