@@ -53,16 +53,17 @@ class DnsActor(Actor):
         resolved: bool,
         zone: str = "smeg",
         is_metered: bool = False,
+        upstream: tuple[tuple[str, int], ...] = (),
     ) -> None:
         """`meanings` is the file that keeps the meanings of short names. `resolved`: whether to register with
-        systemd-resolved, where it runs."""
+        systemd-resolved, where it runs. `upstream` is the key `dnsUpstream`."""
         super().__init__(runtime)
         self._addresses = addresses
         self._port = port
         self._resolved = ResolvedLinks() if resolved else None
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
-        self._outside = OutsideQueries()
+        self._outside = OutsideQueries(upstream, lambda: [(str(at), each.port) for at, each in self._servers.items()])
         self._asked_outside = 0
         self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=False, is_metered=is_metered)
         self._short_names_at = 0.0
@@ -96,7 +97,7 @@ class DnsActor(Actor):
                     self.runtime.log("warning", "systemd-resolved may still have the accepted domains", problem=error)
                 self._resolved = None
             case m.SleptOrMoved():
-                self._outside.forget_failure()
+                self._outside.forget_network()
             case m.Resolved():
                 # The host's resolver has answered for a short name.
                 self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
@@ -108,12 +109,16 @@ class DnsActor(Actor):
         for server in self._servers.values():
             server.act(schedule)
         self._outside.act(schedule)
+        if self._zone.outside.accepted:
+            self._outside.check_upstream(schedule)
         out: list[Message] = []
         if self._resolved is not None and self._servers:
             out += self._register(self._resolved, schedule)
+        # `name accept` shows the notes as soon as the acceptance is applied, so the report comes first.
+        out += self._report(schedule)
         if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
             out.append(m.AcceptanceApplied(self.kind.value, self._zone.outside.accepted))
-        return [*out, *self._report(schedule)]
+        return out
 
     def problems(self) -> Iterable[Problem]:
         untold = self._resolved.problems if self._resolved is not None else ()
@@ -199,4 +204,4 @@ class DnsActor(Actor):
         counts = self._responder.asked + self._asked_outside, self._responder.dropped
         if counts != self._counts and schedule.is_due(self._count_at):
             self._counts, self._count_at = counts, schedule.now + REPORT_INTERVAL
-        return [m.NamesServed(endpoints, *self._counts, zones)]
+        return [m.NamesServed(endpoints, *self._counts, zones, self._outside.lacks_upstream)]

@@ -215,7 +215,8 @@ class Dashboard:
         actors = {actor.name for actor in self._supervised.actors}
         service: Service = "dns" if "dns" in actors else "hosts" if "hosts" in actors else "none"
         is_applied = all(self._applied.get(each) == self._outside.accepted for each in actors & {"dns", "hosts"})
-        return NamesReport(view, self._outside, self.zone, service, is_applied)
+        lacks_upstream = service == "dns" and self._dns is not None and self._dns.lacks_upstream
+        return NamesReport(view, self._outside, self.zone, service, is_applied, lacks_upstream=lacks_upstream)
 
     def plan(self, text: str, without: Collection[str], wall: int) -> InterfacePlan:
         """The configuration of a mesh's interface, and what would change, now or if some nodes were gone. Raises

@@ -17,7 +17,7 @@ from smeg.model.naming import names_of
 from smeg.model.settings.given_names import GivenName, Machine, full_name
 from smeg.names.hosts_file import may_be_written
 from smeg.names.outside import OutsideNames
-from smeg.problems.names import NAME_GIVEN, NAMES_NEED_DNS, NAMES_NOT_ACCEPTED, NAMES_UNREADABLE
+from smeg.problems.names import NAME_GIVEN, NAMES_NEED_DNS, NAMES_NOT_ACCEPTED, NAMES_UNREADABLE, UPSTREAM_UNKNOWN
 
 Service = Literal["dns", "hosts", "none"]
 """The best means by which this host finds names."""
@@ -26,12 +26,22 @@ Service = Literal["dns", "hosts", "none"]
 class NamesReport:
     """`zone` is this host's `dnsZone`."""
 
-    def __init__(self, view: MeshView, outside: OutsideNames, zone: str, service: Service, is_applied: bool) -> None:
+    def __init__(
+        self,
+        view: MeshView,
+        outside: OutsideNames,
+        zone: str,
+        service: Service,
+        is_applied: bool,
+        *,
+        lacks_upstream: bool = False,
+    ) -> None:
         self._view = view
         self._outside = outside
         self._zone = f"{view.name}.{zone}"
         self._service = service
         self._is_applied = is_applied
+        self._lacks_upstream = lacks_upstream
         self._given = view.facts.settings.given_names
 
     def listed(self) -> NameList:
@@ -40,7 +50,7 @@ class NamesReport:
         return {
             "mesh": view.reference,
             "names": [self._row(name) for name in self._given.by_key.values()],
-            "accepted": sorted(domain for domain, mesh in self._outside.accepted.items() if mesh == view.id),
+            "accepted": self._accepted(),
             "applied": self._is_applied,
             "older_members": sorted(each.name for each in records if each.protocol < Since.GIVEN_NAMES),
             "notes": list(map(problem_row, self.notes())),
@@ -56,11 +66,19 @@ class NamesReport:
         if missed := [full_name(name.key, self._zone) for name, state in states.items() if state == "needs-dns"]:
             reason = "its hosts file gets only exact names with private addresses"
             yield NAMES_NEED_DNS.problem(f"this host does not find the names of {first_few(missed)}, because {reason}")
+        if self._lacks_upstream and (accepted := self._accepted()):
+            yield UPSTREAM_UNKNOWN.problem(
+                f"the public names in {first_few(accepted)} fail once this host's resolver sends them to smeg-node, "
+                "because smeg-node does not know which DNS servers that resolver asks"
+            )
         if view.own is not None and view.is_member:
             for label in names_of(view.table[view.own]):
                 if label in self._given.labels and self._given.labels[label].target != view.own:
                     message = f"{label}.{self._zone} does not lead to this node, because an admin has given that name"
                     yield NAME_GIVEN.problem(message)
+
+    def _accepted(self) -> list[str]:
+        return sorted(domain for domain, mesh in self._outside.accepted.items() if mesh == self._view.id)
 
     def _row(self, name: GivenName) -> NameRow:
         target = name.target

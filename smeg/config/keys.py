@@ -292,6 +292,11 @@ class FileConfig:
         ValueType("a DNS name, such as internal", zone),
         "The ending of the members' names on this host. With internal, a name looks like NODE.MESH.internal.",
     )] = "smeg"
+    dns_upstream: Annotated[tuple[PublicEndpoint, ...], Key(
+        ValueType("an IP address, with or without a port ([address]:port for IPv6), or a list of them", dns_server),
+        f"The DNS servers that this node asks for the public names in accepted domains; at most {MAX_TARGETS}. A host "
+        "with dnsmasq or unbound needs this key.",
+        default="the servers of this host", max_values=MAX_TARGETS)] = field(default=(), kw_only=True)
     device_dns: Annotated[tuple[PublicEndpoint, ...], Key(
         ValueType("an IP address, with or without a port ([address]:port for IPv6)", dns_server),
         "The DNS server, such as a Pi-hole, that this peer asks when its devices look up names outside the meshes.",

@@ -42,6 +42,8 @@ class NamesServed(Struct, frozen=True):
     dropped: int
     zones: tuple[str, ...] = ()
     """The zones for which resolvers have to ask this server."""
+    lacks_upstream: bool = False
+    """Whether the public names in accepted domains need the key `dnsUpstream`."""
 
 
 class AcceptanceApplied(Struct, frozen=True):

@@ -108,14 +108,22 @@ NAMES_NEED_DNS = ProblemKind(
     "names-need-dns",
     Gravity.NOTE,
     "The host looks up the mesh's names only in a hosts file, so wildcards and forwarded domains do not work.",
-    'install systemd-resolved, add `dnsAddress: "::1"` to the configuration, and run `smeg-cli reload`; '
-    "`smeg-cli manual dns` also shows dnsmasq and unbound",
+    "follow the steps for systemd-resolved, dnsmasq or unbound in `smeg-cli manual dns`; if you install "
+    "systemd-resolved without these steps, this host may lose its DNS servers",
 )
 UPSTREAM_UNUSABLE = ProblemKind(
     "upstream-unusable",
     Gravity.NOTE,
     "In the last five minutes, a query in an accepted domain could not be passed on to the host's DNS servers.",
-    "if you need the public names there, accept narrower domains; `smeg-cli name list` shows the accepted domains",
+    "if you need the public names there, accept narrower domains, or set dnsUpstream to a server that may be asked "
+    "without TLS; `smeg-cli name list` shows the accepted domains",
+    silent="set dnsUpstream to a server that answers, and that does not send the accepted domains back to smeg-node",
+)
+UPSTREAM_UNKNOWN = ProblemKind(
+    "upstream-unknown",
+    Gravity.NOTE,
+    "The host has accepted a domain and has its own resolver, such as dnsmasq, whose servers the daemon does not know.",
+    "write these servers into the configuration, as in `dnsUpstream: [192.168.1.1]`, and run `smeg-cli reload`",
 )
 SHORT_NAME_TAKEN = ProblemKind(
     "short-name-taken",

@@ -32,6 +32,7 @@ dnsAddress: ["::1", 127.0.0.53, "fd00::53"]
 dnsPort: 53
 dnsResolved: false
 dnsZone: .Mesh.Internal.
+dnsUpstream: [192.0.2.53, "[::1]:5335"]
 deviceDns: 127.0.0.1
 containerDns: true
 hostsFile: /etc/hosts
@@ -94,6 +95,7 @@ WRONG = {
     "dnsPort": "65536",
     "dnsResolved": "1",
     "dnsZone": "home.local",
+    "dnsUpstream": "dns.example.org",
     "deviceDns": "pi.hole",
     "containerDns": "docker0",
     "acceptNames": "work.smeg",

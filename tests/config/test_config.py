@@ -70,6 +70,7 @@ def test_every_key_takes_effect() -> None:
         dns_port=53,
         dns_resolved=False,
         dns_zone="mesh.internal",
+        dns_upstream=(PublicEndpoint("192.0.2.53", 53), PublicEndpoint("::1", 5335)),
         device_dns=(PublicEndpoint("127.0.0.1", 53),),
         container_dns=True,
         hosts_file="/etc/hosts",

@@ -22,6 +22,9 @@ WITHOUT_NFTABLES = "(without nftables)"
 local folder with nftables."""
 BARE = "(bare)"
 """The same, and the machine has neither Python nor wireguard-go."""
+OFFERS_RESOLVED = "(offers systemd-resolved)"
+"""Among the packages of a machine: the only source of its apt is a local folder with systemd-resolved, and with the
+packages that systemd-resolved recommends."""
 _NFTABLES = "nftables '?installed ?name(libnftables)'"
 _REMOVED = {WITHOUT_NFTABLES: _NFTABLES, BARE: f"'?installed ?name(python3)' {_NFTABLES} wireguard-go"}
 _ALSO = {13: ("passwd",)}
@@ -70,6 +73,9 @@ chroot "$root" env -i PATH=/usr/sbin:/usr/bin DEBIAN_FRONTEND=noninteractive \
   apt-get purge -qq --auto-remove {packages}
 apt_of_host clean
 apt_of_host install --download-only --no-install-recommends nftables
+"""
+_DOWNLOAD_RESOLVED = "apt_of_host install --download-only --install-recommends systemd-resolved\n"
+_LOCAL_SOURCE = """\
 mkdir "$root/srv/debian"
 cd "$root/srv/debian"
 cp "$root"/var/cache/apt/archives/*.deb .
@@ -101,8 +107,11 @@ def layers(release: int, packages: Iterable[str] = ()) -> str:
     below, names = base(release), sorted(set(packages))
     if not names:
         return str(below)
-    script = _LAYER + "".join(_REMOVAL.format(packages=_REMOVED[name]) for name in names if name in _REMOVED)
-    names = [name for name in names if name not in _REMOVED]
+    script = _LAYER + "".join(
+        _REMOVAL.format(packages=_REMOVED[name]) + _LOCAL_SOURCE for name in names if name in _REMOVED
+    )
+    script += _DOWNLOAD_RESOLVED + _LOCAL_SOURCE if OFFERS_RESOLVED in names else ""
+    names = [name for name in names if name not in (*_REMOVED, OFFERS_RESOLVED)]
     ingredients = [script, below.name, *names]
     layer = cached(f"layer{release}", ingredients, lambda folder: build_step(script, [folder, below, *names]))
     return f"{layer}/files:{below}"

@@ -13,10 +13,12 @@ the interface of the mesh, so it leaves by no other way.
 
 from __future__ import annotations
 
+import os
 import secrets
 import select
 import socket
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 
 import dns.exception
 import dns.message
@@ -41,6 +43,8 @@ MAX_RESOLVERS = 8
 MAX_ATTEMPTS = 3
 """Sockets of one query. One more closes the oldest."""
 _MAX_MESSAGE = 65535
+_UNICAST_IF = {socket.AF_INET: (socket.IPPROTO_IP, 50), socket.AF_INET6: (socket.IPPROTO_IPV6, 76)}
+"""The socket options `IP_UNICAST_IF` and `IPV6_UNICAST_IF`, which the module `socket` lacks."""
 _OF_EXIT = [(str(address), PORT) for address in ANY_DNS_SERVER]
 _FAILURES = (dns.rcode.SERVFAIL, dns.rcode.NOTIMP, dns.rcode.REFUSED)
 
@@ -58,6 +62,8 @@ class _Lookup(Struct, eq=False):
     interface: str = ""
     """The only interface by which the query may leave."""
     mark: int = 0
+    links: Mapping[Server, str | None] = {}
+    """The interface that leads to a server, unless an exit diverts the query."""
     turn_ends_at: float = 0.0
     attempts: list[_Attempt] = field(default_factory=list)
     failure: bytes | None = None
@@ -99,8 +105,20 @@ class DnsForwarder:
         """Send a query, whose bytes are `raw`. `done` is called once, perhaps before this returns. With an
         `exit_interface`, only the exit behind it is asked."""
         servers = _OF_EXIT if exit_interface else self._resolvers()[:MAX_RESOLVERS]
-        in_turn = sorted(servers, key=lambda server: self._silent_until.get(server, now) > now)
+        in_turn = self._in_turn(servers, now)
         self._begin(_Lookup(query, raw, tcp, done, in_turn, now, exit_interface, EXIT_MARK if exit_interface else 0))
+
+    def ask_by_links(
+        self,
+        links: Mapping[Server, str | None],
+        query: dns.message.Message,
+        raw: bytes,
+        tcp: bool,
+        done: OnAnswer,
+        now: float,
+    ) -> None:
+        """Send a query to these servers in turn, each by its interface if it has any."""
+        self._begin(_Lookup(query, raw, tcp, done, self._in_turn(list(links)[:MAX_RESOLVERS], now), now, links=links))
 
     def ask_server(
         self, server: Server, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float
@@ -117,6 +135,9 @@ class DnsForwarder:
         servers = [(str(address), PORT) for address in office.mesh.server_addresses(office.server)]
         # The mark keeps the query from being diverted to an exit.
         self._begin(_Lookup(office.query, raw, tcp, correct, servers, now, office.interface, DIRECT_MARK))
+
+    def _in_turn(self, servers: Sequence[Server], now: float) -> list[Server]:
+        return sorted(servers, key=lambda server: self._silent_until.get(server, now) > now)
 
     def _begin(self, lookup: _Lookup) -> None:
         self._silent_until = {each: until for each, until in self._silent_until.items() if until > lookup.began_at}
@@ -180,7 +201,7 @@ class DnsForwarder:
                 one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, lookup.interface.encode())
             if lookup.mark:
                 one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, lookup.mark)
-            one.connect(address)
+            _connect(one, address, lookup.links.get(server))
             if not lookup.tcp:
                 one.send(message)
         except OSError as error:
@@ -245,6 +266,22 @@ class DnsForwarder:
         # Closing is not enough while a program that is being started holds a copy of the descriptor.
         self._epoll.unregister(attempt.socket)
         attempt.socket.close()
+
+
+def _connect(one: socket.socket, address: tuple[object, ...], link: str | None) -> None:
+    """Connect by an interface in the way of systemd-resolved. The socket does not stay bound to the interface, because
+    the answer may come through an exit."""
+    if link is None:
+        one.connect(address)
+        return
+    one.setsockopt(*_UNICAST_IF[one.family], socket.if_nametoindex(link).to_bytes(4))
+    one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, os.fsencode(link))
+    try:
+        one.connect(address)
+    finally:
+        # Without the capability NET_RAW, the socket stays bound.
+        with suppress(PermissionError):
+            one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"")
 
 
 def is_resolved(answer: bytes | None) -> bool:

@@ -43,9 +43,16 @@ def announced_servers() -> list[Server]:
     return [(host, PORT) for file in (*_FILES, _NETWORK_MANAGER) for host in _hosts(file)]
 
 
-def servers_of_resolved() -> list[Server]:
-    """The servers that systemd-resolved asks for the names that no link has claimed."""
-    return [(host, PORT) for host in _hosts(_FILES[1])]
+def has_resolver() -> bool:
+    """Whether /etc/resolv.conf names a server. While a host is offline, it often does not."""
+    return any(_hosts(_FILES[0]))
+
+
+def behind_network_manager() -> list[Server] | None:
+    """The servers that NetworkManager has got from the network. None if the programs of this host ask a resolver that
+    NetworkManager has not chosen, and that may therefore ask other servers."""
+    chosen = list(_hosts(_NETWORK_MANAGER.with_name("resolv.conf")))
+    return [(host, PORT) for host in _hosts(_NETWORK_MANAGER)] if chosen and chosen == list(_hosts(_FILES[0])) else None
 
 
 def _listed(file: Path) -> Iterator[IPv4Address | IPv6Address]:

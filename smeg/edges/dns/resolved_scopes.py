@@ -1,0 +1,140 @@
+"""Asks systemd-resolved for its servers and domains, with `busctl` (org.freedesktop.resolve1(5)).
+
+The file `resolv.conf` that resolved writes is not enough: it lacks ports and routing domains.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterable
+from ipaddress import ip_address
+from typing import TypeVar
+
+import msgspec
+from msgspec import Struct
+
+from smeg.edges.dns.nameservers import PORT, Server
+from smeg.edges.system.commands import run
+from smeg.names.scopes import Scope
+
+_SERVICE = "org.freedesktop.resolve1"
+_PATH = "/org/freedesktop/resolve1"
+_GLOBAL = 0
+_LOOPBACK = 1
+"""Newer versions of resolved list a loopback address under this index, whichever scope has the address."""
+_UNICAST_DNS = 1
+"""The bit in `ScopesMask` of a link whose DNS servers are in use."""
+_TLS_PORT = 853
+
+
+class UnknownScopesError(Exception):
+    """resolved has not said which servers it asks."""
+
+
+class _LinkServer(Struct, frozen=True, array_like=True):
+    family: int
+    address: tuple[int, ...]
+    port: int
+
+
+class _ListedServer(Struct, frozen=True, array_like=True):
+    link: int
+    family: int
+    address: tuple[int, ...]
+    port: int
+
+
+class _Manager(Struct):
+    servers: list[_ListedServer] = msgspec.field(name="DNSEx")
+    """The global servers, and then the servers of all links."""
+    fallback: list[_ListedServer] = msgspec.field(name="FallbackDNSEx")
+    current: _ListedServer = msgspec.field(name="CurrentDNSServerEx")
+    domains: list[tuple[int, str, bool]] = msgspec.field(name="Domains")
+    tls: str = msgspec.field(name="DNSOverTLS")
+
+
+class _Link(Struct):
+    servers: list[_LinkServer] = msgspec.field(name="DNSEx")
+    current: _LinkServer = msgspec.field(name="CurrentDNSServerEx")
+    protocols: int = msgspec.field(name="ScopesMask")
+    is_default_route: bool = msgspec.field(name="DefaultRoute")
+    tls: str = msgspec.field(name="DNSOverTLS")
+
+
+class _Property(Struct):
+    data: object
+
+
+_Properties = TypeVar("_Properties", _Manager, _Link)
+
+
+def read_scopes(own: Iterable[Server]) -> list[Scope]:
+    """The scopes that resolved would have without the servers in `own`. This can take seconds. Raises
+    `UnknownScopesError`."""
+    interfaces, own = dict(socket.if_nameindex()), set(own)
+    manager = _read(_Manager, _PATH)
+    # A host with containers has hundreds of links, so only the links that may have a server are read.
+    named = {each.link for each in manager.servers} | {link for link, _, _ in manager.domains}
+    links = _read_links(named - {_GLOBAL, _LOOPBACK})
+    if any(each.link == _LOOPBACK for each in _global_servers(manager, links)):
+        links |= _read_links(interfaces.keys() - links.keys())
+
+    def scope(index: int, servers: list[_ListedServer], state: _Manager | _Link) -> Scope:
+        current_first = sorted(servers, key=lambda each: each.address != state.current.address)
+        ways = {_server(each, interfaces): interfaces.get(each.link) for each in current_first}
+        domains = frozenset(name.lower() for link, name, _ in manager.domains if link == index)
+        return Scope(ways, domains, isinstance(state, _Manager) or state.is_default_route, state.tls == "yes").without(
+            own
+        )
+
+    of_links = {
+        index: scope(index, [_ListedServer(index, each.family, each.address, each.port) for each in link.servers], link)
+        for index, link in links.items()
+    }
+    of_host = scope(_GLOBAL, _global_servers(manager, links), manager)
+    if not any(each.servers for each in (of_host, *of_links.values())):
+        of_host = scope(_GLOBAL, manager.fallback, manager)
+    return [of_host, *(each for index, each in of_links.items() if links[index].protocols & _UNICAST_DNS)]
+
+
+def _global_servers(manager: _Manager, links: dict[int, _Link]) -> list[_ListedServer]:
+    """The index does not tell a global server from a link's server, because `DNS=` can name an interface, too."""
+    left = manager.servers[::-1]
+    for index, link in links.items():
+        for server in link.servers:
+            forms = (_ListedServer(each, server.family, server.address, server.port) for each in (index, _LOOPBACK))
+            if (listed := next((form for form in forms if form in left), None)) is not None:
+                left.remove(listed)
+    return left[::-1]
+
+
+def _server(listed: _ListedServer, interfaces: dict[int, str]) -> Server:
+    address = ip_address(bytes(listed.address))
+    has_zone = address.version == 6 and address.is_link_local and listed.link in interfaces
+    host = f"{address}%{interfaces[listed.link]}" if has_zone else str(address)
+    return host, PORT if listed.port in (0, _TLS_PORT) else listed.port
+
+
+def _read_links(indexes: Iterable[int]) -> dict[int, _Link]:
+    links = {}
+    for index in sorted(indexes):
+        try:
+            # In a path of D-Bus, a leading digit is written in hexadecimal: link 12 is `_312`.
+            links[index] = _read(_Link, f"{_PATH}/link/_3{index}")
+        except UnknownScopesError:
+            if index in dict(socket.if_nameindex()):
+                raise
+    return links
+
+
+def _read(kind: type[_Properties], path: str) -> _Properties:
+    names: list[str] = [each.encode_name for each in msgspec.structs.fields(kind)]
+    interface = f"{_SERVICE}.{'Manager' if kind is _Manager else 'Link'}"
+    shown = run(["busctl", "--json=short", "get-property", _SERVICE, path, interface, *names])
+    if not shown.worked:
+        raise UnknownScopesError(shown.error)
+    try:
+        values = [msgspec.json.decode(line, type=_Property).data for line in shown.output.splitlines()]
+        return msgspec.convert(dict(zip(names, values, strict=False)), kind)
+    except msgspec.DecodeError as error:
+        raise UnknownScopesError(f"the output of busctl is unreadable: {error}") from None
