@@ -83,7 +83,7 @@ class Publishing:
         """This node has a certificate: from the disk, or because it has just joined."""
         self._writer = writer
         if writer.record is not None:
-            self._name_check.resume(writer.record.name)
+            self._name_check.resume(writer.record.name, now)
         # After a restore from a backup, other members know newer records than the disk has.
         writer.adapt_to_members(self._directory.members)
         self.annexes.begin(writer, annexes_on_disk, now)

@@ -18,7 +18,7 @@ from smeg.schedule import Schedule
 
 CHECK_DELAYS = (1.0, 5.0)
 """Seconds after which a node checks who else has its new name. The last check waits until a joining node knows all
-members."""
+members. The node also checks as soon as it knows all members, so that its namesakes soon see that it is later."""
 
 
 def name_keepers(members: Mapping[NodeKey, Member], namesakes: Collection[NodeKey]) -> list[NodeKey]:
@@ -47,10 +47,16 @@ class NameConflictCheck:
         self._own = own
         self._name: str | None = None
         self._check_times: list[float] = []
+        self._known: frozenset[NodeKey] | None = None
+        """The nodes that existed when this node took its name. None until it knows them all. A node that joins later
+        cannot have had the name before, although its first record does not list this node yet."""
+        self._up_to_date_at = 0.0
+        """After a restart, the members from the disk may be incomplete until this time."""
 
-    def resume(self, name: str) -> None:
+    def resume(self, name: str, now: float) -> None:
         """Continue after a restart. The record already lists the earlier holders of this name."""
         self._name = name
+        self._up_to_date_at = now + CHECK_DELAYS[-1]
 
     def poll(
         self,
@@ -63,13 +69,17 @@ class NameConflictCheck:
         """The members to list in the record. None if it is not time to check. `absent` returns the nodes that are not
         among `members`, but may come back."""
         if self._name != name:
-            self._name = name
+            self._name, self._known = name, None
             self._check_times = [schedule.now + delay for delay in CHECK_DELAYS]
-        if is_catching_up and len(self._check_times) == 1:
+        if not self._check_times or (is_catching_up and len(self._check_times) == 1):
             return None
-        if not self._check_times or not schedule.is_due(self._check_times[0]):
+        is_due = schedule.is_due(self._check_times[0])
+        if self._known is None and not is_catching_up and schedule.now >= self._up_to_date_at and self._own in members:
+            self._known = frozenset((*members.table, *absent()))
+        elif not is_due:
             return None
-        del self._check_times[0]
+        if is_due:
+            del self._check_times[0]
         return (*self._first_holders(name, members.table), *self._first_holders(name, absent()))[:MAX_NAMESAKES]
 
     def _first_holders(self, name: str, nodes: Mapping[NodeKey, Member]) -> list[NodeKey]:
@@ -77,8 +87,10 @@ class NameConflictCheck:
         return sorted(name_keepers(nodes, namesakes))
 
     def _is_earlier(self, member: Member) -> bool:
-        """Whether a member had the name before this node. A member is later if it lists this node as earlier, or has
-        joined through this node."""
+        """Whether a member had the name before this node. A member is later if it lists this node as earlier, has
+        joined after this node took the name, or has joined through this node."""
+        if self._known is not None and member.key not in self._known:
+            return False
         lists_this_node = self._own in member.record.earlier_holders
         joined_through_this_node = any(ancestor.node == self._own for ancestor in member.certified.with_ancestors())
         return not lists_this_node and not joined_through_this_node

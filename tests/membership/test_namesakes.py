@@ -8,9 +8,10 @@ from hypothesis import strategies as st
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.membership.name_conflicts import name_keepers
+from smeg.membership.name_conflicts import NameConflictCheck, name_keepers
 from smeg.model.members import Members
 from smeg.names.index import MeshNames
+from smeg.schedule import Schedule
 from tests.helpers.builders import QUICK, MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")
@@ -53,6 +54,14 @@ def test_the_address_of_the_first_has_its_name_and_that_of_another_its_id() -> N
     names.set_members(members([set(), {0}]))
     first, second = NODES[0].key, NODES[1].key
     assert (names.canonical(first), names.canonical(second)) == ("web", node_id(second))
+
+
+def test_a_renamed_node_lists_an_earlier_namesake_at_once_and_never_a_namesake_that_joins_afterwards() -> None:
+    check = NameConflictCheck(NODES[1].key)
+    check.resume("db", 0.0)
+    before, after = members([set(), set()]), members([set(), {0}, set()])
+    listed = [check.poll("web", known, Schedule(now)) for now, known in ((60, before), (61, after), (65, after))]
+    assert listed == [(NODES[0].key,)] * 3
 
 
 @QUICK
