@@ -88,6 +88,7 @@ class ContainerDnsActor(Actor):
                 self._bridges, self._listen_at = message, now
             case m.SleptOrMoved():
                 self._silence.forget()
+                self._forwarder.office_silence.forget()
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
@@ -103,6 +104,7 @@ class ContainerDnsActor(Actor):
         return []
 
     def problems(self) -> Iterable[Problem]:
+        yield from self._forwarder.office_silence.problems()
         if self._unusable is not None:
             yield self._unusable
         if self._silence.is_lasting:

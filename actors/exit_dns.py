@@ -135,6 +135,7 @@ class ExitDnsActor(Actor):
             case m.SleptOrMoved():
                 self._silence.forget()
                 self._device_server_silence.forget()
+                self._forwarder.office_silence.forget()
             case m.FactsChanged(_, facts):
                 self._zone.update(replace(message, facts=MeshFacts(facts.settings, Members(), {}, facts.wall)))
                 self._hidden.clear()
@@ -166,6 +167,7 @@ class ExitDnsActor(Actor):
         return out
 
     def problems(self) -> Iterable[Problem]:
+        yield from self._forwarder.office_silence.problems()
         if self._silence.is_lasting:
             servers = ", ".join(host for host, _ in self._resolvers())
             askers = "the users of this exit" if self._is_exit else "devices"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator
 
-from smeg.dns_labels import label
+from smeg.dns_labels import label, label_or_text
 from smeg.notation import short_repr, single_spaced
 
 MAX_LENGTH = 253
@@ -43,6 +43,12 @@ def outside_domain(text: str) -> str:
 def is_within(name: str, parent: str) -> bool:
     """Whether `name` is `parent`, or a name below it."""
     return name == parent or name.endswith(f".{parent}")
+
+
+def without_zone(text: str, zones: Iterable[str]) -> str:
+    """`web` for a typed `Web.home.smeg.`, if `home.smeg` is among the zones. Any other text stays as it is."""
+    name = ".".join(map(label_or_text, text.lower().removesuffix(".").split(".")))
+    return next((name.removesuffix(f".{zone}") for zone in zones if name.endswith(f".{zone}")), text)
 
 
 def with_parents(name: str) -> Iterator[str]:

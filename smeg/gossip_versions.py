@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from typing import Final
 
-VERSION = 8
+VERSION = 9
 """The version that this program speaks. It grows with every new kind of payload on which others may rely.
 
 Nodes drop kinds that they do not know. So a member is sent no message that its version would have to understand.
@@ -118,3 +118,9 @@ class Since:
     older daemon answers no greeting, so only its documents show that it is a twin: `smeg/local/publishing.py`."""
     GIVEN_NAMES: Final = 8
     """Older members pass on the names that admins give, but do not use them. `smeg/answers/given_names.py` says so."""
+
+    # The next release speaks version 9.
+
+    FORWARDINGS: Final = 9
+    """Older members ask only the first server of a forwarded domain, at port 53, and ignore the site of a server that
+    is a member. `smeg/model/name_warnings.py` says so."""

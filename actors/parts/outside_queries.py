@@ -79,8 +79,10 @@ class OutsideQueries:
     def forget_network(self) -> None:
         self._failure = self._noted_until = None
         self._upstream.forget()
+        self.forwarder.office_silence.forget()
 
     def problems(self) -> Iterator[Problem]:
+        yield from self.forwarder.office_silence.problems()
         if self._failure is not None and not self.lacks_upstream:
             yield self._failure
 

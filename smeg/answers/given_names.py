@@ -10,9 +10,11 @@ from smeg.answers.wording import first_few
 from smeg.commands.names import NameList, NameRow, NameState
 from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
 from smeg.domains import outermost
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
+from smeg.model.name_warnings import older_members
 from smeg.model.naming import names_of
 from smeg.model.settings.given_names import GivenName, Machine, full_name
 from smeg.names.hosts_file import may_be_written
@@ -54,6 +56,7 @@ class NamesReport:
             "applied": self._is_applied,
             "older_members": sorted(each.name for each in records if each.protocol < Since.GIVEN_NAMES),
             "notes": list(map(problem_row, self.notes())),
+            "warnings": list(older_members(view.facts, self._given.outside)),
         }
 
     def notes(self) -> Iterator[Problem]:
@@ -87,14 +90,20 @@ class NamesReport:
             "forwarded": name.is_forwarded,
             "target": str(target.address) if isinstance(target, Machine) else self._view.display_name(target),
             "node": None if isinstance(target, Machine) else node_id(target),
-            "site": target.site if isinstance(target, Machine) else None,
+            "site": target.site if isinstance(target, Machine) else name.forwarding.site or None,
+            "servers": [each.text(self._view.display_name) for each in name.servers] if name.is_forwarded else [],
             "state": self._state(name),
         }
+
+    def _exists(self, target: NodeKey | Machine) -> bool:
+        if isinstance(target, Machine):
+            return self._view.facts.sites.address_of(target) is not None
+        return target in self._view.table
 
     def _state(self, name: GivenName) -> NameState:
         target = name.target
         address = self._view.facts.sites.address_of(target) if isinstance(target, Machine) else None
-        if address is None and target not in self._view.table:
+        if not any(self._exists(each.host) for each in name.servers):
             return "no-target"
         if name.is_outside and self._outside.mesh_of(name.base) != self._view.id:
             return "not-accepted"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from pathlib import Path
 
 import click
@@ -27,7 +28,7 @@ from smeg.commands.names import (
     NameRow,
 )
 from smeg.config.accepting import with_domain
-from smeg.domains import outside_domain
+from smeg.domains import is_within, outside_domain
 from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
 from smeg.edges.disk.keyfiles import system_calls
 from smeg.edges.system.user_files import PUBLIC
@@ -36,7 +37,8 @@ from smeg.folders import default_config_file
 from smeg.steps.polling import poll_for
 
 _APPLY_SECONDS = 15.0
-_site_option = click.option("--site", help="The site of the address, if several sites have that address.")
+_PRIVATE_TOP_LEVEL = ("corp", "example", "home", "internal", "intranet", "lan", "localdomain", "private", "test")
+"""Top-level domains that private networks use, and that the internet does not have."""
 _replace_option = click.option("--replace", is_flag=True, help="Change the target of a name that exists.")
 
 
@@ -53,7 +55,7 @@ def names() -> None:
 @mesh_argument
 @click.argument("name")
 @click.argument("target", type=NODE)
-@_site_option
+@click.option("--site", help="The site of the address, if several sites have that address.")
 @_replace_option
 @with_settings
 def add(settings: CliSettings, mesh: str, name: str, target: str, site: str | None, replace: bool) -> None:
@@ -70,25 +72,31 @@ def add(settings: CliSettings, mesh: str, name: str, target: str, site: str | No
 @mesh_argument
 @click.argument("domain")
 @click.argument("server", type=NODE)
-@_site_option
+@click.option("--second", type=NODE, metavar="SERVER", help="A second server, for times when SERVER does not answer.")
+@click.option("--site", help="The site of the office, if several sites have its addresses, or if SERVER is a member.")
 @_replace_option
 @with_settings
-def forward(settings: CliSettings, mesh: str, domain: str, server: str, site: str | None, replace: bool) -> None:
+def forward(
+    settings: CliSettings, mesh: str, domain: str, server: str, second: str | None, site: str | None, replace: bool
+) -> None:
     """Let the DNS server of an office answer for DOMAIN.
 
-    SERVER is an address in a shared network, or a member. The names lead to the office's machines even for a member
-    whose own network has the same addresses. Only an admin can forward a domain.
+    SERVER is an address in a shared network, or a member, and may end in :PORT. The names lead to the office's machines
+    even for a member whose own network has the same addresses. Only an admin can forward a domain.
     """
-    call = FORWARD_DOMAIN({"mesh": mesh, "domain": domain, "target": server, "site": site, "replace": replace})
-    result = settings.ask(call)
-    settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is forwarded to {server}"))
+    result = settings.ask(
+        FORWARD_DOMAIN(
+            {"mesh": mesh, "domain": domain, "target": server, "second": second, "site": site, "replace": replace}
+        )
+    )
+    servers = ", then to ".join(result.get("servers", [server]))
+    settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is forwarded to {servers}"))
 
 
 def _show_given(result: ChangedName, mesh: str, outcome: str) -> None:
     report("done", f"in {mesh}, {outcome}")
-    if result["refused"]:
-        report("warning", f"the rules do not let {first_few(result['refused'])} reach port 53 of this server")
-        report("hint", "allow 53/udp and 53/tcp there with `smeg-cli rules edit`")
+    for warning in result.get("warnings", ()):
+        report("warning", warning)
     if result["domain"]:
         command = f"smeg-cli name accept {mesh} {result['domain']}"
         report("hint", f"this is outside the mesh's zone, so each host has to agree once: `{command}`")
@@ -115,7 +123,7 @@ def list_names(settings: CliSettings, mesh: str) -> None:
 def _show_names(result: NameList) -> None:
     columns: dict[str, Cell[NameRow]] = {
         "NAME": "name",
-        "TARGET": lambda row: f"DNS server {row['target']}" if row["forwarded"] else row["target"],
+        "TARGET": _target_text,
         "SITE": "site",
         "HERE": "state",
     }
@@ -124,7 +132,13 @@ def _show_names(result: NameList) -> None:
         report("note", f"this host accepts names in {', '.join(result['accepted'])}")
     if older := result["older_members"]:
         report("note", f"the older version of smegmesh on {first_few(older)} does not know these names")
+    for warning in result.get("warnings", ()):
+        report("warning", warning)
     _show_notes(result)
+
+
+def _target_text(row: NameRow) -> str:
+    return f"DNS server {', '.join(row.get('servers', [row['target']]))}" if row["forwarded"] else row["target"]
 
 
 def _show_notes(result: NameList) -> None:
@@ -164,7 +178,24 @@ def _show_accepted(domain: str, listed: NameList) -> None:
     else:
         report("problem", f"{domain} is saved as accepted, but the programs of this host do not get its names yet")
         report("hint", "`smeg-cli status` shows the problems of this host")
+    for warning in _doubts(domain, listed):
+        report("warning", f"{warning}; to undo this, run `smeg-cli name decline {domain}`")
     _show_notes(listed)
+
+
+def _doubts(domain: str, listed: NameList) -> Iterator[str]:
+    """Reasons to believe that another domain was meant."""
+    mesh = listed["mesh"]["name"]
+    if "." not in domain and domain not in _PRIVATE_TOP_LEVEL:
+        yield f"{domain} is a top-level domain, so the admins of {mesh} can redirect every name that ends in .{domain}"
+    elif not any(_has_names_in(row, domain) for row in listed["names"]):
+        yield f"this node knows no name in {domain} that an admin of {mesh} has given"
+
+
+def _has_names_in(row: NameRow, domain: str) -> bool:
+    base = row["name"].removeprefix("*.")
+    has_names_below = row["forwarded"] or base != row["name"]
+    return is_within(base, domain) or (has_names_below and is_within(domain, base))
 
 
 @names.command()

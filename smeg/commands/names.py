@@ -22,6 +22,8 @@ class NameRow(TypedDict):
     node: str | None
     """The id of the member, if the target is a member."""
     site: str | None
+    servers: list[str]
+    """For a forwarded domain: its one or two servers, each with its port unless that is 53."""
     state: NameState
     """Whether the name works on this host. With `not-accepted`, the host has not accepted the domain. With `needs-dns`,
     the name needs DNS, but the host has only a hosts file. With `not-served`, the host has neither. With `no-target`,
@@ -39,6 +41,8 @@ class NameList(TypedDict):
     older_members: list[str]
     """Members with a release that does not know these names."""
     notes: list[ProblemRow]
+    warnings: list[str]
+    """What members of an older release do differently with the forwarded domains."""
 
 
 LIST_NAMES = Command(
@@ -58,9 +62,10 @@ class OneDomain(TypedDict):
 
 class NameTarget(InMesh):
     target: Annotated[str, Value("name", example="web")]
-    """A member, or the IPv4 address of a machine in a shared network."""
+    """A member, or the IPv4 address of a machine in a shared network. A DNS server may end in `:PORT`."""
     site: NotRequired[Annotated[str, Value("label", example="office")] | None]
-    """The site of the target machine. It is needed if several sites have the same address."""
+    """The site of the target machine. It is needed if several sites have the same address. For a DNS server that is
+    a member, it is the site whose addresses are in the answers."""
     replace: NotRequired[bool]
     """Change the target of a name that exists."""
 
@@ -70,7 +75,8 @@ class NewName(OneName, NameTarget):
 
 
 class NewForward(OneDomain, NameTarget):
-    pass
+    second: NotRequired[Annotated[str, Value("name", example="192.168.1.2")] | None]
+    """A second DNS server, which is asked if the first does not answer."""
 
 
 class ChangedName(Changed):
@@ -79,7 +85,11 @@ class ChangedName(Changed):
     domain: str | None
     """The domain that each host has to accept. It is null for a name in the mesh's own zone."""
     refused: list[str]
-    """For a forwarded domain: the members that the rules do not let reach port 53 of its server."""
+    """For a forwarded domain: the members that the rules do not let reach the port of one of its servers."""
+    servers: list[str]
+    """For a forwarded domain: its one or two servers, each with its port unless that is 53."""
+    warnings: list[str]
+    """Reasons why the name may not work as intended. The members in `refused` are among these reasons."""
 
 
 ADD_NAME = Command(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from enum import IntEnum
-from ipaddress import IPv6Address
+from ipaddress import IPv6Address, ip_address
 
 from smeg.commands.values import ID_SHOWN
 from smeg.documents.addresses import node_id
@@ -56,6 +56,16 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
 def find_member(directory: MemberDirectory, text: str) -> Member:
     """The member that a text means, also if it is hidden or in quarantine. Raises `LocalError`."""
     return as_member(directory, text, find_node(directory, text))
+
+
+def member_at(context: MeshContext, text: str) -> Member | None:
+    """The member whose IPv6 or IPv4 address in the mesh is this text."""
+    try:
+        address = ip_address(text)
+    except ValueError:
+        return None
+    members = context.directory.everybody().values()
+    return next((each for each in members if address in (each.address, context.facts.shown_ipv4(each.key))), None)
 
 
 def as_member(directory: MemberDirectory, text: str, node: NodeKey) -> Member:

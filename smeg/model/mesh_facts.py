@@ -21,6 +21,7 @@ from smeg.model.devices.numbers import device_addresses
 from smeg.model.devices.static_clients import Listing
 from smeg.model.ipv4_numbers import Ipv4Numbers
 from smeg.model.members import Members
+from smeg.model.settings.given_names import Machine
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.model.settings.standing import NO_CLOCK
 from smeg.model.shares import Share, first_sites, held_range, holders, is_ipv4_wanted, shares
@@ -84,6 +85,10 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     def shares(self) -> Mapping[NodeKey, tuple[Share, ...]]:
         """The IPv4 networks that each member shares, as far as its certificate allows them."""
         return shares(self.members, self.annexes)
+
+    def sites_of(self, host: NodeKey | Machine) -> list[str]:
+        """The site of a machine, or the sites at which a member shares networks."""
+        return [host.site] if isinstance(host, Machine) else [each.site for each in self.shares.get(host, ())]
 
     @cached_property
     def ranges(self) -> Mapping[Share, IPv4Network]:

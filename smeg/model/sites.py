@@ -32,7 +32,15 @@ class Sites(Struct, frozen=True):
         narrowest = max(around, key=lambda network: network.prefixlen, default=None)
         return machine.address if narrowest is not None and self.first_sites[narrowest] == machine.site else None
 
-    def having(self, address: IPv4Address) -> list[str]:
-        """The sites at which members can reach a machine with this address."""
-        known = {*(site for site, _ in self.ranges), *self.first_sites.values()}
-        return sorted(site for site in known if self.address_of(Machine(site, address)) is not None)
+    @property
+    def names(self) -> list[str]:
+        return sorted({*(site for site, _ in self.ranges), *self.first_sites.values()})
+
+    def machines_at(self, address: IPv4Address) -> list[Machine]:
+        """The machines that members can reach and that have this address, either at their site or in its range."""
+        plain = (Machine(site, address) for site in self.names)
+        return [each for each in plain if self.address_of(each) is not None] or [
+            Machine(site, network[int(address) - int(mesh_range.network_address)])
+            for (site, network), mesh_range in self.ranges.items()
+            if address in mesh_range
+        ]

@@ -169,7 +169,7 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToOff
     if given is not None and not given.is_forwarded and question.rdtype in _ABOUT_ADDRESSES:
         return None
     if mesh is not None and given is not None and (forwarded := mesh.given.forwarded(f"{name}.")) is not None:
-        return ToOffice(query, mesh, forwarded.target) if given is forwarded else None
+        return ToOffice(query, mesh, forwarded) if given is forwarded else None
     if _is_multicast_name(query):
         return None if given is not None else _error(query, dns.rcode.NXDOMAIN)
     return ToUpstream(query, given is not None, zone.outside.is_endpoint(name))

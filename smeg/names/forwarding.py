@@ -27,8 +27,7 @@ from dns.rdtypes.IN.AAAA import AAAA
 from dns.rdtypes.svcbbase import MandatoryParam, ParamKey, SVCBBase
 from msgspec import Struct
 
-from smeg.documents.keys import NodeKey
-from smeg.model.settings.given_names import Machine
+from smeg.model.settings.given_names import GivenName
 from smeg.names.dns_messages import empty_response, max_answer_size
 from smeg.names.exit_queries import OtherMeshes, final_answer
 from smeg.names.named_mesh import NamedMesh
@@ -91,12 +90,7 @@ def _without_denial(query: dns.message.Message, answer: bytes) -> bytes:
 class ToOffice(Struct, frozen=True):
     query: dns.message.Message
     mesh: NamedMesh
-    server: NodeKey | Machine
-
-    @property
-    def interface(self) -> str:
-        """The only interface by which the query may leave. Empty if the server is this host or its neighbour."""
-        return "" if self.mesh.is_here(self.server) else self.mesh.interface
+    domain: GivenName
 
     def corrected(self, answer: bytes | None, tcp: bool) -> bytes:
         """SERVFAIL if the server was silent, or if its answer cannot be read."""
@@ -122,10 +116,10 @@ class ToOffice(Struct, frozen=True):
 
     def _corrected_record(self, record: Rdata) -> Rdata | None:
         if isinstance(record, A):
-            return A(record.rdclass, record.rdtype, str(self.mesh.moved(self.server, IPv4Address(record.address))))
+            return A(record.rdclass, record.rdtype, str(self.mesh.moved(self.domain, IPv4Address(record.address))))
         if isinstance(record, AAAA):
-            is_reached = self.mesh.is_asked_at(self.server) or self.mesh.routes_to(IPv6Address(record.address))
-            return record if is_reached else None
+            is_at_office = self.mesh.is_asked_at(self.domain.target)
+            return record if is_at_office or self.mesh.routes_to(IPv6Address(record.address)) else None
         if isinstance(record, SVCBBase):
             return _without_hints(record)
         return None if record.rdtype in _PROOFS else record

@@ -10,7 +10,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.ipv4 import EVERYTHING, mapped
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.given_names import GivenNames, Machine
+from smeg.model.settings.given_names import GivenName, GivenNames, Machine
 from smeg.names.index import MeshNames
 
 _SHARD_BITS = MAX_SHARDS.bit_length() - 1
@@ -120,13 +120,14 @@ class NamedMesh:
         prefixes = (each.prefix for each in self.routes.routes if each.prefix.prefixlen > _SHARD_BITS)
         return any(address in each for each in (overlay_prefix(self.id), *prefixes))
 
-    def moved(self, server: NodeKey | Machine, address: IPv4Address) -> IPv4Address:
-        """An address from the answer of a DNS server, in the range of the server's site if it has a place there. The
-        sites of a member are those at which it shares networks."""
-        if isinstance(server, Machine):
-            sites = [server.site]
-        else:
-            sites = [each.site for each in self.facts.shares.get(server, ())]
-        machines = (Machine(site, address) for site in sites)
-        in_ranges = (self.facts.sites.in_range(each) for each in machines if not self.is_asked_at(each))
-        return next(filter(None, in_ranges), address)
+    def moved(self, domain: GivenName, address: IPv4Address) -> IPv4Address:
+        """An address from an answer for a forwarded domain, in the range of the first site that has a place for it. It
+        does not matter which of the servers has answered."""
+        given = domain.forwarding.site
+        sites = [given] if given else [site for each in domain.servers for site in self.facts.sites_of(each.host)]
+        for machine in (Machine(site, address) for site in sites):
+            if self.is_asked_at(machine):
+                return address
+            if (in_range := self.facts.sites.in_range(machine)) is not None:
+                return in_range
+        return address

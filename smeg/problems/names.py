@@ -111,6 +111,13 @@ NAMES_NEED_DNS = ProblemKind(
     "follow the steps for systemd-resolved, dnsmasq or unbound in `smeg-cli manual dns`; if you install "
     "systemd-resolved without these steps, this host may lose its DNS servers",
 )
+OFFICE_DNS_SILENT = ProblemKind(
+    "office-dns-silent",
+    Gravity.NOTE,
+    "The DNS server of a forwarded domain has not answered for half a minute, although the mesh leads to it.",
+    "check that the server runs, and that the rules and its firewall allow port {port}; a Pi-hole ignores members by "
+    "default (choose 'Permit all origins'), and so does a dnsmasq that is limited to other interfaces",
+)
 UPSTREAM_UNUSABLE = ProblemKind(
     "upstream-unusable",
     Gravity.NOTE,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from smeg.problems import names
 from smeg.problems.kind import Gravity, ProblemKind
 
 _FOR_SILENT_TUNNELS = {
@@ -21,6 +22,7 @@ NO_PEER = ProblemKind(
     "The node reaches no member, and the members cannot come to it: it is a client, it cannot be dialled, or it has a "
     "new address. The message has the result for each peer that was dialled.",
     "smeg-node is dialling them: run `smeg-cli status` again in a few seconds to see the results",
+    explains=(names.OFFICE_DNS_SILENT,),
     no_route="connect this host to a network that leads to {host}; `ip route get {host}` shows the route",
     name_not_found="check with `getent hosts {host}` that this host has a working DNS server, and that the name "
     f"exists; if {{name}} has another name now, {_NEW_CODE}",
@@ -103,6 +105,7 @@ ALONE = ProblemKind(
     "The node is a peer, and no other member answers, not even a member that should always be there.",
     "check the network connection of this host, and that the others are on; if they have new addresses, run "
     "`smeg-cli up` on an admin's machine, and on the others the command that it prints",
+    explains=(names.OFFICE_DNS_SILENT,),
 )
 NOT_ALIVE = ProblemKind(
     "not-alive",

@@ -356,6 +356,18 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         wait_for("the name is gone", lambda: given() == [], 10)
 
         page.get_by_role("button", name="More…").click()
+        page.get_by_role("button", name="For services and office machines").click()
+        page.get_by_placeholder("wiki").fill("office.lan")
+        page.get_by_placeholder("web", exact=True).fill("cy:5353")
+        page.locator("dialog [name=second]").fill("ada")
+        page.get_by_role("button", name="Add", exact=True).click()
+        page.get_by_role("alert").get_by_text("Only a forwarded domain").wait_for()
+        page.locator("dialog [name=kind]").select_option("forwarded-domains")
+        page.get_by_role("button", name="Add", exact=True).click()
+        wait_for("cy has the domain", lambda: given() == ["office.lan"], 10)
+        assert cy.ask("list-names", mesh="paris")["names"][0]["servers"] == ["cy:5353", "ada"]
+
+        page.get_by_role("button", name="More…").click()
         page.get_by_role("button", name="Leave a mesh").click()
         page.locator("dialog").get_by_role("button", name="Leave", exact=True).click()
         page.get_by_role("alert").get_by_text("ada is the only admin of paris").wait_for()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -97,6 +98,38 @@ def test_a_phone_follows_its_peer(town, peer: str) -> None:
     wait_for("the phone reaches the address", lambda: town.phone.pings(town.moved), 20)
 
 
+def silent_servers(node: Node) -> list[str]:
+    status = node.call("status")
+    assert "office-dns-silent" not in str(status["problems"])
+    return [each["message"].split()[3] for each in status["notes"] if each["code"] == "office-dns-silent"]
+
+
+def test_a_member_with_a_port_answers_for_a_silent_first_server_which_becomes_a_note(town) -> None:
+    gate, laptop, vps = town.gate, town.laptop, town.vps
+    serve_dns(vps.host, "--port=5353", f"--host-record=nas.lab.example.org,{NAS}")
+    address = next(each["ipv4"] for each in gate.call("members", mesh="home")["members"] if each["name"] == "vps")
+    servers = "192.168.1.99", "--second", f"{address}:5353", "--site", "office"
+    gate.ask("name", "forward", "lab.example.org", *servers)
+    with suppress(LocalError):
+        gate.call("delete-static", mesh="home", name="phone")
+    town.phone.scan(gate, "home")
+    for asker in (laptop, vps, town.phone):
+        for transport in ("+notcp", "+tcp"):
+            finds(asker, "nas.lab.example.org", town.moved, transport)
+    for node in (laptop, gate):
+        wait_for_value(f"the notes of {node.name}", lambda node=node: silent_servers(node), ["192.168.1.99"], 60)
+    gate.ask("name", "forward", "lab.example.org", "vps:5353", "--site", "office", "--replace")
+    wait_for_value("the notes", lambda: silent_servers(laptop), [], 20)
+    finds(laptop, "nas.lab.example.org", town.moved)
+    finds(gate, "nas.lab.example.org", NAS)
+    gate.ask("name", "remove", "lab.example.org")
+
+
+def test_a_machine_is_a_target_in_every_form_in_which_it_is_shown(town) -> None:
+    for form in (town.moved, "192-168-1-20.office.home.smeg", "192-168-1-20.office"):
+        assert not town.gate.call("add-name", mesh="home", name="wiki.example.org", target=form)["changed"]
+
+
 def test_other_names_and_types_in_an_accepted_domain_come_from_upstream(town) -> None:
     finds(town.laptop, "wiki.example.org", town.moved)
     finds(town.laptop, "wiki.example.org", '"public"', "TXT")
@@ -152,3 +185,4 @@ def test_the_office_is_asked_beside_an_exit_and_nobody_else_when_it_is_gone(town
     wait_for("the gate counts as dead", lambda: town.laptop.states("home")["gate"] == "pruned", 60)
     assert [dig(town.laptop, name) for name in ("nas.office.lan", "nas.corp.local")] == ["SERVFAIL"] * 2
     assert "nas." not in town.leaks.read_text()
+    assert silent_servers(town.laptop) == []

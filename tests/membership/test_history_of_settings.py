@@ -39,7 +39,7 @@ def exported(tmp_path_factory: pytest.TempPathFactory) -> tuple[Mapping[str, Any
     member.do("add-static", name="phone", wireguard=PHONE)
     for admin, command, arguments in (
         (first, "add-name", {"name": "wiki", "target": "host3"}),
-        (second, "forward-domain", {"domain": "office.lan", "target": "host1"}),
+        (second, "forward-domain", {"domain": "office.lan", "target": "host1:5353", "second": "host3"}),
         (first, "add-name", {"name": "git", "target": "host2"}),
         (first, "add-name", {"name": "*.lab.example.org", "target": "host2"}),
         (second, "remove-name", {"name": "git"}),
@@ -66,6 +66,7 @@ def test_each_change_has_one_line_with_its_signer(exported: tuple[Mapping[str, A
     assert lines(history) == [
         ("names-changed", "host1", "host1", "wiki leads to host3"),
         ("names-changed", "host2", "host2", "office.lan is forwarded to host1"),
+        ("names-changed", "host2", "host2", "office.lan is forwarded with the port 5353, the second server host3"),
         ("names-changed", "host1", "host1", "git leads to host2"),
         ("names-changed", "host1", "host1", "*.lab.example.org leads to host2"),
         ("names-changed", "host2", "host2", "git is removed"),

@@ -14,6 +14,7 @@ from smeg.documents.signed_settings import seal_setting
 from smeg.model import shares
 from smeg.model.ipv4 import derived_network
 from smeg.model.members import Members
+from smeg.model.settings import forwardings
 from smeg.model.settings.given_names import GivenName, Machine
 from smeg.model.settings.name_merging import SETTING, Decision, pack
 from smeg.names.zone import Zone
@@ -39,7 +40,12 @@ def _members() -> Members:
 
 def snapshots(*names: GivenName, accepted: tuple[str, ...] = ()) -> list[Message]:
     value = pack({each.key: Decision(each.key, each, (HOME.admin.hash, 1), WALL) for each in names})
-    parts = map(remove_of, seal_setting(HOME.id, SETTING, 1, value, HOME.admin, HOME.admin_seed, WALL, Lineage()))
+    details = forwardings.pack({(each.key, (HOME.admin.hash, 1)): each.forwarding for each in names})
+    parts = [
+        remove_of(part)
+        for setting, its_value in ((SETTING, value), (forwardings.SETTING, details))
+        for part in seal_setting(HOME.id, setting, 1, its_value, HOME.admin, HOME.admin_seed, WALL, Lineage())
+    ]
     annex = annex_of(GATE.annex(shares.LABEL, body=shares.body([OFFICE])))
     return [
         m.NamesAccepted(dict.fromkeys(accepted, HOME.id)),

@@ -8,7 +8,7 @@ import dns.rcode
 import dns.rrset
 import pytest
 
-from smeg.model.settings.given_names import GivenName
+from smeg.model.settings.given_names import DnsServer, Forwarding, GivenName
 from smeg.names.choice import ThisHost, choose_answerer
 from smeg.names.forwarding import ToUpstream
 from tests.names.office import GATE, MOVED, NAS, WEB, zone_with
@@ -16,8 +16,8 @@ from tests.names.office import GATE, MOVED, NAS, WEB, zone_with
 QUERY = dns.message.make_query("nas.office.lan", "A")
 
 
-def corrected(answer: bytes | None, server: object = NAS) -> dns.message.Message:
-    zone = zone_with(GivenName("office.lan.", server, True), accepted=("office.lan",))
+def corrected(answer: bytes | None, server: object = NAS, **details: object) -> dns.message.Message:
+    zone = zone_with(GivenName("office.lan.", server, True, Forwarding(**details)), accepted=("office.lan",))
     return dns.message.from_wire(choose_answerer(QUERY.to_wire(), ThisHost(zone)).corrected(answer, False))
 
 
@@ -37,6 +37,17 @@ def test_an_answer_has_no_address_that_would_lead_past_the_office(server: object
     records = [str(record) for rrset in (*found.answer, *found.additional) for record in rrset]
     assert records == ["disk.lan.", str(MOVED), "192.168.2.20", str(WEB.address), '1 . port="8"', str(MOVED + 1)]
     assert not found.flags & dns.flags.AD
+
+
+@pytest.mark.parametrize(
+    ("details", "address"),
+    [({}, NAS.address), ({"site": "office"}, MOVED), ({"second": DnsServer(NAS, 5353)}, MOVED)],
+    ids=["no site", "site", "second server at the site"],
+)
+def test_the_answers_of_a_member_that_shares_nothing_are_moved_if_its_site_is_known(details: dict, address) -> None:
+    answer = dns.message.make_response(QUERY)
+    answer.answer = [dns.rrset.from_text("nas.office.lan.", 60, "IN", "A", "192.168.1.20")]
+    assert corrected(answer.to_wire(), WEB.key, **details).answer[0][0].address == str(address)
 
 
 def test_an_answer_that_cannot_be_corrected_is_not_passed_on() -> None:

@@ -8,8 +8,7 @@ from scenarios.real.hosts import World
 from tests.released import programs
 from tests.released.network import Node, side_by_side, until
 
-# Release 4 is the newest release with an older version of gossip, so CI runs this test.
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def test_release_4_keeps_working_and_is_listed(world: World, tmp_path_factory: pytest.TempPathFactory) -> None:

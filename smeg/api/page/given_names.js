@@ -17,10 +17,10 @@ const hint = (text) => h("p", { class: "hint" }, commands(text));
 
 export async function givenNames(client, mesh, changed) {
   const path = (kind, name) => `/meshes/${mesh.id}/${kind}/${encodeURIComponent(name)}`;
-  const { names, accepted, notes, older_members: older } = await client.get(`/meshes/${mesh.id}/names`);
-  const rows = names.map(({ name, target, forwarded, site, state }) => ({
+  const { names, accepted, notes, warnings = [], older_members: older } = await client.get(`/meshes/${mesh.id}/names`);
+  const rows = names.map(({ name, target, forwarded, servers = [target], site, state }) => ({
     name,
-    target: forwarded ? `DNS server ${target}` : target,
+    target: forwarded ? `DNS server ${servers.join(", ")}` : target,
     site,
     here: STATES[state] ?? state,
   }));
@@ -39,6 +39,7 @@ export async function givenNames(client, mesh, changed) {
       rows.length ? table(rows, ["name", "target", "site", "here"], removeButton) : hint("No names have been given."),
       accepted.length ? hint(`This host accepts names in ${accepted.join(", ")}.`) : null,
       older.length ? hint(`The older version of smegmesh on ${older.join(", ")} does not know these names.`) : null,
+      warnings.map(hint),
       notes.map((note) => hint(`${note.message}: ${note.hint}`)),
       field("Name", input("name", "wiki", true), "A label, or a full name such as *.lab.example.org or office.lan."),
       field("Target", input("target", "web", true), "A member, or an address in a shared network."),
@@ -49,16 +50,19 @@ export async function givenNames(client, mesh, changed) {
           ["forwarded-domains", "the DNS server of this domain"],
         ]),
       ),
-      field("Site", input("site", "", false), "Needed only if several sites have that address."),
+      field("Second server", input("second", "", false), "Only for a DNS server. Both servers may end in :PORT."),
+      field("Site", input("site", "", false), "If several sites have that address, or the DNS server is a member."),
       h("label", { class: "check" }, h("input", { name: "replace", type: "checkbox" }), "Replace the present target"),
     ],
     "Add",
-    async ({ name, target, kind, site, replace }) => {
-      const added = await client.request("PUT", path(kind, name), { target, site: site || null, replace: !!replace });
+    async ({ name, target, kind, second, site, replace }) => {
+      if (second && kind === "names") throw new Error("Only a forwarded domain can have a second server.");
+      const body = { target, site: site || null, replace: !!replace, ...(second && { second }) };
+      const added = await client.request("PUT", path(kind, name), body);
       const sentences = [
         `${added.name} was added`,
         added.domain && `Each host has to accept ${added.domain}`,
-        added.refused.length && `The rules keep ${added.refused.length} of the members from port 53 of this server`,
+        ...(added.warnings ?? []).map((warning) => `Warning: ${warning}`),
       ];
       close();
       changed(sentences.filter(Boolean).join(". "));

@@ -17,7 +17,7 @@ import os
 import secrets
 import select
 import socket
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 
 import dns.exception
@@ -28,7 +28,9 @@ from msgspec import Struct, field
 from smeg.edges.dns.nameservers import PORT, Server
 from smeg.model.exits import ANY_DNS_SERVER
 from smeg.model.interface import DIRECT_MARK, EXIT_MARK
+from smeg.model.settings.given_names import DnsServer
 from smeg.names.forwarding import ToOffice
+from smeg.names.office_silence import OfficeSilence, Suspect
 from smeg.schedule import Schedule
 
 TURN = 1.0
@@ -64,6 +66,8 @@ class _Lookup(Struct, eq=False):
     mark: int = 0
     links: Mapping[Server, str | None] = {}
     """The interface that leads to a server, unless an exit diverts the query."""
+    nearby: Collection[Server] = ()
+    """The servers that are asked without `interface`, because they are this host or its neighbours."""
     turn_ends_at: float = 0.0
     attempts: list[_Attempt] = field(default_factory=list)
     failure: bytes | None = None
@@ -89,6 +93,7 @@ class DnsForwarder:
         """By descriptor."""
         self._silent_until: dict[Server, float] = {}
         self._epoll = select.epoll()
+        self.office_silence = OfficeSilence()
 
     @property
     def descriptor(self) -> int:
@@ -127,14 +132,37 @@ class DnsForwarder:
         self._begin(_Lookup(query, raw, tcp, done, [server], now))
 
     def ask_office(self, office: ToOffice, raw: bytes, tcp: bool, done: Callable[[bytes], None], now: float) -> None:
-        """Send a query to the server of a forwarded domain. `done` gets the corrected answer, or SERVFAIL."""
+        """Send a query to the servers of a forwarded domain. `done` gets the corrected answer, or SERVFAIL."""
 
         def correct(answer: bytes | None) -> None:
+            for server in office.domain.servers:
+                if self._is_silent(office, server):
+                    self.office_silence.query_unanswered(office, server, now)
             done(office.corrected(answer, tcp))
 
-        servers = [(str(address), PORT) for address in office.mesh.server_addresses(office.server)]
+        self._ask_office_servers(office, office.domain.servers, raw, tcp, correct, now)
+
+    def _ask_office_servers(
+        self, office: ToOffice, servers: Sequence[DnsServer], raw: bytes, tcp: bool, done: OnAnswer, now: float
+    ) -> None:
+        in_turn = self._in_turn([address for each in servers for address in _addresses(office, each)], now)
+        nearby = [address for each in servers if office.mesh.is_here(each.host) for address in _addresses(office, each)]
+        interface = office.mesh.interface
         # The mark keeps the query from being diverted to an exit.
-        self._begin(_Lookup(office.query, raw, tcp, correct, servers, now, office.interface, DIRECT_MARK))
+        self._begin(_Lookup(office.query, raw, tcp, done, in_turn, now, interface, DIRECT_MARK, nearby=nearby))
+
+    def _test_office_server(self, suspect: Suspect, now: float) -> None:
+        test = suspect.test()
+
+        def record(answer: bytes | None) -> None:
+            self.office_silence.tested(suspect, answer is None and self._is_silent(test, suspect.server))
+
+        self._ask_office_servers(test, [suspect.server], test.query.to_wire(), False, record, now)
+
+    def _is_silent(self, office: ToOffice, server: DnsServer) -> bool:
+        """False if no query could be sent to the server."""
+        addresses = _addresses(office, server)
+        return bool(addresses) and all(each in self._silent_until for each in addresses)
 
     def _in_turn(self, servers: Sequence[Server], now: float) -> list[Server]:
         return sorted(servers, key=lambda server: self._silent_until.get(server, now) > now)
@@ -168,6 +196,8 @@ class DnsForwarder:
                 self._ask_next(lookup, schedule.now)
             else:
                 self._finish(lookup, lookup.failure)
+        for suspect in self.office_silence.due_tests(schedule):
+            self._test_office_server(suspect, schedule.now)
 
     def close(self) -> None:
         for attempt in list(self._attempts.values()):
@@ -197,7 +227,7 @@ class DnsForwarder:
         query_id = secrets.token_bytes(2)
         message = query_id + lookup.raw[2:]
         try:
-            if lookup.interface:
+            if lookup.interface and server not in lookup.nearby:
                 one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, lookup.interface.encode())
             if lookup.mark:
                 one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, lookup.mark)
@@ -282,6 +312,10 @@ def _connect(one: socket.socket, address: tuple[object, ...], link: str | None) 
         # Without the capability NET_RAW, the socket stays bound.
         with suppress(PermissionError):
             one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"")
+
+
+def _addresses(office: ToOffice, server: DnsServer) -> list[Server]:
+    return [(str(address), server.port) for address in office.mesh.server_addresses(server.host)]
 
 
 def is_resolved(answer: bytes | None) -> bool:

@@ -17,15 +17,18 @@ from smeg.commands.names import (
 )
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import MAX_TIME
+from smeg.documents.lineage import ChangeId
 from smeg.documents.signed_settings import LONGEST
-from smeg.domains import MAX_DOMAINS, closest
+from smeg.domains import MAX_DOMAINS, USUAL_ZONE, closest
 from smeg.errors import LocalError
-from smeg.local.admin.name_targets import find_target, refused_askers
+from smeg.local.admin.name_targets import TargetFinder, refused_askers
 from smeg.local.carrying_out import method_carries_out
 from smeg.local.context import MeshContext
 from smeg.local.saving import Change
+from smeg.model.name_warnings import incomplete_name, kept_from_server, older_members
 from smeg.model.naming import names_of
-from smeg.model.settings.given_names import MAX_NAMES, WILDCARD, GivenName, GivenNames, full_name, key_of
+from smeg.model.settings import forwardings
+from smeg.model.settings.given_names import MAX_NAMES, WILDCARD, Forwarding, GivenName, GivenNames, full_name, key_of
 from smeg.model.settings.name_merging import SETTING, Decision, pack
 from smeg.names.outside import endpoint_names
 
@@ -48,13 +51,16 @@ class NameGiver:
 
     @method_carries_out(ADD_NAME)
     def add(self, arguments: NewName) -> Change[ChangedName]:
-        name = GivenName(self._key(arguments["name"], arguments), find_target(self._context, arguments))
+        name = self._finder(arguments).name(self._key(arguments["name"], arguments), arguments["target"])
         if name.is_outside and name.is_exact and "." not in name.base:
             raise LocalError("bad-argument", f"{name.key} is a top-level domain", "leave out the dot")
         if name.is_outside and name.is_exact and name.base in endpoint_names([self._directory.members]):
             message = f"{name.base} is the endpoint of a member, which has to be found without the mesh"
             raise LocalError("name-taken", message, "choose another name")
-        return self._give(name, arguments, [])
+        change, zone = self._give(name, arguments), _zones(arguments)["zone"]
+        assert change.answer is not None
+        change.answer["warnings"] = list(incomplete_name(self._context.facts, name, self._directory.mesh_name, zone))
+        return change
 
     @method_carries_out(FORWARD_DOMAIN)
     def forward(self, arguments: NewForward) -> Change[ChangedName]:
@@ -62,8 +68,19 @@ class NameGiver:
         if key.startswith(WILDCARD) or not key.endswith("."):
             message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
             raise LocalError("bad-argument", message, "give a domain such as office.lan")
-        server = find_target(self._context, arguments)
-        return self._give(GivenName(key, server, is_forwarded=True), arguments, refused_askers(self._context, server))
+        name = self._finder(arguments).forwarded_domain(key, arguments["target"], arguments.get("second"))
+        context, members = self._context, self._directory.everybody()
+        servers = {each: each.text(lambda node: members[node].record.name) for each in name.servers}
+        refused = {each: refused_askers(context, each) for each in servers}
+        change = self._give(name, arguments)
+        assert change.answer is not None
+        change.answer["servers"] = list(servers.values())
+        change.answer["refused"] = list(dict.fromkeys(asker for askers in refused.values() for asker in askers))
+        change.answer["warnings"] = [
+            *(kept_from_server(askers, servers[each], each.port) for each, askers in refused.items() if askers),
+            *older_members(context.facts, [name]),
+        ]
+        return change
 
     @method_carries_out(REMOVE_NAME)
     def remove(self, arguments: OneName) -> Change[ChangedName]:
@@ -73,7 +90,12 @@ class NameGiver:
         if not known:
             message = f"no admin has given the name {self._full_name(key, arguments)}"
             raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
-        return self._decide(min(known, key=lambda each: each.name is None).key, None, arguments, [])
+        return self._decide(min(known, key=lambda each: each.name is None).key, None, arguments)
+
+    def _finder(self, arguments: NameTarget) -> TargetFinder:
+        labels, apexes = (self._directory.mesh_name, self._context.mesh), (_zones(arguments)["zone"], USUAL_ZONE)
+        zones = [f"{label}.{apex}" for label in labels for apex in apexes]
+        return TargetFinder(self._context, zones, arguments.get("site"))
 
     def _key(self, text: str, arguments: Mapping[str, object]) -> str:
         """Raises `LocalError`, also if this node is no admin."""
@@ -87,7 +109,7 @@ class NameGiver:
     def _full_name(self, key: str, arguments: Mapping[str, object]) -> str:
         return full_name(key, f"{self._directory.mesh_name}.{_zones(arguments)['zone']}")
 
-    def _give(self, name: GivenName, arguments: NameTarget, refused: list[str]) -> Change[ChangedName]:
+    def _give(self, name: GivenName, arguments: NameTarget) -> Change[ChangedName]:
         zones, present = _zones(arguments), self._directory.facts.settings.given_names.by_key
         if name.is_outside and (name.base == zones["zone"] or closest(name.base, zones["mesh_zones"])):
             raise LocalError("bad-argument", f"{name.base} is reserved for the zones of meshes", "use another domain")
@@ -97,7 +119,7 @@ class NameGiver:
         elif present[name.key] != name and not arguments.get("replace"):
             message = f"{self._full_name(name.key, arguments)} already leads elsewhere"
             raise LocalError("name-taken", message, "to change its target, add --replace")
-        return self._decide(name.key, name, arguments, refused)
+        return self._decide(name.key, name, arguments)
 
     def _check_is_unused(self, key: str) -> None:
         members = self._directory.everybody()
@@ -113,16 +135,16 @@ class NameGiver:
             if device.name == label and (key == label or peer in names_of(members[device.first_peer or serving])):
                 raise LocalError("name-taken", f"{key} already leads to a device", "choose another name")
 
-    def _decide(
-        self, key: str, name: GivenName | None, arguments: Mapping[str, object], refused: list[str]
-    ) -> Change[ChangedName]:
+    def _decide(self, key: str, name: GivenName | None, arguments: Mapping[str, object]) -> Change[ChangedName]:
         """A decision that counts already is signed again only to settle a conflict."""
         signer, merged = self._context.settings, self._directory.facts.settings.merged_names
         before = merged.decisions.get(key)
         answer = ChangedName(
             name=self._full_name(key, arguments),
             domain=name.base if name is not None and name.is_outside else None,
-            refused=refused,
+            refused=[],
+            servers=[],
+            warnings=[],
             changed=before is None or before.name != name or key in merged.lost,
         )
         if not answer["changed"]:
@@ -140,7 +162,21 @@ class NameGiver:
                 raise LocalError("too-many-names", f"the names would take more than {LONGEST} bytes", _MAKE_ROOM)
             return packed
 
-        return Change(documents=signer.change(self._directory.setting(SETTING), value).documents, answer=answer)
+        signed = signer.change(self._directory.setting(SETTING), value)
+        if name is None or name.forwarding == Forwarding():
+            return Change(documents=signed.documents, answer=answer)
+        # The details come first, so that members rarely have the domain without them.
+        documents = *self._sign_forwarding(name, (admin, signed.number)), *signed.documents
+        return Change(documents=tuple(dict.fromkeys(documents)), answer=answer)
+
+    def _sign_forwarding(self, name: GivenName, change: ChangeId) -> tuple[bytes, ...]:
+        directory, standing = self._directory, self._directory.setting(forwardings.SETTING)
+        merged = directory.facts.settings.merged_names
+        others = forwardings.still_needed(directory.setting(SETTING), merged, standing.rivals)
+        packed = forwardings.pack({**others, (name.key, change): name.forwarding})
+        if len(packed) > LONGEST:
+            raise LocalError("too-many-names", f"the DNS servers would take more than {LONGEST} bytes", _MAKE_ROOM)
+        return self._context.settings.change(standing, lambda _: packed).documents
 
 
 def _zones(arguments: Mapping[str, object]) -> HostZones:

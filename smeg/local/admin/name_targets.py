@@ -1,56 +1,101 @@
-"""Finds the member or the machine to which an admin wants a name to lead."""
+"""Finds the member or the machine to which an admin wants a name to lead, and the DNS servers of a forwarded domain.
+
+A target may be typed in any form in which smegmesh shows it: as a name, a long name, an id, or an address.
+"""
 
 from __future__ import annotations
 
-from ipaddress import IPv6Address, ip_address, ip_network
+import re
+from collections.abc import Collection
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
-from smeg.commands.names import NameTarget
 from smeg.dns_labels import label_or_text
 from smeg.documents.keys import NodeKey
+from smeg.domains import without_zone
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
-from smeg.local.lookup import find_member
-from smeg.model.settings.given_names import Machine
+from smeg.local.lookup import find_member, member_at
+from smeg.model.settings.given_names import DNS_PORT, MAX_PORT, DnsServer, Forwarding, GivenName, Machine
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_of
 from smeg.rules.verdicts import Judge
 
-
-def find_target(context: MeshContext, arguments: NameTarget) -> NodeKey | Machine:
-    """Raises `LocalError`."""
-    text, site = arguments["target"].strip(), label_or_text(arguments.get("site") or "")
-    try:
-        address = ip_address(text)
-    except ValueError:
-        if site:
-            raise LocalError("bad-argument", f"{text[:60]!r} is not an address", "a member needs no site") from None
-        return find_member(context.directory, text).key
-    if isinstance(address, IPv6Address):
-        hint = "give the name of a member, or the IPv4 address of a machine in a shared network"
-        raise LocalError("bad-argument", "a name cannot lead to an IPv6 address", hint)
-    sites = [each for each in context.facts.sites.having(address) if site in ("", each)]
-    if not sites:
-        where = f" at the site {site[:63]}" if site else ""
-        hint = "`smeg-cli shares` lists the networks and their sites; give a member by its name"
-        raise LocalError("bad-argument", f"members reach no shared network with {address}{where}", hint)
-    if len(sites) > 1:
-        message = f"several sites have the address {address}: {', '.join(sites)}"
-        raise LocalError("bad-argument", message, "choose one with --site")
-    return Machine(sites[0], address)
+_WITH_PORT = re.compile(r"(\[.*\]|[^:]*):([^:]*)|(.*)#(.*)")
+"""`HOST:PORT`, or `HOST#PORT` as in dnsmasq and Pi-hole."""
+_SITES_HINT = "`smeg-cli shares` lists the networks and their sites"
 
 
-def refused_askers(context: MeshContext, server: NodeKey | Machine) -> list[str]:
-    """The names of the members that the rules do not let reach port 53 of a server by both UDP and TCP."""
-    directory = context.directory
+class TargetFinder:
+    """`zones` are the zones in which the mesh's names may be typed. All methods raise `LocalError`."""
+
+    def __init__(self, context: MeshContext, zones: Collection[str], site: str | None) -> None:
+        self._context = context
+        self._zones = zones
+        self._site = label_or_text(site or "")
+
+    def name(self, key: str, text: str) -> GivenName:
+        target = self._find(text)
+        if self._site and not isinstance(target, Machine):
+            raise LocalError("bad-argument", f"{text[:60]!r} is a member", "a name of a member needs no site")
+        return GivenName(key, target)
+
+    def forwarded_domain(self, key: str, first_text: str, second_text: str | None) -> GivenName:
+        first, second = self._server(first_text), self._server(second_text) if second_text else None
+        if first == second:
+            raise LocalError("bad-argument", "the second server is the same as the first", "leave it out")
+        if self._site and self._site not in self._context.facts.sites.names:
+            raise LocalError("bad-argument", f"no network is shared at the site {self._site[:63]}", _SITES_HINT)
+        # A machine has its own site.
+        has_member = any(each is not None and not isinstance(each.host, Machine) for each in (first, second))
+        return GivenName(key, first.host, True, Forwarding(first.port, second, self._site if has_member else ""))
+
+    def _server(self, text: str) -> DnsServer:
+        parts = _WITH_PORT.fullmatch(text.strip())
+        if parts is None:
+            return DnsServer(self._find(text), DNS_PORT)
+        host, port = (each for each in parts.groups() if each is not None)
+        if not re.fullmatch("[0-9]{1,5}", port) or not 0 < int(port) <= MAX_PORT:
+            raise LocalError("bad-argument", f"{port[:20]!r} is not a port", "write a server such as 192.168.1.1:5353")
+        return DnsServer(self._find(host), int(port))
+
+    def _find(self, text: str) -> NodeKey | Machine:
+        text = without_zone(text.strip().removeprefix("[").removesuffix("]"), self._zones)
+        if (member := member_at(self._context, text)) is not None:
+            return member.key
+        with suppress(ValueError):
+            return self._machine(ip_address(text), self._site)
+        label, _, site = text.partition(".")
+        if site and self._site in ("", site):
+            with suppress(ValueError):
+                return self._machine(IPv4Address(label.replace("-", ".")), site)
+        return find_member(self._context.directory, text).key
+
+    def _machine(self, address: IPv4Address | IPv6Address, site: str) -> Machine:
+        if isinstance(address, IPv6Address):
+            hint = "give a member, or the IPv4 address of a machine in a shared network"
+            raise LocalError("bad-argument", f"no member has the address {address}", hint)
+        found = [each for each in self._context.facts.sites.machines_at(address) if site in ("", each.site)]
+        if not found:
+            where = f" at the site {site[:63]}" if site else ""
+            message = f"{address} is the address of no member, and is in no shared network{where} that members reach"
+            raise LocalError("bad-argument", message, _SITES_HINT)
+        if len(found) > 1:
+            message = f"several sites have the address {address}: {', '.join(each.site for each in found)}"
+            raise LocalError("bad-argument", message, "choose one with --site")
+        return found[0]
+
+
+def refused_askers(context: MeshContext, server: DnsServer) -> list[str]:
+    """The names of the members that the rules do not let reach a server by both UDP and TCP."""
+    directory, host = context.directory, server.host
     rules = rules_of(context.facts.settings.rules.setting)
-    address = (
-        context.facts.sites.address_of(server) if isinstance(server, Machine) else directory.everybody()[server].address
-    )
+    address = context.facts.sites.address_of(host) if isinstance(host, Machine) else directory.everybody()[host].address
     if rules.text is None or address is None:
         return []
     access = rules.access(known_entities(context.facts))
-    judge, ports = Judge(access, ()), (read_service("53/udp"), read_service("53/tcp"))
+    judge, ports = Judge(access, ()), (read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp"))
     return [
         entity.name
         for end in judge.at(ip_network(address), is_source=False)[:1]

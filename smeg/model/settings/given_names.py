@@ -11,7 +11,7 @@ Each host chooses the zone of its meshes (`dnsZone`). So the *key* of a name is 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cached_property
 from ipaddress import IPv4Address
 
@@ -25,6 +25,7 @@ MAX_NAMES = 1000
 MAX_INSIDE_LENGTH = 127
 """Characters of a name before the mesh's zone."""
 WILDCARD = "*."
+DNS_PORT, MAX_PORT = 53, 65535
 _MACHINE_LABEL = re.compile(r"[0-9]{1,3}(-[0-9]{1,3}){3}")
 
 
@@ -35,11 +36,38 @@ class Machine(Struct, frozen=True):
     address: IPv4Address
 
 
+class DnsServer(Struct, frozen=True):
+    host: NodeKey | Machine
+    port: int = DNS_PORT
+
+    def text(self, member_name: Callable[[NodeKey], str]) -> str:
+        """The server as `name forward` takes it."""
+        host = str(self.host.address) if isinstance(self.host, Machine) else member_name(self.host)
+        return host if self.port == DNS_PORT else f"{host}:{self.port}"
+
+
+class Forwarding(Struct, frozen=True):
+    """The details of a forwarded domain that release 5 does not know. `forwardings.py` stores them."""
+
+    port: int = DNS_PORT
+    """The port of the first server."""
+    second: DnsServer | None = None
+    site: str = ""
+    """The site whose addresses are in the answers. If it is empty, the sites of the servers count."""
+
+
 class GivenName(Struct, frozen=True):
     key: str
     target: NodeKey | Machine
     is_forwarded: bool = False
     """Whether the target is the DNS server for the name and for all names below it."""
+    forwarding: Forwarding = Forwarding()
+
+    @property
+    def servers(self) -> tuple[DnsServer, ...]:
+        """The DNS servers of a forwarded domain, in the order in which they are asked."""
+        first, second = DnsServer(self.target, self.forwarding.port), self.forwarding.second
+        return (first,) if second is None else (first, second)
 
     @property
     def is_outside(self) -> bool:

@@ -23,8 +23,9 @@ from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.documents.lineage import ChangeId, has_seen
 from smeg.foreign_json import parse_json
-from smeg.model.settings.given_names import GivenName, GivenNames, Machine, checked_key
+from smeg.model.settings.given_names import Forwarding, GivenName, GivenNames, Machine, checked_key
 from smeg.model.settings.standing import Rival
+from smeg.replacing import replace
 
 SETTING = "names"
 MAX_REMOVED = 256
@@ -33,6 +34,8 @@ MAX_UNPACKED = 1024 * 1024
 """In bytes."""
 _KEY_BYTES = 32
 _Index = Annotated[int, Meta(ge=0)]
+Forwardings = Mapping[tuple[str, ChangeId], Forwarding]
+"""By the key and the change of their decisions."""
 
 
 class Decision(Struct, frozen=True):
@@ -53,7 +56,7 @@ class MergedNames(Struct, frozen=True):
     """False if a version could not be read."""
 
 
-class _Target(Struct, frozen=True, omit_defaults=True):
+class PackedTarget(Struct, frozen=True, omit_defaults=True):
     member: bytes = b""
     site: str = ""
     address: str = ""
@@ -70,7 +73,7 @@ class _Row(Struct, array_like=True):
 
 class _Value(Struct):
     admins: list[bytes]
-    targets: list[_Target]
+    targets: list[PackedTarget]
     names: list[_Row]
 
 
@@ -78,16 +81,23 @@ def names_in(decisions: Iterable[Decision]) -> GivenNames:
     return GivenNames(each.name for each in decisions if each.name is not None)
 
 
-def merge(rivals: Sequence[Rival]) -> MergedNames:
+def merge(rivals: Sequence[Rival], forwardings: Forwardings) -> MergedNames:
     versions = [(each.change, read) for each in rivals if (read := unpack(each.setting.value)) is not None]
     standing: defaultdict[str, list[Decision]] = defaultdict(list)
     for _, decisions in versions:
         for key, each in decisions.items():
             if all(its.get(key) == each or not has_seen(change.seen, each.change) for change, its in versions):
-                standing[key].append(each)
+                standing[key].append(_with_forwarding(each, forwardings))
     won = {key: max(found, key=_rank) for key, found in standing.items()}
     lost = frozenset(key for key, found in standing.items() if any(each.name != won[key].name for each in found))
     return MergedNames(won, lost, is_complete=len(versions) == len(rivals))
+
+
+def _with_forwarding(decision: Decision, forwardings: Forwardings) -> Decision:
+    name, forwarding = decision.name, forwardings.get((decision.key, decision.change))
+    if name is None or not name.is_forwarded or forwarding is None:
+        return decision
+    return replace(decision, name=replace(name, forwarding=forwarding))
 
 
 def _rank(decision: Decision) -> tuple[bool, int, ChangeId]:
@@ -98,11 +108,11 @@ def pack(decisions: Mapping[str, Decision]) -> bytes:
     """The value of a version. It leaves out the oldest removals."""
     removals = sorted((each for each in decisions.values() if each.name is None), key=_rank)[-MAX_REMOVED:]
     admins: dict[bytes, int] = {}
-    targets: dict[_Target, int] = {}
+    targets: dict[PackedTarget, int] = {}
     rows = []
     for each in (*(each for each in decisions.values() if each.name is not None), *removals):
         (admin, version), name = each.change, each.name
-        target = None if name is None else targets.setdefault(_packed_target(name.target), len(targets))
+        target = None if name is None else targets.setdefault(packed_target(name.target), len(targets))
         is_forwarded = name is not None and name.is_forwarded
         rows.append(_Row(each.key, target, is_forwarded, admins.setdefault(admin, len(admins)), version, each.at))
     return zlib.compress(msgspec.json.encode(_Value(list(admins), list(targets), rows)))
@@ -113,7 +123,7 @@ def unpack(value: bytes) -> Mapping[str, Decision] | None:
     """The decisions in a version, by key. None if the version cannot be read."""
     try:
         content = msgspec.convert(parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED)), _Value)
-        targets = [_read_target(each) for each in content.targets]
+        targets = [read_target(each) for each in content.targets]
         return {
             checked_key(row.key): Decision(
                 row.key,
@@ -127,11 +137,13 @@ def unpack(value: bytes) -> Mapping[str, Decision] | None:
         return None
 
 
-def _packed_target(target: NodeKey | Machine) -> _Target:
-    return _Target(site=target.site, address=str(target.address)) if isinstance(target, Machine) else _Target(target)
+def packed_target(target: NodeKey | Machine) -> PackedTarget:
+    if isinstance(target, Machine):
+        return PackedTarget(site=target.site, address=str(target.address))
+    return PackedTarget(target)
 
 
-def _read_target(target: _Target) -> NodeKey | Machine:
+def read_target(target: PackedTarget) -> NodeKey | Machine:
     """Raises `ValueError`."""
     if len(target.member) == _KEY_BYTES:
         return NodeKey(target.member)

@@ -15,8 +15,8 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.signed_settings import Setting
 from smeg.model import ipv4
 from smeg.model.devices.evictions import evicted_key, name_and_reason
-from smeg.model.settings import tags
-from smeg.model.settings.given_names import Machine
+from smeg.model.settings import forwardings, tags
+from smeg.model.settings.given_names import DNS_PORT, Machine
 from smeg.model.settings.name_merging import Decision, unpack
 from smeg.model.settings.tag_merging import signed_tags
 
@@ -85,6 +85,22 @@ def _describe(decision: Decision, member_name: MemberName) -> str:
     target = given.target
     place = f"{target.address} at {target.site}" if isinstance(target, Machine) else member_name(target)
     return f"{name} is forwarded to {place}" if given.is_forwarded else f"{name} leads to {place}"
+
+
+def of_forwardings(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+    """A line for each entry, from the oldest version that the admin of the entry has signed."""
+    lines = {}
+    for version in versions:
+        for (key, change), each in (forwardings.unpack(version.value) or {}).items():
+            details = (
+                "" if each.port == DNS_PORT else f"the port {each.port}",
+                "" if each.second is None else f"the second server {each.second.text(member_name)}",
+                each.site and f"the site {each.site}",
+            )
+            if change[0] == version.by:
+                detail = f"{key.removesuffix('.')} is forwarded with {', '.join(filter(None, details))}"
+                lines[key, change] = HistoryLine(version, detail, change=(version.at, change[1]))
+    return iter(lines.values())
 
 
 def of_evicted_device(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:

@@ -24,7 +24,7 @@ from smeg.documents.signed_settings import Setting
 from smeg.errors import Problem
 from smeg.model import enforced_rules, ipv4
 from smeg.model.devices import evictions
-from smeg.model.settings import name_merging, setting_history, tags
+from smeg.model.settings import forwardings, name_merging, setting_history, tags
 from smeg.model.settings.setting_history import HistoryLine, MemberName
 from smeg.model.settings.standing import Rival, Standing
 from smeg.problems.kind import ProblemKind
@@ -102,7 +102,7 @@ def _tags_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None
     ]
     if not overruled:
         return None
-    named = _listed(overruled)
+    named = listed(overruled)
     message = f"in {mesh.name}, one admin gave a tag while another took it away, so it is gone: {named}"
     return TAGS_CONFLICT.problem(message)
 
@@ -114,15 +114,17 @@ def _merged_tags(standings: Standings, mesh: MeshAndSigners) -> Iterator[tuple[S
 
 
 def _names_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None:
-    standing = standings.get(name_merging.SETTING)
-    if standing is None or not (lost := name_merging.merge(standing.rivals).lost):
+    rivals = (
+        standings[name].rivals if name in standings else () for name in (name_merging.SETTING, forwardings.SETTING)
+    )
+    if not (lost := forwardings.merge_with_names(*rivals).lost):
         return None
-    named = _listed([key.removesuffix(".") for key in lost])
+    named = listed([key.removesuffix(".") for key in lost])
     message = f"in {mesh.name}, admins changed {named} without knowing of each other, so one change is not in force"
     return NAMES_CONFLICT.problem(message)
 
 
-def _listed(words: list[str]) -> str:
+def listed(words: list[str]) -> str:
     return ", ".join(sorted(words)[:MAX_NAMED]) + (" and more" if len(words) > MAX_NAMED else "")
 
 
@@ -157,6 +159,14 @@ KINDS = (
         conflict=_names_conflict,
         event="names-changed",
         history=setting_history.of_names,
+        importance=Importance.WHOLE_MESH,
+    ),
+    SettingKind(
+        name=forwardings.SETTING,
+        merge=Merge.ITEM_BY_ITEM,
+        conflict=None,
+        event="names-changed",
+        history=setting_history.of_forwardings,
         importance=Importance.WHOLE_MESH,
     ),
     SettingKind(

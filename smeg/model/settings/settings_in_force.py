@@ -13,7 +13,7 @@ from smeg.documents.records import Member
 from smeg.documents.removes import AdminDocument
 from smeg.model import enforced_rules, ipv4
 from smeg.model.devices.evictions import evicted_by_settings
-from smeg.model.settings import name_merging, tags
+from smeg.model.settings import forwardings, name_merging, tags
 from smeg.model.settings.given_names import GivenNames
 from smeg.model.settings.standing import SettingsClock, Standing, standing_of, standings
 
@@ -44,7 +44,8 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def merged_names(self) -> name_merging.MergedNames:
-        return name_merging.merge(self.standing(name_merging.SETTING).rivals)
+        names = self.standing(name_merging.SETTING)
+        return forwardings.merge_with_names(names.rivals, self.standing(forwardings.SETTING).rivals)
 
     @cached_property
     def given_names(self) -> GivenNames:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from smeg.errors import LocalError
+from smeg.model.settings import forwardings
 from tests.helpers.loopback import daemon_factory
 from tests.helpers.nodes import all_at_once, wait_for_value
 from tests.local.admins_world import MESH, AdminsWorld, Member
@@ -45,6 +46,40 @@ def test_names_that_are_refused(world: AdminsWorld, name: str, target: str, reas
     assert reason in refusal(world.hosts[0], "add-name", name=name, target=target).message
 
 
+def test_a_member_is_a_target_in_every_form_in_which_it_is_shown(world: AdminsWorld) -> None:
+    admin = world.hosts[0]
+    (row,) = (each for each in admin.dashboard.members(MESH)["members"] if each["name"] == "host2")
+    forms = "Host2.demo.smeg.", "web.demo.smeg", f"{row['node']}.demo.smeg", row["address"].upper()
+    assert [admin.do("add-name", name="wiki", target=each)["changed"] for each in forms] == [False] * 4
+    with_ports = f"[{row['address']}]:5353", "host2#5353", "web.demo.smeg:5353"
+    answers = [admin.do("forward-domain", domain="corp", target=each) for each in with_ports]
+    assert [each["servers"] for each in answers] == [["host2:5353"]] * 3
+    assert [each["changed"] for each in answers] == [True, False, False]
+    admin.do("remove-name", name="corp")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "reason"),
+    [
+        ({"target": "web:0"}, "a port"), ({"target": "web:65536"}, "a port"), ({"target": "web:"}, "a port"),
+        ({"second": "host2:53"}, "the same"), ({"second": "nobody"}, "no member"), ({"site": "moon"}, "site moon"),
+        ({"target": "web.work.smeg"}, "no member"), ({"target": "fd00::53"}, "no member"),
+    ],
+)  # fmt: skip
+def test_servers_that_are_refused(world: AdminsWorld, arguments: dict[str, str], reason: str) -> None:
+    assert reason in refusal(world.hosts[0], "forward-domain", **{"domain": "a", "target": "web", **arguments}).message
+
+
+@pytest.mark.parametrize(
+    ("name", "meant"),
+    [("git.web", "git.web.demo.smeg"), ("*.wiki", "*.wiki.demo.smeg"), ("git.demo", "git.demo.smeg"), ("a.org", None)],
+)
+def test_an_incomplete_name_gets_a_warning(world: AdminsWorld, name: str, meant: str | None) -> None:
+    warnings = world.hosts[0].do("add-name", name=name, target="web")["warnings"]
+    assert [f"if you meant {meant}," in each for each in warnings] == ([True] if meant else [])
+    world.hosts[0].do("remove-name", name=name)
+
+
 def test_a_member_can_neither_give_a_name_nor_take_a_given_name(world: AdminsWorld) -> None:
     other = world.hosts[1]
     assert "admin" in refusal(other, "add-name", name="git", target="host2").message
@@ -65,6 +100,8 @@ def test_forward_names_the_members_that_the_rules_keep_from_the_server(world: Ad
         admin.do("rules-apply", text=f"allow: [{{from: all, ports: {ports}}}]", replace=True)
         world.run(1.0)
         assert admin.do("forward-domain", domain="lan", target="web")["refused"] == refused
+    (warning,) = admin.do("forward-domain", domain="lan", target="web", second="web:5353", replace=True)["warnings"]
+    assert "host1 reach the DNS server host2:5353; allow 5353/udp" in warning
     assert admin.do("remove-name", name="lan")["name"] == "lan"
 
 
@@ -90,6 +127,30 @@ def test_changes_merge_name_by_name_and_a_removal_wins_before_the_later_change()
     away.do("admin-remove", node="host2")
     world.run(2.0)
     assert (targets(member), away.told("notes")) == (merged, {})
+
+
+def test_the_details_of_a_forwarded_domain_go_with_the_change_that_wins() -> None:
+    world = AdminsWorld(3, hosts=2)
+    away, home = world.hosts
+    away.do("forward-domain", domain="plain.lan", target="host1:1")
+    world.run(2.0)
+    world.cut_off(away)
+    for admin, port in ((away, 1), (home, 2)):
+        world.run(5.0)
+        for domain in ("both.lan", f"only{port}.lan"):
+            admin.do("forward-domain", domain=domain, target=f"host1:{port}", second=admin.name)
+    home.do("forward-domain", domain="plain.lan", target="host1", replace=True)
+    world.heal()
+    assert "changed both.lan without" in away.told("notes")["names-conflict"]
+    away.do("forward-domain", domain="last.lan", target="host2:3")
+    world.run(2.0)
+    for host in world.hosts:
+        rows = host.dashboard.names(host.dashboard.find(MESH)).listed()["names"]
+        assert {row["name"]: " ".join(row["servers"]) for row in rows} == {
+            "both.lan": "host1:2 host2", "only1.lan": "host1:1 host1", "only2.lan": "host1:2 host2",
+            "plain.lan": "host1", "last.lan": "host2:3",
+        }  # fmt: skip
+    assert len(forwardings.unpack(away.versions(forwardings.SETTING)[0].value)) == 4
 
 
 @pytest.mark.slow

@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from smeg.documents.signed_settings import LONGEST
+from smeg.model.settings import forwardings
 from smeg.model.settings.given_names import MAX_NAMES, GivenName
 from smeg.model.settings.name_merging import MAX_REMOVED, Decision, pack, unpack
 from tests.helpers.builders import WALL
@@ -33,3 +34,10 @@ def test_a_version_with_an_impossible_name_is_not_read(key: str) -> None:
 )
 def test_a_damaged_version_is_not_read(text: bytes) -> None:
     assert unpack(text) is unpack(zlib.compress(text)) is None
+
+
+@pytest.mark.parametrize("field", [b'"port":0', b'"site":"a.b"', b'"second":{"address":"::1"}', b'"second":['])
+def test_damaged_details_of_a_forwarded_domain_are_not_read(field: bytes) -> None:
+    entry = b'[{"key":"lan.","admin":"","version":1,%s}]'
+    assert forwardings.unpack(zlib.compress(entry % b'"port":1'))
+    assert forwardings.unpack(zlib.compress(entry % field)) is None

@@ -1,0 +1,51 @@
+"""The warnings about a given name that is valid, but may not work as the admin expects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from smeg.gossip_versions import Since
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.naming import names_of
+from smeg.model.settings.given_names import DNS_PORT, Forwarding, GivenName
+from smeg.model.settings.setting_kinds import listed
+
+
+def incomplete_name(facts: MeshFacts, name: GivenName, mesh_name: str, zone: str) -> Iterator[str]:
+    """`git.web` and `wiki.home` are outside domains, but were probably meant to be in the mesh's zone."""
+    if not name.is_outside:
+        return
+    typed, last = name.key.removesuffix("."), name.base.rpartition(".")[2]
+    if last in facts.settings.given_names.labels or any(last in names_of(each) for each in facts.members.values()):
+        complete = f"{typed}.{mesh_name}.{zone}"
+    elif last == mesh_name != name.base:
+        complete = f"{typed}.{zone}"
+    else:
+        return
+    yield f"{typed} is outside the mesh's zone; if you meant {complete}, remove {typed} and add that name"
+
+
+def kept_from_server(members: list[str], server: str, port: int) -> str:
+    remedy = f"allow {port}/udp and {port}/tcp there with `smeg-cli rules edit`"
+    return f"the rules do not let {listed(members)} reach the DNS server {server}; {remedy}"
+
+
+def older_members(facts: MeshFacts, names: Iterable[GivenName]) -> Iterator[str]:
+    """A warning for each forwarded domain that members of release 5 treat differently."""
+    if not (detailed := [name for name in names if name.forwarding != Forwarding()]):
+        return
+    records = (member.record for member in facts.members.values())
+    older = [each.name for each in records if Since.GIVEN_NAMES <= each.protocol < Since.FORWARDINGS]
+    for name in detailed if older else ():
+        if differences := " and ".join(_differences(facts, name)):
+            yield f"for {name.base}, the older version of smegmesh on {listed(older)} {differences}"
+
+
+def _differences(facts: MeshFacts, name: GivenName) -> Iterator[str]:
+    details = name.forwarding
+    if details.port != DNS_PORT:
+        yield f"asks port {DNS_PORT} instead of {details.port}"
+    if details.second is not None:
+        yield "never asks the second server"
+    if details.site and set(facts.sites_of(name.target)) != {details.site}:
+        yield f"ignores the site {details.site}, so the names may lead to machines elsewhere"

@@ -1,0 +1,86 @@
+"""The setting with the ports, second servers and sites of forwarded domains.
+
+They are not in the setting with the names, because an admin of release 5 would drop them whenever it changes a name.
+That release passes this setting on unread, and keeps the change id of each decision. So each entry here names the
+decision to which it belongs, and ends when any admin decides again about the domain. Entries never change, so the
+versions of several admins are simply joined.
+
+The value is compressed JSON.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta, Struct
+
+from smeg.dns_labels import label
+from smeg.documents.lineage import has_seen
+from smeg.foreign_json import parse_json
+from smeg.model.settings import name_merging
+from smeg.model.settings.given_names import DNS_PORT, MAX_PORT, DnsServer, Forwarding, checked_key
+from smeg.model.settings.name_merging import Forwardings, MergedNames, PackedTarget, packed_target, read_target
+from smeg.model.settings.setting_versions import seen_in
+from smeg.model.settings.standing import Rival, Standing
+from smeg.replacing import replace
+
+SETTING = "forwardings"
+_Port = Annotated[int, Meta(ge=1, le=MAX_PORT)]
+
+
+class _Entry(Struct, omit_defaults=True):
+    key: str
+    admin: bytes
+    version: int
+    port: _Port = DNS_PORT
+    site: str = ""
+    second: PackedTarget | None = None
+    second_port: _Port = DNS_PORT
+
+
+def merge_with_names(names: Sequence[Rival], forwardings: Sequence[Rival]) -> MergedNames:
+    """The arguments are the rivals of the two settings."""
+    merged = name_merging.merge(names, _joined(forwardings))
+    is_readable = all(unpack(each.setting.value) is not None for each in forwardings)
+    return replace(merged, is_complete=merged.is_complete and is_readable)
+
+
+def still_needed(names: Standing, merged: MergedNames, forwardings: Sequence[Rival]) -> Forwardings:
+    """The entries whose decisions count, or have not arrived here yet."""
+    seen, counting = seen_in(names.versions), {(key, each.change) for key, each in merged.decisions.items()}
+    return {of: each for of, each in _joined(forwardings).items() if of in counting or not has_seen(seen, of[1])}
+
+
+def _joined(rivals: Sequence[Rival]) -> Forwardings:
+    return {of: each for rival in rivals for of, each in (unpack(rival.setting.value) or {}).items()}
+
+
+def pack(forwardings: Forwardings) -> bytes:
+    entries = []
+    for (key, (admin, version)), each in forwardings.items():
+        entry = _Entry(key, admin, version, each.port, each.site)
+        if each.second is not None:
+            entry.second, entry.second_port = packed_target(each.second.host), each.second.port
+        entries.append(entry)
+    return zlib.compress(msgspec.json.encode(entries))
+
+
+@lru_cache(maxsize=16)
+def unpack(value: bytes) -> Forwardings | None:
+    """None if the version cannot be read."""
+    try:
+        text = zlib.decompressobj().decompress(value, name_merging.MAX_UNPACKED)
+        return {
+            (checked_key(each.key), (each.admin, each.version)): Forwarding(
+                each.port,
+                None if each.second is None else DnsServer(read_target(each.second), each.second_port),
+                each.site and label(each.site),
+            )
+            for each in msgspec.convert(parse_json(text), list[_Entry])
+        }
+    except (zlib.error, ValueError):
+        return None
