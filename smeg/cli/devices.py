@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
+from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -33,9 +35,29 @@ from smeg.commands.members import DeviceRow
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.model.devices.file_names import MAX_TUNNEL_NAME, SPARE_SUFFIX, is_accepted
 from smeg.model.devices.static_clients import NEVER
-from smeg.steps.devices import NewFiles, new_device, remove_device
+from smeg.steps.devices import NewFiles, new_device, own_device_name, remove_device
 
 _F = TypeVar("_F", bound=Callable[..., None])
+
+
+class _Expiry(Duration):
+    """A duration, or a value from the column EXPIRES: a local time, or `never`. The result for `never` is `NEVER`."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        text = str(value).strip()
+        if text.lower() == "never":
+            return NEVER
+        if re.match("[0-9]{4}-", text):
+            try:
+                seconds = round(datetime.fromisoformat(text).timestamp() - time.time())
+            except ValueError:
+                self.fail(f"{text!r} is not a time such as '2030-01-31 18:00'", param, ctx)
+            if seconds < 1:
+                self.fail(f"{text} is in the past", param, ctx)
+            value = f"{seconds}s"
+        return super().convert(value, param, ctx)
+
+
 _FILE_OPTIONS = (
     output_option("Write a file for the apps of Windows and macOS, such as laptop.conf."),
     click.option("--qr", is_flag=True, help="Show the QR code even in a pipe, or with --output."),
@@ -56,8 +78,9 @@ _FILE_OPTIONS = (
     click.option("--tag", "tags", multiple=True, metavar="TAG",
                  help="A tag by which rules can name the device; can be repeated. Only an admin can give tags."),
     click.option("--public-key", metavar="KEY", help="The public key of a key pair that was made on the device."),
-    click.option("--expires", type=Duration(MAX_STATIC_LIFETIME),
-                 help="How long the device may connect, such as 12h or 30d. A new device has no limit."),
+    click.option("--expires", type=_Expiry(MAX_STATIC_LIFETIME),
+                 help="How long the device may connect, such as 12h or 30d, or until when, as in `device list`. With "
+                      "`never`, it has no limit, like a new device."),
 )  # fmt: skip
 
 
@@ -102,6 +125,7 @@ def renew(settings: CliSettings, no_spare: bool, spare: str | None, **options: A
     """
     if no_spare and spare:
         raise click.UsageError("give either --spare or --no-spare")
+    options["name"] = own_device_name(settings.ask, options["mesh"], options["name"])
     if spare is None and not no_spare:
         present = settings.ask(PREPARE_DEVICE({"mesh": options["mesh"], "name": options["name"], "renew": True}))
         spare = present["spare_id"] or None
@@ -112,6 +136,8 @@ def _hand_over(
     settings: CliSettings, is_renewal: bool, output: Path | None, qr: bool, public_key: str | None, **options: object
 ) -> None:
     """Make the files of a device, and show or write them. The other `options` are named as in `DeviceWishes`."""
+    if options["expires"] == NEVER:
+        options |= {"expires": None, "never_expires": True}
     wishes = msgspec.convert({name: value for name, value in options.items() if value not in (None, ())}, DeviceWishes)
     if qr and public_key is not None:
         raise click.UsageError("the apps cannot read a code without a private key: leave out --qr or --public-key")
@@ -279,7 +305,7 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
 
     Run this on the peer that has added the device. The device keeps its name, its addresses and its tags.
     """
-    result = settings.ask(DISABLE_DEVICE({"mesh": mesh, "name": name}))
+    result = settings.ask(DISABLE_DEVICE({"mesh": mesh, "name": own_device_name(settings.ask, mesh, name)}))
     show_done(settings, result, f"{name} is disabled" if result["changed"] else f"{name} was disabled already")
     if result["spare"] and settings.machine_format is None:
         report("note", f"the spare peer {result['spare']} ends its tunnel, too, as soon as it learns of this change")
@@ -291,5 +317,5 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
 @with_settings
 def enable(settings: CliSettings, mesh: str, name: str) -> None:
     """Let a disabled device connect again, with the file that it has."""
-    result = settings.ask(ENABLE_DEVICE({"mesh": mesh, "name": name}))
+    result = settings.ask(ENABLE_DEVICE({"mesh": mesh, "name": own_device_name(settings.ask, mesh, name)}))
     show_done(settings, result, f"{name} may connect again" if result["changed"] else f"{name} was not disabled")

@@ -82,6 +82,8 @@ class DeviceWishes(InMesh, FileChoices):
     """The tags by which rules can name the device. Only an admin can give tags."""
     spare: NotRequired[str | None]
     """The name or id of another peer. The device gets a second file, which connects to that peer."""
+    never_expires: NotRequired[bool]
+    """Whether a device that is renewed loses its expiry. It has no effect together with `expires`."""
 
 
 class AddingWithDetails(DeviceWishes):

@@ -6,7 +6,7 @@ import os
 import socket
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from ipaddress import IPv4Network, IPv6Address, ip_network
+from ipaddress import IPv4Network, IPv6Address, ip_address, ip_network
 from typing import NotRequired
 
 from smeg.commands.declaration import Ask
@@ -34,6 +34,7 @@ from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import MAX_ENDPOINTS, parse_endpoint
 from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
+from smeg.domains import USUAL_ZONE, without_zone
 from smeg.errors import LocalError, SmegError
 from smeg.interface.wg_quick import DeviceFile, static_client
 from smeg.model.devices.file_names import SPARE_SUFFIX, file_name
@@ -126,7 +127,8 @@ def new_device(
     If the device may be unable to connect, `warn` gets the reasons before anything is changed, and may raise."""
     mesh = wishes["mesh"]
     template = ask(DEVICE_TEMPLATE({"mesh": mesh}))
-    device = ask(PREPARE_DEVICE({"mesh": mesh, "name": wishes["name"], "renew": renew, "spare": wishes.get("spare")}))
+    spare = wishes.get("spare") and without_zone(wishes["spare"] or "", _zones(template))
+    device = ask(PREPARE_DEVICE({"mesh": mesh, "name": wishes["name"], "renew": renew, "spare": spare}))
     plan = plan_files(wishes, device, template, ask(DEVICE_HOST({"mesh": mesh})), _addresses_of)
     seed = _seed_beside_peer(template)
     key = device_key(seed)
@@ -174,6 +176,7 @@ def _request(wishes: DeviceWishes, plan: FilePlan, wireguard: str) -> AddingWith
         "mesh": wishes["mesh"],
         "name": wishes["name"],
         "expires": wishes.get("expires"),
+        "never_expires": wishes.get("never_expires", False),
         "tags": wishes.get("tags", []),
         "wireguard": wireguard,
         "exit": plan.uses_exit,
@@ -255,9 +258,9 @@ class RemovedDevice(DeletedDevice):
 
 
 def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
-    """Remove a device of this node, or else evict that of another peer. `text` is its name, `NAME.PEER` or an
-    address."""
-    name = ".".join(map(label_or_text, text.split(".")))
+    """Remove a device of this node, or else evict that of another peer. `text` is its name, `NAME.PEER`, its long
+    name or an address."""
+    name = _without_mesh(ask, mesh, text)
     if removed := _remove_own(ask, mesh, name):
         return removed
     row = _find(ask(LIST_DEVICES({"mesh": mesh}))["devices"], name)
@@ -276,6 +279,28 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
     )
 
 
+def own_device_name(ask: Ask, mesh: str, text: str) -> str:
+    """The name of the device of this node that `text` means, as in `remove_device`. If there is no such device, the
+    daemon will refuse the result."""
+    if "." not in text and ":" not in text:
+        return text
+    name, rows = _without_mesh(ask, mesh, text), ask(LIST_DEVICES({"mesh": mesh}))["devices"]
+    return next((row["name"] for row in rows if row["added_here"] and name in _forms(row)), name)
+
+
+def _without_mesh(ask: Ask, mesh: str, text: str) -> str:
+    """A device as `device list` has it, from any form in which it may be typed."""
+    with suppress(ValueError):
+        return str(ip_address(text))
+    if text.count(".") > 1:
+        text = without_zone(text, _zones(ask(DEVICE_TEMPLATE({"mesh": mesh}))))
+    return ".".join(map(label_or_text, text.split(".")))
+
+
+def _zones(template: FileTemplate) -> tuple[str, ...]:
+    return template["domain"], f"{template['mesh']['name']}.{USUAL_ZONE}"
+
+
 def _remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """None if this node has no such device."""
     try:
@@ -289,13 +314,17 @@ def _remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
 
 def _find(rows: Iterable[DeviceRow], name: str) -> DeviceRow:
     """Raises `LocalError` unless exactly one device is meant."""
-    found = [row for row in rows if name in (row["name"], _with_peer(row), row["address"], row.get("ipv4"))]
+    found = [row for row in rows if name in _forms(row)]
     if not found:
         raise LocalError("unknown-static", f"there is no device called {name[:40]!r}", "see `smeg-cli device list`")
     if len(found) > 1:
         hint = f"choose one of {', '.join(sorted(map(_with_peer, found)))}"
         raise LocalError("ambiguous-node", f"several peers have a device called {name}", hint)
     return found[0]
+
+
+def _forms(row: DeviceRow) -> tuple[str | None, ...]:
+    return row["name"], _with_peer(row), row["address"], row.get("ipv4")
 
 
 def _with_peer(row: DeviceRow) -> str:

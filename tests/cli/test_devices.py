@@ -7,6 +7,7 @@ import pty
 import subprocess
 from collections.abc import Iterator
 from contextlib import suppress
+from datetime import datetime, timedelta
 from itertools import permutations
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,7 @@ from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text, x25519_public
 from smeg.errors import LocalError
 from smeg.model.devices.files import best_endpoint
+from smeg.model.devices.static_clients import NEVER
 from smeg.steps.devices import new_device
 from tests.helpers.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh, fresh_address
 from tests.helpers.nodes import GENEROUS, wait_for, wait_for_value
@@ -148,6 +150,22 @@ def test_a_new_file_keeps_the_options_that_are_not_given_again(pair: Pair) -> No
     assert typed(one, "device", "renew", "phone").exit_code == 2, "the spare's file would be lost in a pipe"
     second = fields(typed(one, "device", "renew", "phone", "--no-spare", "--endpoint", "auto").stdout)
     assert {name for name in second if first.get(name) != second[name]} == {"PrivateKey", "Address", "Endpoint"}
+
+
+def test_a_device_and_its_expiry_can_be_typed_as_they_are_shown(pair: Pair) -> None:
+    one, _ = pair
+    until = datetime.now().replace(second=0, microsecond=0) + timedelta(days=30)
+    options = "--expires", until.isoformat(" ", "minutes"), "--spare", "two.home.smeg"
+    made = one.does("device", "add", "phone", *options)
+    assert (made["spare"], made["expires"]) == ("two", pytest.approx(until.timestamp(), abs=GENEROUS))
+    wait_for("it is listed", lambda: "phone" in listed(one), 10)
+    for text in (made["dns_name"], "Phone.one.home.smeg.", made["ipv4"], made["address"].upper()):
+        assert [one.does("device", verb, text)["changed"] for verb in ("disable", "enable")] == [True, True]
+    assert one.does("device", "renew", made["dns_name"])["expires"] == made["expires"]
+    assert one.does("device", "renew", made["ipv4"], "--expires", "never")["expires"] == NEVER
+    assert "in the past" in typed(one, "device", "renew", "phone", "--expires", "2001-01-01").stderr
+    assert typed(one, "device", "remove", "phone.work.smeg").exit_code == 1
+    assert one.does("device", "remove", made["dns_name"])["name"] == "phone"
 
 
 def test_a_renewal_does_not_undo_a_renewal_that_came_while_its_user_was_asked(pair: Pair) -> None:

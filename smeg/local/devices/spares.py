@@ -13,7 +13,7 @@ from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.local.context import MeshContext
-from smeg.local.lookup import find_member
+from smeg.local.lookup import find_member, member_at
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.proofs import is_proven
 from smeg.model.devices.static_clients import StaticClient, spare_of
@@ -49,7 +49,7 @@ def with_spare(
 def find_spare(context: MeshContext, name: str, renewed: StaticClient | None) -> Member:
     """The peer of this name, if it can take a device. A `renewed` device frees its own place. Raises `LocalError`."""
     directory = context.directory
-    spare = find_member(directory, name)
+    spare = member_at(context, name) or find_member(directory, name)
     devices = [
         each for each in context.facts.devices.values() if renewed is None or each[1].wireguard != renewed.wireguard
     ]

@@ -107,7 +107,7 @@ class StaticClientHost:
         if arguments.get("replaces") not in (None, wireguard_text(old.wireguard)):
             message = f"nothing was changed: {old.name} has got a new file meanwhile"
             raise LocalError("device-changed", message, "to end that file too, run this again")
-        expires = context.wall() + lifetime if lifetime else old.expires
+        expires = context.wall() + lifetime if lifetime else NEVER if arguments.get("never_expires") else old.expires
         others = without_client(self._saving.stored.statics, old.name)
         *kept, new = self._checked(with_client(others, old.name, arguments["wireguard"], context.wall(), expires))
         if new.wireguard == old.wireguard:
