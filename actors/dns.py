@@ -6,6 +6,7 @@
 4. If systemd-resolved runs, `ResolvedLinks` makes it send the queries for the meshes' zones here. So `dig` and all
    other programs of this host find the names.
 5. It also sends the queries for accepted outside domains here. `OutsideQueries` passes on what the zone does not have.
+6. `NameCheck` looks up a name in each domain through the host's resolver, so `status` can say whether that works.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
+from actors.parts.name_check import NameCheck, Probe
 from actors.parts.outside_queries import OutsideQueries
 from actors.parts.short_names import ShortNameKeeper
 from actors.runtimes.address import ActorKind
@@ -24,9 +26,11 @@ from smeg.core import Message
 from smeg.edges.dns.resolved import ResolvedLinks
 from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
+from smeg.model.settings.given_names import GivenName
 from smeg.names.choice import FromZone, OtherMember, Reply, ThisHost, choose_answerer
 from smeg.names.dns_messages import Responder
 from smeg.names.forwarding import ToOffice, ToUpstream
+from smeg.names.short_names import Decision
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import SHORT
 from smeg.schedule import Schedule
@@ -54,9 +58,11 @@ class DnsActor(Actor):
         zone: str = "smeg",
         is_metered: bool = False,
         upstream: tuple[tuple[str, int], ...] = (),
+        checks_resolver: bool = False,
     ) -> None:
         """`meanings` is the file that keeps the meanings of short names. `resolved`: whether to register with
-        systemd-resolved, where it runs. `upstream` is the key `dnsUpstream`."""
+        systemd-resolved, where it runs. `upstream` is the key `dnsUpstream`. `checks_resolver`: whether to check that
+        the host's resolver asks this server."""
         super().__init__(runtime)
         self._addresses = addresses
         self._port = port
@@ -66,6 +72,13 @@ class DnsActor(Actor):
         self._outside = OutsideQueries(upstream, lambda: [(str(at), each.port) for at, each in self._servers.items()])
         self._asked_outside = 0
         self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=False, is_metered=is_metered)
+        self._decision = Decision({}, ())
+        """The last decision about the short names."""
+        self._check = NameCheck(self, self._is_resolver_told) if checks_resolver else None
+        self._given: frozenset[tuple[str, GivenName]] = frozenset()
+        self._undecided: frozenset[str] = frozenset()
+        self._in_force_for: object = None
+        """Everything from which `_given`, `_undecided` and the probes were made."""
         self._short_names_at = 0.0
         self._short_names_version = 0
         """The version of the zone for which the short names were checked last."""
@@ -98,6 +111,8 @@ class DnsActor(Actor):
                 self._resolved = None
             case m.SleptOrMoved():
                 self._outside.forget_network()
+                if self._check is not None:
+                    self._check.restart(now)
             case m.Resolved():
                 # The host's resolver has answered for a short name.
                 self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
@@ -115,7 +130,7 @@ class DnsActor(Actor):
         if self._resolved is not None and self._servers:
             out += self._register(self._resolved, schedule)
         # `name accept` shows the notes as soon as the acceptance is applied, so the report comes first.
-        out += self._report(schedule)
+        out += [*self._report(schedule), self._names_in_force(schedule)]
         if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
             out.append(m.AcceptanceApplied(self.kind.value, self._zone.outside.accepted))
         return out
@@ -141,6 +156,8 @@ class DnsActor(Actor):
                 self._answer(query, ThisHost(self._zone) if is_own else OtherMember(self._zone), now)
 
     def _answer(self, query: ReceivedQuery, asker: ThisHost | OtherMember, now: float) -> None:
+        if self._check is not None:
+            self._check.note_query(query.raw)
         choice = choose_answerer(query.raw, asker)
         self._asked_outside += not isinstance(choice, FromZone)
         match choice:
@@ -194,8 +211,39 @@ class DnsActor(Actor):
         self._short_names_at = now + SHORT_NAMES_INTERVAL
         decision = self._short_names.decide(now)
         self._zone.set_short_names({label: name.mesh for label, name in decision.given.items()})
-        self._short_names_version = self._zone.version
+        self._short_names_version, self._decision = self._zone.version, decision
         return self._short_names.report(decision.clashes)
+
+    def _names_in_force(self, schedule: Schedule) -> m.NamesInForce:
+        inputs = self._zone.version, bool(self._servers), self._decision, self._is_registered
+        if inputs != self._in_force_for:
+            self._in_force_for = inputs
+            self._given = frozenset((mesh.id, given) for mesh, given in self._zone.given_names() if self._servers)
+            labels = (given.key for _, given in self._given if "." not in given.key and self._is_registered)
+            self._undecided = self._decision.undecided(labels)
+            if self._check is not None:
+                self._check.set_probes(self._probes() if self._servers else {}, schedule.now)
+        if self._check is not None:
+            self._check.act(schedule)
+        results = None if self._check is None else dict(self._check.results)
+        return m.NamesInForce(self.kind.value, self._given, self._undecided, results)
+
+    def _probes(self) -> dict[str, Probe]:
+        """A resolver is configured for each domain separately, so each domain is checked."""
+        zone = self._zone
+        return {
+            domain: Probe(zone.started[mesh].networks)
+            for label, mesh in zone.mesh_ids().items()
+            for domain in (".".join((label, *zone.apex)), *zone.outside.domains(mesh))
+        }
+
+    @property
+    def _is_registered(self) -> bool:
+        return self._resolved is not None and self._resolved.is_registered
+
+    def _is_resolver_told(self) -> bool:
+        """Before its registration, systemd-resolved would send a lookup to a server outside."""
+        return self._resolved is None or not self._resolved.is_behind()
 
     def _report(self, schedule: Schedule) -> Iterable[Message]:
         """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""

@@ -6,16 +6,20 @@ from collections.abc import Iterable
 from ipaddress import IPv4Network
 from pathlib import Path
 
+from actors.parts.name_check import NameCheck, Probe
 from actors.parts.short_names import ShortNameKeeper
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
+from smeg.edges.dns.host_resolver import HOSTS_FILE
 from smeg.edges.dns.hosts_file import hosts_file_at
+from smeg.edges.dns.local_servers import serves_dns_to_network
 from smeg.edges.dns.short_names import Network
 from smeg.edges.netlink.host_routes import RoutedIpv4
 from smeg.errors import LocalError, Problem
+from smeg.model.settings.given_names import GivenName
 from smeg.names.hosts_file import usable, without_addresses_in
 from smeg.names.short_names import Decision
 from smeg.names.zone import Zone
@@ -46,7 +50,16 @@ class HostsActor(Actor):
         super().__init__(runtime)
         self._file = hosts_file_at(path, zone)
         self._zone = Zone((), tuple(zone.split(".")))
-        self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=True, is_metered=is_metered)
+        is_of_host = Path(path) == Path(HOSTS_FILE)
+        self._short_names = ShortNameKeeper(
+            self, self._zone, meanings, overrules_resolver=True, is_metered=is_metered,
+            serves_dns=lambda: is_of_host and serves_dns_to_network(),
+        )  # fmt: skip
+        self._check = NameCheck(self) if is_of_host else None
+        """The resolver of this process does not read any other file."""
+        self._given: frozenset[tuple[str, GivenName]] = frozenset()
+        """The given names that the file is known to have."""
+        self._undecided: frozenset[str] = frozenset()
         self._routed = RoutedIpv4()
         self._has_waited_for_resolver = False
         self._written_version = 0
@@ -65,7 +78,11 @@ class HostsActor(Actor):
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        return self._write(schedule.now) if schedule.is_due(self._write_at) else []
+        out = self._write(schedule.now) if schedule.is_due(self._write_at) else []
+        if self._check is not None:
+            self._check.act(schedule)
+        results = None if self._check is None else dict(self._check.results)
+        return [*out, m.NamesInForce(self.kind.value, self._given, self._undecided, results)]
 
     def problems(self) -> Iterable[Problem]:
         return [self._problem] if self._problem is not None else []
@@ -98,7 +115,7 @@ class HostsActor(Actor):
                 return self._report(decision)
             is_written = self._write_names(decision, clashing, now)
         except LocalError as error:
-            self._written_from = None
+            self._written_from, self._given = None, frozenset()
             self._problem = self._problem or error.problem
             return []
         self._problem = None
@@ -108,7 +125,29 @@ class HostsActor(Actor):
             self._write_at = self._earliest_write
             return []
         self._written_from = inputs
+        self._note_written(decision, clashing, now)
         return self._report(decision)
+
+    def _note_written(self, decision: Decision, clashing: list[Network], now: float) -> None:
+        zone, long_names = self._zone, {name for name, _ in self._zone.long_entries()}
+        self._given = frozenset(
+            (mesh.id, given)
+            for mesh, given in zone.given_names()
+            if usable(mesh.addresses_of(given.target), clashing) and (not given.is_outside or given.base in long_names)
+        )
+        self._undecided = decision.undecided(given.key for _, given in self._given if "." not in given.key)
+        if self._check is not None:
+            self._check.set_probes(self._probes(clashing), now)
+
+    def _probes(self, clashing: list[Network]) -> dict[str, Probe]:
+        """One name in each mesh. A failed lookup may reach a server outside, so this node's own name is preferred."""
+        zone, probes = self._zone, {}
+        ids, apex = zone.mesh_ids(), ".".join(zone.apex)
+        for label, mesh_label, addresses in without_addresses_in(clashing, zone.host_entries()):
+            mesh, domain = zone.started[ids[mesh_label]], f"{mesh_label}.{apex}"
+            if domain not in probes or str(addresses[0]) == mesh.own_address:
+                probes[domain] = Probe(mesh.networks, f"{label}.{domain}")
+        return probes
 
     def _report(self, decision: Decision) -> list[Message]:
         applied = m.AcceptanceApplied(self.kind.value, self._zone.outside.accepted)

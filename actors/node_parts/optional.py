@@ -51,10 +51,11 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
     if config.dns_address:
         from actors.dns import DnsActor
 
-        # Without an interface, there is nothing to register with systemd-resolved.
+        # Without an interface, there is nothing to register with systemd-resolved, and names lead nowhere.
         registers = config.dns_resolved and config.has_interfaces
         upstream = tuple((each.host, each.port) for each in config.dns_upstream if each.port)
-        dns = (config.dns_address, config.dns_port, registers, config.dns_zone, config.metered, upstream)
+        checks = config.has_interfaces
+        dns = (config.dns_address, config.dns_port, registers, config.dns_zone, config.metered, upstream, checks)
         meanings = config.state_dir / (short_names_file.SECOND_FILE if config.hosts_file else short_names_file.FILE)
         actors[ActorKind.DNS] = OptionalActor(lambda _: DnsActor(runtime, meanings, *dns), (*dns, meanings))
     if config.metrics_listen:

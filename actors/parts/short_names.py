@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from ipaddress import ip_network
 from pathlib import Path
 
@@ -16,11 +16,21 @@ from smeg.names.zone import Zone
 
 
 class ShortNameKeeper:
-    def __init__(self, actor: Actor, zone: Zone, path: Path, overrules_resolver: bool, is_metered: bool) -> None:
-        """`actor` gets `Resolved` when the resolver has answered. `path` is the file with the meanings."""
+    def __init__(
+        self,
+        actor: Actor,
+        zone: Zone,
+        path: Path,
+        overrules_resolver: bool,
+        is_metered: bool,
+        serves_dns: Callable[[], bool] = lambda: False,
+    ) -> None:
+        """`actor` gets `Resolved` when the resolver has answered. `path` is the file with the meanings.
+        `serves_dns` says whether other machines may get the short names from this host."""
         self._source = actor.kind.value
         self._zone = zone
         self._path = path
+        self._serves_dns = serves_dns
         self._resolver = ShortNames(lambda: actor.address.tell(m.Resolved()), is_metered=is_metered)
         self._saved: dict[str, str] = {}
         try:
@@ -60,7 +70,8 @@ class ShortNameKeeper:
         # It is no clash if the resolver of an office knows its printer by the name that an admin has given it.
         machines = {ip_network(addresses[0]) for _, _, addresses in entries if addresses[0].version == 4}
         lookups = self._resolver.lookups(labels, [*meshes, *machines], now)
-        decision = self._meanings.decide(names, lookups, now)
+        has_new = bool(labels - self._meanings.remembered.keys())
+        decision = self._meanings.decide(names, lookups, now, has_new and self._serves_dns())
         self.awaits_resolver = bool(labels - lookups.keys() - self._meanings.remembered.keys())
         self._save()
         return decision

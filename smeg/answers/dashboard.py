@@ -14,7 +14,7 @@ from smeg import messages as m
 from smeg.answers.absent_members import absent_members
 from smeg.answers.cut_off import cut_off, with_dialled_endpoints
 from smeg.answers.forecast import forecast
-from smeg.answers.given_names import NamesReport, Service
+from smeg.answers.given_names import NamesReport, Services
 from smeg.answers.journal import MAX_EVENTS, Event, Journal
 from smeg.answers.members import member_rows, mesh_row, static_client_rows
 from smeg.answers.mesh_view import MeshView, find_memberships, find_mesh
@@ -84,6 +84,8 @@ class Dashboard:
         self._outside = OutsideNames()
         self._applied: dict[str, Mapping[str, str]] = {}
         """The accepted domains that each name service has applied."""
+        self._names_in_force: dict[str, m.NamesInForce] = {}
+        """By the actor that reported them."""
         self._metrics_served: m.MetricsServed | None = None
         self._gossip_port = 0
         self._keys_without_backup = m.KeysOnlyHere(frozenset())
@@ -127,6 +129,8 @@ class Dashboard:
                 self._dns = message
             case m.AcceptanceApplied():
                 self._applied[message.source] = message.domains
+            case m.NamesInForce():
+                self._names_in_force[message.source] = message
             case m.ShortNamesDecided():
                 self._short_names[message.source] = message
             case m.MetricsServed():
@@ -161,6 +165,7 @@ class Dashboard:
             self._unrouted = frozenset()
         for actor in ended:
             self._short_names.pop(actor, None)
+            self._names_in_force.pop(actor, None)
             self._journal.problems.forget_actor(actor)
 
     def find(self, text: str) -> MeshView:
@@ -213,10 +218,10 @@ class Dashboard:
 
     def names(self, view: MeshView) -> NamesReport:
         actors = {actor.name for actor in self._supervised.actors}
-        service: Service = "dns" if "dns" in actors else "hosts" if "hosts" in actors else "none"
-        is_applied = all(self._applied.get(each) == self._outside.accepted for each in actors & {"dns", "hosts"})
-        lacks_upstream = service == "dns" and self._dns is not None and self._dns.lacks_upstream
-        return NamesReport(view, self._outside, self.zone, service, is_applied, lacks_upstream=lacks_upstream)
+        services: Services = {each: self._names_in_force.get(each) for each in ("hosts", "dns") if each in actors}
+        is_applied = all(self._applied.get(each) == self._outside.accepted for each in services)
+        lacks_upstream = "dns" in services and self._dns is not None and self._dns.lacks_upstream
+        return NamesReport(view, self._outside, self.zone, services, is_applied, lacks_upstream=lacks_upstream)
 
     def plan(self, text: str, without: Collection[str], wall: int) -> InterfacePlan:
         """The configuration of a mesh's interface, and what would change, now or if some nodes were gone. Raises

@@ -14,6 +14,8 @@ _REASONS = {
     ShortNameOwner.RESOLVER: "this host's resolver has given {it} another address",
     ShortNameOwner.HOSTS_FILE: "the hosts file or this host itself has {it} already",
     ShortNameOwner.OTHER_MESH: "another mesh had {it} first",
+    ShortNameOwner.LOCAL_NETWORK: "this host ran a DNS server when it first saw {it}, and such a server may pass "
+    "/etc/hosts on to machines outside the mesh",
     ShortNameOwner.UNDECIDED: "this host's resolver has not said yet whether it knows {it}",
 }
 

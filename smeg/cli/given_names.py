@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from smeg.answers.wording import first_few
+from smeg.cli.names_ready import await_checks, await_given_name
 from smeg.cli.parameters import NODE, config_option, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
@@ -62,10 +63,12 @@ def add(settings: CliSettings, mesh: str, name: str, target: str, site: str | No
     """Let NAME lead to a member, or to an address in a shared network.
 
     A NAME such as wiki means wiki.MESH.smeg. A NAME with a dot is a full name, and may be a wildcard, such as
-    '*.lab.example.org'. Only an admin can give names.
+    '*.lab.example.org'. Only an admin can give names. The command waits up to five seconds until this host finds the
+    name.
     """
     result = settings.ask(ADD_NAME({"mesh": mesh, "name": name, "target": target, "site": site, "replace": replace}))
-    settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is a name of {target}"))
+    warnings = await_given_name(settings, mesh, result["name"])
+    settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is a name of {target}", warnings))
 
 
 @names.command()
@@ -90,12 +93,13 @@ def forward(
         )
     )
     servers = ", then to ".join(result.get("servers", [server]))
-    settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is forwarded to {servers}"))
+    warnings = await_given_name(settings, mesh, result["name"])
+    settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is forwarded to {servers}", warnings))
 
 
-def _show_given(result: ChangedName, mesh: str, outcome: str) -> None:
+def _show_given(result: ChangedName, mesh: str, outcome: str, warnings: list[str]) -> None:
     report("done", f"in {mesh}, {outcome}")
-    for warning in result.get("warnings", ()):
+    for warning in (*result.get("warnings", ()), *warnings):
         report("warning", warning)
     if result["domain"]:
         command = f"smeg-cli name accept {mesh} {result['domain']}"
@@ -167,6 +171,7 @@ def accept(settings: CliSettings, mesh: str, domain: str, config_file: Path | No
     result = _change(settings, ACCEPT_DOMAIN({"mesh": known["id"], "domain": domain}), known["id"], config_file)
     for _ in poll_for(settings.timeout_or(_APPLY_SECONDS)):
         if (listed := settings.ask(LIST_NAMES({"mesh": known["id"]})))["applied"]:
+            listed = await_checks(settings, known["id"])
             break
     settings.show({**result, "applied": listed["applied"]}, lambda _: _show_accepted(result["domain"], listed))
     return 0 if listed["applied"] else UNHEALTHY

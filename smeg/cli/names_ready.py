@@ -1,4 +1,4 @@
-"""The step of `smeg-cli up` and `add` that waits until `ping NAME` works, and says for which names it will not."""
+"""Lets `smeg-cli up`, `add` and `name` wait until `ping NAME` works, and says for which names it will not."""
 
 from __future__ import annotations
 
@@ -9,12 +9,14 @@ from contextlib import suppress
 from smeg.answers.short_names import NOTE_CODES
 from smeg.answers.wording import first_few
 from smeg.cli.settings import AsksDaemon
+from smeg.commands.names import LIST_NAMES, NameList
 from smeg.commands.node import STATUS
 from smeg.config.configuration import Config
 from smeg.edges.dns.resolved import is_asked
 from smeg.edges.underlay.addresses import resolve
-from smeg.errors import LocalError
+from smeg.errors import LocalError, SmegError
 from smeg.names.zone_meshes import SHORT
+from smeg.problems.names import NAMES_NEED_DNS, NAMES_NOT_FOUND
 from smeg.steps.configuring import configured
 from smeg.steps.polling import poll_for
 
@@ -23,6 +25,7 @@ _LONG_NAMES_TIMEOUT = 5.0
 _SHORT_NAMES_TIMEOUT = 20.0
 """Seconds to wait for the short names. The daemon first asks the host's resolver, which may take 10 s to give up."""
 _LOOKUP_TIMEOUT = 1.0
+_GIVEN_NAMES_TIMEOUT = 5.0
 
 
 def await_names(settings: AsksDaemon, members: Collection[str], mesh: str) -> list[str]:
@@ -44,6 +47,37 @@ def await_names(settings: AsksDaemon, members: Collection[str], mesh: str) -> li
     if late := [name for name in missing_short if long[name] not in missing_long]:
         hints.append(f"there is no short name for {first_few(late)} yet: use {first_few(long[name] for name in late)}")
     return hints
+
+
+def await_given_name(settings: AsksDaemon, mesh: str, name: str) -> list[str]:
+    """Wait until the daemon knows whether this host finds a given name. Returns warnings. The name is given in any
+    case, so no error is raised."""
+    try:
+        for _ in poll_for(_GIVEN_NAMES_TIMEOUT):
+            listed = settings.ask(LIST_NAMES({"mesh": mesh}))
+            state = next((row["state"] for row in listed["names"] if row["name"] == name), "unchecked")
+            is_undecided = state == "active" and name in listed.get("undecided", ())
+            if state != "unchecked" and not is_undecided:
+                break
+        if state == "active" and name in settings.ask(STATUS({})).get("long_names", ()):
+            return [f"use {name} on this host; `smeg-cli status` says why the short name does not lead there"]
+    except SmegError as error:
+        return [f"cannot check whether this host finds {name}: {error.problem.message}"]
+    if state == "unchecked":
+        return [f"it is not known yet whether this host finds {name}; `smeg-cli name list` will show that"]
+    if is_undecided:
+        return [f"there is no short name for {name} yet"]
+    code = {"needs-dns": NAMES_NEED_DNS.code, "not-found": NAMES_NOT_FOUND.code}.get(state)
+    return [f"{note['message']}; {note['hint']}" for note in listed["notes"] if note["code"] == code]
+
+
+def await_checks(settings: AsksDaemon, mesh: str) -> NameList:
+    """The given names, after waiting until the daemon knows which of them this host finds."""
+    for _ in poll_for(_GIVEN_NAMES_TIMEOUT):
+        listed = settings.ask(LIST_NAMES({"mesh": mesh}))
+        if all(row["state"] != "unchecked" for row in listed["names"]):
+            break
+    return listed
 
 
 def _missing(config: Config, long: Collection[str], short: Collection[str]) -> tuple[set[str], set[str]]:

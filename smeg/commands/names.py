@@ -7,7 +7,9 @@ from smeg.commands.values import Changed, InMesh, MeshName, ProblemRow, Value
 
 NameText = Annotated[str, Value(low=1, high=256, example="wiki")]
 DomainText = Annotated[str, Value(low=1, high=256, example="office.lan")]
-NameState = Literal["active", "not-accepted", "needs-dns", "not-served", "no-target", "endpoint"]
+NameState = Literal[
+    "active", "not-accepted", "needs-dns", "not-served", "no-target", "endpoint", "not-found", "unchecked"
+]
 NEEDS_ROOT = "needs-root"
 """The code of the error with which a daemon says that only root can write its accepted domains."""
 
@@ -28,7 +30,8 @@ class NameRow(TypedDict):
     """Whether the name works on this host. With `not-accepted`, the host has not accepted the domain. With `needs-dns`,
     the name needs DNS, but the host has only a hosts file. With `not-served`, the host has neither. With `no-target`,
     the member is gone, or the network is not shared. With `endpoint`, the name keeps its public meaning, because it is
-    the endpoint of a member."""
+    the endpoint of a member. With `not-found`, a lookup through the host's resolver has failed. With `unchecked`, the
+    daemon does not provide the name yet, or has no result of such a lookup."""
 
 
 class NameList(TypedDict):
@@ -38,6 +41,8 @@ class NameList(TypedDict):
     """The domains outside the mesh's zone in which this host lets the mesh give names."""
     applied: bool
     """Whether the accepted domains are already in force in the hosts file and in systemd-resolved."""
+    undecided: NotRequired[list[str]]
+    """The names that may still get a short form on this host."""
     older_members: list[str]
     """Members with a release that does not know these names."""
     notes: list[ProblemRow]

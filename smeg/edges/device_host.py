@@ -3,24 +3,20 @@
 from __future__ import annotations
 
 import re
-import sys
 from ipaddress import IPv4Address
 from pathlib import Path
 
 from smeg.commands.devices import PeerHost
 from smeg.config.configuration import Config
+from smeg.edges.dns.local_servers import dns_sockets
 from smeg.edges.dns.nameservers import PORT, asked_nameservers
 from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.edges.system.interfaces import read_local_networks
-from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError
 from smeg.model.stored import StoredMesh
 
 _DOMAIN = re.compile(r"(?=.{1,253}\Z)([a-z0-9][a-z0-9-]*\.)*[a-z][a-z0-9-]*")
-_STUBS_OF_RESOLVED = {
-    f"{int.from_bytes(IPv4Address(address).packed, sys.byteorder):08X}" for address in ("127.0.0.53", "127.0.0.54")
-}
-"""The addresses of systemd-resolved, as /proc/net/udp writes them."""
+_STUBS_OF_RESOLVED = (IPv4Address("127.0.0.53"), IPv4Address("127.0.0.54"))
 
 
 def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool) -> PeerHost:
@@ -55,6 +51,4 @@ def search_domains(file: Path = Path("/etc/resolv.conf")) -> list[str]:
 
 
 def _has_dns_socket() -> bool:
-    rows = (row for table in ("udp", "udp6") for row in read_kernel_file(f"/proc/net/{table}").splitlines()[1:])
-    bound = (row.split()[1].split(":") for row in rows)
-    return any(int(port, 16) == PORT and address not in _STUBS_OF_RESOLVED for address, port in bound)
+    return any(each.address not in _STUBS_OF_RESOLVED for each in dns_sockets())

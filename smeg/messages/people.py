@@ -10,6 +10,7 @@ from typing import Any
 from msgspec import Struct
 
 from smeg.errors import Problem
+from smeg.model.settings.given_names import GivenName
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +55,36 @@ class AcceptanceApplied(Struct, frozen=True):
     domains: Mapping[str, str]
 
 
+class CheckResult(Enum):
+    """The result of looking up one of the daemon's names through the host's resolver."""
+
+    FOUND = auto()
+    WITHOUT_FILES = auto()
+    """nsswitch.conf does not use the hosts file."""
+    WITHOUT_DNS = auto()
+    """nsswitch.conf does not use DNS."""
+    NOT_ASKED = auto()
+    """The resolver has answered without asking the daemon."""
+    DROPPED = auto()
+    """The resolver has asked the daemon, but its own answer lacks the daemon's addresses."""
+    NO_ANSWER = auto()
+    NOT_FOUND = auto()
+    """A name in the hosts file was not found, for an unknown reason."""
+
+
+class NamesInForce(Struct, frozen=True):
+    """The given names that an actor provides by now, and whether the programs of this host get its names."""
+
+    source: str
+    """The actor that makes names known: `hosts` or `dns`."""
+    given: frozenset[tuple[str, GivenName]]
+    """Each name after the id of its mesh."""
+    undecided: frozenset[str]
+    """The labels of given names that may still become short names."""
+    checks: Mapping[str, CheckResult] | None
+    """By domain. None if this daemon cannot check its names."""
+
+
 class ShortNameOwner(Enum):
     """The owner of a short name that a member and somebody else could both have."""
 
@@ -62,6 +93,7 @@ class ShortNameOwner(Enum):
     HOSTS_FILE = auto()
     OTHER_MESH = auto()
     UNDECIDED = auto()
+    LOCAL_NETWORK = auto()
 
 
 class ShortNameClash(Struct, frozen=True):

@@ -7,6 +7,7 @@ raises an exception. The first row that applies decides:
 | an exit's user, a container, a device | malformed, for `localhost`, or for a name in a hidden mesh | `Reply` |
 | an exit's user | any other | `ToResolvers` |
 | another member | in an accepted domain, which the owner has accepted only for this host | `Reply`: REFUSED |
+| this host | for a name with which the daemon checks the host's resolver | `FromZone` |
 | this host, a container, a device | in an accepted domain: a zone transfer, or the mesh is starting | `Reply` |
 | this host, a container, a device | for the addresses of a given name | `FromZone` |
 | this host, a container, a device | in a forwarded domain | `ToOffice` |
@@ -43,7 +44,7 @@ from smeg.names.dns_messages import asked_name, empty_response, labels_of, ordin
 from smeg.names.exit_queries import OtherMeshes, final_answer, for_named_server, read_query
 from smeg.names.forwarding import PassedOn, ToDeviceDns, ToExit, ToNamedServer, ToOffice, ToResolvers, ToUpstream
 from smeg.names.zone import Zone
-from smeg.names.zone_meshes import dotted
+from smeg.names.zone_meshes import dotted, is_check
 
 _ABOUT_ADDRESSES = (RdataType.A, RdataType.AAAA, RdataType.CNAME, RdataType.HTTPS, RdataType.SVCB, RdataType.ANY)
 """Public records of these types would lead a program past the target of a given name."""
@@ -107,6 +108,8 @@ def choose_answerer(raw: bytes, asker: Asker) -> Choice:
         return FromZone()
     if isinstance(asker, OtherMember):
         return _error(query, dns.rcode.REFUSED)
+    if is_check(asked_name(raw)):
+        return FromZone()
     return _in_accepted_domain(query, zone) or FromZone()
 
 

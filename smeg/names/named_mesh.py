@@ -46,6 +46,11 @@ class NamedMesh:
     def networks(self) -> tuple[IPv6Network, IPv4Network]:
         return overlay_prefix(self.id), self.facts.network
 
+    @property
+    def own_addresses(self) -> tuple[IPv4Address | IPv6Address, ...]:
+        ipv6, ipv4 = IPv6Address(self.own_address), self.routes.address
+        return (ipv6,) if ipv4 is None else (ipv6, ipv4.ip)
+
     def addresses(self, keys: tuple[NodeKey, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses of these members, IPv6 first."""
         return (*(self.index.members[key].address for key in keys), *filter(None, map(self.facts.shown_ipv4, keys)))

@@ -13,6 +13,7 @@ The configuration may name another zone instead of `smeg`.
 | a name that an admin has given, also in an accepted domain (`outside`) | AAAA and A of its target |
 | the address of a member or static client in `ip6.arpa` or `in-addr.arpa` | PTR |
 | `ns.smeg`, `_ns.MESH.smeg` | this server's addresses |
+| `_smeg-check-ANY.MESH.smeg`, also in an accepted domain | AAAA and A of this node (`checks`) |
 | `LABEL._short.smeg` | CNAME to `LABEL.MESH.smeg`, if the short name LABEL means nothing else on this host |
 
 Each `MESH.smeg` is a zone of its own, because other names that end in `smeg` or `internal` may belong to somebody else.
@@ -34,7 +35,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import Service
 from smeg.names.named_mesh import NamedMesh
-from smeg.names.zone_meshes import APEX, SHORT, Name, ZoneMeshes, dotted, reverse_name
+from smeg.names.zone_meshes import APEX, SHORT, Name, ZoneMeshes, dotted, is_check, reverse_name
 from smeg.replacing import replace
 
 _REVERSE: Name = ("ip6", "arpa")
@@ -112,6 +113,8 @@ class Zone(ZoneMeshes):
 
     def _find_outside(self, mesh_id: str, name: Name) -> LookupResult | None:
         mesh, given = self.started.get(mesh_id), self.outside.find(dotted(name))
+        if mesh is not None and is_check(name):
+            return replace(self._with_addresses(mesh.own_addresses), apex=name[1:])
         if mesh is None or given is None or given.is_forwarded:
             return None
         return replace(self._with_addresses(mesh.addresses_of(given.target)), apex=tuple(given.base.split(".")))
@@ -155,6 +158,8 @@ class Zone(ZoneMeshes):
                 return LookupResult(self.apex, records={"NS": (Target(("_ns", self._mesh_label(mesh), *self.apex)),)})
             case ("_ns",):
                 return LookupResult(self.apex, records=self._server_records)
+            case (_,) if is_check(name):
+                return self._with_addresses(mesh.own_addresses)
             case (label,) if label in ("_tcp", "_udp"):
                 return LookupResult(self.apex, exists=label[1:] in index.protocols())
             case (label,):

@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.model.settings.given_names import full_name
+from smeg.model.settings.given_names import GivenName, full_name
 from smeg.names.named_mesh import NamedMesh
 from smeg.names.outside import OutsideNames
 
@@ -17,6 +17,8 @@ APEX: Name = ("smeg",)
 """The default. The configuration may name another zone."""
 SHORT = "_short"
 """The search domain that completes short names is `_short.smeg`."""
+CHECK = "_smeg-check-"
+"""The beginning of the names with which the daemon checks the host's resolver."""
 
 
 class ZoneMeshes:
@@ -150,6 +152,9 @@ class ZoneMeshes:
                 if given.is_exact and "." in key and is_in_force:
                     yield full_name(key, mesh_zone), mesh.addresses_of(given.target)
 
+    def given_names(self) -> Iterator[tuple[NamedMesh, GivenName]]:
+        return ((mesh, given) for mesh in self.started.values() for given in mesh.given.by_key.values())
+
     def _mesh_called(self, label: str) -> NamedMesh | None:
         """The mesh with this id or name. A name that two meshes have leads to neither. So a mesh that is joined later
         cannot silently take over the names of another one."""
@@ -166,6 +171,10 @@ class ZoneMeshes:
 def dotted(name: Name) -> str:
     """A name as text. A query may have a dot inside a label, which must not make two labels of it."""
     return ".".join(label.replace(".", "_") for label in name)
+
+
+def is_check(name: Name) -> bool:
+    return bool(name) and name[0].startswith(CHECK)
 
 
 def reverse_name(address: IPv6Address) -> Name:

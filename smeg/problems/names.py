@@ -118,6 +118,17 @@ OFFICE_DNS_SILENT = ProblemKind(
     "check that the server runs, and that the rules and its firewall allow port {port}; a Pi-hole ignores members by "
     "default (choose 'Permit all origins'), and so does a dnsmasq that is limited to other interfaces",
 )
+NAMES_NOT_FOUND = ProblemKind(
+    "names-not-found",
+    Gravity.NOTE,
+    "The daemon has looked up one of its names through the host's resolver, and did not get the right address.",
+    "`smeg-cli manual dns` shows how to make the resolver ask for each domain; single names also work with `hostsFile`",
+    files="add `files` at the beginning of that line",
+    dns="add `dns` to that line",
+    dropped="let the resolver accept private and unsigned answers for these domains, as `smeg-cli manual dns` shows",
+    no_answer="check that the resolver runs, and that it is set up as `smeg-cli manual dns` shows",
+    hosts="check that `files` comes first in the line `hosts` of /etc/nsswitch.conf",
+)
 UPSTREAM_UNUSABLE = ProblemKind(
     "upstream-unusable",
     Gravity.NOTE,

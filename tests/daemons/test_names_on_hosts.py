@@ -198,6 +198,10 @@ def test_resolved_is_told_to_ask_it_for_the_names_of_its_meshes_and_no_others(no
     assert "[::1]:51753" in node.host.run(["resolvectl", "status"]).stdout
     web, query = node.members(MESH)["n3"]["address"], ["resolvectl", "query", "web"]
     wait_for("it completes short names", lambda: web in node.host.run(query, check=False).stdout, 20)
+    nodes[0].call("add-name", mesh=MESH, name="wiki", target="n3")
+    listed = lambda: [row["state"] for row in node.call("list-names", mesh=MESH)["names"]]  # noqa: E731
+    wait_for("the daemon has checked that resolved asks it", lambda: listed() == ["active"], 20)
+    assert web in node.host.run(["getent", "hosts", f"wiki.{zone}"]).stdout
     keep_short_names_of_others(node)
     node.call("new-mesh", name="other")
     wait_for("it is told of a new mesh", lambda: claimed() == {*usual, "~other.internal"}, 20)

@@ -16,6 +16,8 @@ MESH = "home"
 DNSMASQ = """no-resolv
 no-hosts
 user=root
+listen-address=127.0.0.1
+bind-interfaces
 address=/mail.one.example/2001:db8::1
 address=/db.two.example/192.0.2.2
 address=/nas/192.0.2.3

@@ -8,6 +8,8 @@ const STATES = {
   active: "in use",
   "not-accepted": "not accepted",
   "needs-dns": "needs DNS",
+  "not-found": "not found",
+  unchecked: "not checked yet",
   "not-served": "only for devices",
   "no-target": "its target is gone",
   endpoint: "kept by a member's endpoint",

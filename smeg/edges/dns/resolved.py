@@ -100,6 +100,17 @@ class ResolvedLinks:
         """After `register`: whether resolved has all domains, as far as it runs."""
         return self._running is None and not self.problems
 
+    def is_behind(self) -> bool:
+        """Whether resolved runs, and a registration is running or still has to be started."""
+        if self._running is not None:
+            return True
+        if not (is_running(self._socket) and _has_program()):
+            return False
+        links = self._links.values()
+        return any(
+            each.registered is None or each.registered != _generation(each.interface, self._socket) for each in links
+        )
+
     def add(self, mesh: str, interface: str, domains: tuple[str, ...], outside: tuple[str, ...] = ()) -> None:
         """Register these domains for this interface from now on. resolved asks this node only for names under them.
 

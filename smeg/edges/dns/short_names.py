@@ -10,13 +10,14 @@ import secrets
 import socket
 import time
 from collections.abc import Callable, Collection
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
+from ipaddress import IPv4Network, IPv6Network
 from math import inf
 from pathlib import Path
 from threading import Lock, Thread
 
 from msgspec import Struct, field
 
+from smeg.edges.dns.host_resolver import addresses_of
 from smeg.names.short_names import Lookup
 from smeg.names.zone_meshes import SHORT
 
@@ -32,8 +33,6 @@ MAX_LOOKUPS = 8
 """The most names that are looked up at the same time. Some resolvers take seconds to report that a name does not
 exist."""
 Network = IPv4Network | IPv6Network
-Address = IPv4Address | IPv6Address
-_NO_SUCH_NAME = (socket.EAI_NONAME, getattr(socket, "EAI_NODATA", socket.EAI_NONAME))
 
 
 class _Questions(Struct):
@@ -147,25 +146,13 @@ def search_domains(configured: str) -> tuple[str, ...]:
 def _look_up(label: str, domains: tuple[str, ...], meshes: tuple[Network, ...]) -> Lookup:
     result = Lookup.FREE
     for suffix in (*(f".{domain}." for domain in domains), "."):
-        found = _addresses(label + suffix)
+        found = addresses_of(label + suffix)
         if outside := {address for address in found or () if not any(address in mesh for mesh in meshes)}:
             made_up = f"smeg-{secrets.token_hex(6)}"
-            if not outside <= set(_addresses(made_up + suffix) or ()):
+            if not outside <= set(addresses_of(made_up + suffix) or ()):
                 return Lookup.KNOWN
             result = Lookup.UNCLEAR
         elif found is None and suffix != ".":
             # Some resolvers know names without a domain. Others return an error for them, which says nothing.
             result = Lookup.UNCLEAR
     return result
-
-
-def _addresses(name: str) -> tuple[Address, ...] | None:
-    """The addresses of a name; None if the resolver does not answer."""
-    try:
-        # For a `str`, Python would load its IDNA module now, which an upgrade may have replaced.
-        found = socket.getaddrinfo(name.encode("ascii"), None, type=socket.SOCK_DGRAM)
-    except socket.gaierror as error:
-        return () if error.errno in _NO_SUCH_NAME else None
-    except (OSError, UnicodeError):
-        return ()
-    return tuple(ip_address(str(address[0]).partition("%")[0]) for *_, address in found)

@@ -1,0 +1,121 @@
+"""Checks that the host's resolver finds the names of the DNS or Hosts actor. `smeg/names/checks.py` decides when."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable, Collection, Mapping
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from queue import SimpleQueue
+from threading import Thread
+
+from msgspec import Struct, field
+
+from actors.runtimes.base import Actor
+from smeg import messages as m
+from smeg.edges.dns.host_resolver import addresses_of, name_sources, settings_fingerprint
+from smeg.edges.dns.local_servers import dns_sockets
+from smeg.names.checks import Checks, dns_failure, hosts_file_failure
+from smeg.names.dns_messages import asked_name
+from smeg.names.zone_meshes import CHECK, dotted
+from smeg.schedule import Schedule
+
+WATCH_INTERVAL = 4.0
+"""Seconds between two looks at the resolver's settings."""
+WATCH_SLACK = 2.0
+
+
+class Probe(Struct, frozen=True):
+    """How to check one domain."""
+
+    networks: Collection[IPv4Network | IPv6Network]
+    """A right answer has an address in one of these networks."""
+    name_in_file: str | None = None
+    """None for DNS. Then a random name is made up, which no cache can have, and which reveals no member's name."""
+
+
+class _Lookup(Struct):
+    domain: str
+    probe: Probe
+    name: str
+    answer: SimpleQueue[tuple[IPv4Address | IPv6Address, ...] | None] = field(default_factory=SimpleQueue)
+    has_arrived: bool = False
+    is_outdated: bool = False
+
+
+class NameCheck:
+    def __init__(self, actor: Actor, is_ready: Callable[[], bool] = lambda: True) -> None:
+        """`actor` gets `Resolved` when a lookup has ended. No lookup starts unless `is_ready`."""
+        self._address = actor.address
+        self._is_ready = is_ready
+        self._checks = Checks()
+        self._probes: Mapping[str, Probe] = {}
+        self._running: _Lookup | None = None
+        self._settings: object = None
+        self._watch_at = 0.0
+
+    @property
+    def results(self) -> Mapping[str, m.CheckResult]:
+        return self._checks.results
+
+    def set_probes(self, probes: Mapping[str, Probe], now: float) -> None:
+        """`probes` are by domain. Only new domains are checked."""
+        self._probes = probes
+        self._checks.set_domains(probes, now)
+
+    def restart(self, now: float) -> None:
+        self._checks.restart(now)
+        if self._running is not None:
+            self._running.is_outdated = True
+
+    def note_query(self, raw: bytes) -> None:
+        """Call this for each query that reaches the DNS server."""
+        if self._running is None and all(result is m.CheckResult.FOUND for result in self.results.values()):
+            return
+        name = dotted(asked_name(raw))
+        if self._running is not None and self._running.name == f"{name}.":
+            self._running.has_arrived = True
+        elif not name.startswith(CHECK):
+            self._checks.note_query(name)
+
+    def act(self, schedule: Schedule) -> None:
+        if self._probes and schedule.is_due(self._watch_at, WATCH_SLACK):
+            self._watch(schedule.now)
+        if self._running is not None and not self._running.answer.empty():
+            ended, self._running = self._running, None
+            if not ended.is_outdated:
+                self._checks.record(ended.domain, _result(ended), schedule.now)
+        if self._running is None and (upcoming := self._checks.upcoming()) is not None:
+            due_at, domain = upcoming
+            if due_at > schedule.now:
+                schedule.wake_at(due_at)
+            elif self._is_ready():
+                self._start(domain, self._probes[domain])
+
+    def _watch(self, now: float) -> None:
+        self._watch_at = now + WATCH_INTERVAL
+        uses_dns = any(probe.name_in_file is None for probe in self._probes.values())
+        # A resolver on this host reads its own configuration when it restarts.
+        settings = settings_fingerprint(), frozenset(dns_sockets() if uses_dns else ())
+        if settings != self._settings:
+            self._settings = settings
+            self.restart(now)
+
+    def _start(self, domain: str, probe: Probe) -> None:
+        # The final dot keeps the resolver from trying its search domains.
+        name = probe.name_in_file or f"{CHECK}{secrets.token_hex(3)}.{domain}."
+        lookup = self._running = _Lookup(domain, probe, name)
+
+        def look_up() -> None:
+            lookup.answer.put(addresses_of(name))
+            self._address.tell(m.Resolved())
+
+        Thread(target=look_up, name="name check", daemon=True).start()
+
+
+def _result(lookup: _Lookup) -> m.CheckResult:
+    found = lookup.answer.get()
+    if any(address in network for address in found or () for network in lookup.probe.networks):
+        return m.CheckResult.FOUND
+    if lookup.probe.name_in_file is not None:
+        return hosts_file_failure(name_sources())
+    return dns_failure(name_sources(), found is not None, lookup.has_arrived)

@@ -1,0 +1,54 @@
+"""Looks names up as the programs of this host do, and reads the settings on which the result depends."""
+
+from __future__ import annotations
+
+import os
+import socket
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from pathlib import Path
+
+HOSTS_FILE = "/etc/hosts"
+"""The only hosts file that the C library reads, and the one that dnsmasq serves by default."""
+_NSSWITCH = Path("/etc/nsswitch.conf")
+_RESOLV_CONF = Path("/etc/resolv.conf")
+_LINKS_OF_RESOLVED = "/run/systemd/resolve/netif"
+"""systemd-resolved saves the settings of each interface in this folder."""
+_NO_SUCH_NAME = (socket.EAI_NONAME, getattr(socket, "EAI_NODATA", socket.EAI_NONAME))
+
+
+def addresses_of(name: str) -> tuple[IPv4Address | IPv6Address, ...] | None:
+    """The addresses of a name; None if the resolver does not answer. This may block for many seconds."""
+    try:
+        # For a `str`, Python would load its IDNA module now, which an upgrade may have replaced.
+        found = socket.getaddrinfo(name.encode("ascii"), None, type=socket.SOCK_DGRAM)
+    except socket.gaierror as error:
+        return () if error.errno in _NO_SUCH_NAME else None
+    except (OSError, UnicodeError):
+        return ()
+    return tuple(ip_address(str(address[0]).partition("%")[0]) for *_, address in found)
+
+
+def name_sources(file: Path = _NSSWITCH) -> list[str]:
+    """The words in the line `hosts` of nsswitch.conf(5), or the C library's default."""
+    found = ["files", "dns"]
+    for line in _read(file).splitlines():
+        database, _, sources = line.partition("#")[0].partition(":")
+        if database.strip() == "hosts":
+            found = sources.replace("[", " [").replace("]", "] ").split()
+    return found
+
+
+def settings_fingerprint() -> object:
+    """A value that is different after a change of the resolver's settings."""
+    links = None
+    with suppress(OSError):
+        links = os.stat(_LINKS_OF_RESOLVED).st_mtime_ns
+    return _read(_NSSWITCH), _read(_RESOLV_CONF), links
+
+
+def _read(file: Path) -> str:
+    try:
+        return file.read_text(errors="replace")
+    except OSError:
+        return ""

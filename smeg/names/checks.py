@@ -1,0 +1,89 @@
+"""Decides when the daemon checks that the host's resolver finds its names, and what a failed lookup means.
+
+Each domain is checked once after a change. A failure counts only if it repeats, because a resolver may just be
+starting. A failed lookup may have gone to a server outside, so further lookups become ever rarer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from msgspec import Struct
+
+from smeg.domains import closest
+from smeg.messages import CheckResult
+
+FIRST_RETRY = 4.0
+"""Seconds from the first failure until the next lookup. Each further wait is four times as long."""
+LONGEST_RETRY = 24 * 3600.0
+FAILURES_THAT_COUNT = 2
+SILENCES_THAT_COUNT = 3
+_MOST_STEPS = 20
+"""After this many steps, a growing wait is longer than `LONGEST_RETRY`."""
+
+
+class _Domain(Struct):
+    due_at: float | None
+    failures: int = 0
+    """Failed lookups in a row since the last change."""
+    failed_at: float = 0.0
+    early_lookups: int = 0
+    """How often `note_query` has brought a lookup forward."""
+
+
+class Checks:
+    """Times are monotonic seconds."""
+
+    def __init__(self) -> None:
+        self._domains: dict[str, _Domain] = {}
+        self.results: dict[str, CheckResult] = {}
+        """By domain. A domain is missing until its first result counts, and keeps a result until the next counts."""
+
+    def set_domains(self, domains: Collection[str], now: float) -> None:
+        self._domains = {domain: self._domains.get(domain) or _Domain(now) for domain in domains}
+        self.results = {domain: result for domain, result in self.results.items() if domain in domains}
+
+    def restart(self, now: float) -> None:
+        """Something has changed, so check all domains again."""
+        self._domains = {domain: _Domain(now) for domain in self._domains}
+
+    def upcoming(self) -> tuple[float, str] | None:
+        """The time and the domain of the next lookup."""
+        waiting = [(state.due_at, domain) for domain, state in self._domains.items() if state.due_at is not None]
+        return min(waiting, default=None)
+
+    def record(self, domain: str, result: CheckResult, now: float) -> None:
+        if (state := self._domains.get(domain)) is None:
+            return
+        if result is CheckResult.FOUND:
+            self._domains[domain], self.results[domain] = _Domain(None), result
+            return
+        state.due_at = now + min(FIRST_RETRY * 4 ** min(state.failures, _MOST_STEPS), LONGEST_RETRY)
+        state.failures, state.failed_at = state.failures + 1, now
+        if state.failures >= (SILENCES_THAT_COUNT if result is CheckResult.NO_ANSWER else FAILURES_THAT_COUNT):
+            self.results[domain] = result
+
+    def note_query(self, name: str) -> None:
+        """A query for this name has reached the daemon. So a resolver that did not ask before may have been mended, and
+        the next lookup comes earlier. Somebody may also ask the daemon directly all day, so this wait doubles too."""
+        domain = closest(name, self.results)
+        if domain is not None and self.results[domain] in (CheckResult.NOT_ASKED, CheckResult.NO_ANSWER):
+            state = self._domains[domain]
+            earlier = state.failed_at + FIRST_RETRY * 2 ** min(state.early_lookups, _MOST_STEPS)
+            if state.due_at is not None and earlier < state.due_at:
+                state.due_at, state.early_lookups = earlier, state.early_lookups + 1
+
+
+def hosts_file_failure(sources: Collection[str]) -> CheckResult:
+    """Why a name in the hosts file was not found. `sources` are those in nsswitch.conf."""
+    return CheckResult.NOT_FOUND if "files" in sources else CheckResult.WITHOUT_FILES
+
+
+def dns_failure(sources: Collection[str], is_answered: bool, has_arrived: bool) -> CheckResult:
+    """Why a name of the DNS server was not found. `is_answered`: the resolver gave a clear answer. `has_arrived`: the
+    query has reached the daemon."""
+    if "dns" not in sources and "resolve" not in sources:
+        return CheckResult.WITHOUT_DNS
+    if not is_answered:
+        return CheckResult.NO_ANSWER
+    return CheckResult.DROPPED if has_arrived else CheckResult.NOT_ASKED
