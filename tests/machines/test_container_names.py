@@ -18,11 +18,11 @@ def test_the_guide_for_containers() -> None:
     with open_bed(13) as bed:
         (web,) = bed.boot("web", packages=DOCKER)
         install(web)
-        web.run(f"{IMAGE}; {FIREWALL}; smeg-cli up --no-invite")
-        address = web.eventually("getent ahostsv4 web.home.smeg").split()[0]
+        web.run(f"{IMAGE}; {FIREWALL}; smeg-cli up --no-invite; smeg-cli name add wiki web")
+        address = web.eventually("getent ahostsv4 wiki").split()[0]
 
         def finds_names(start: str) -> None:
-            for name, expected in (("web.home.smeg", address), ("web", address), (INTERNET_NAME, INTERNET)):
+            for name, expected in (("web.home.smeg", address), ("wiki", address), (INTERNET_NAME, INTERNET)):
                 assert web.run(f"{start} getent ahostsv4 {name} 2>/dev/null").split()[0] == expected
 
         assert not web.succeeds("docker run --rm debian getent ahostsv4 web.home.smeg")
