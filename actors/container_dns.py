@@ -15,8 +15,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
-import dns.message
-
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
@@ -33,7 +31,7 @@ from smeg.model.exits import CONTAINER_DNS, DNS_PORT
 from smeg.names.choice import Container, FromZone, Reply, choose_answerer
 from smeg.names.container_names import ContainerZone
 from smeg.names.dns_messages import Responder, repeated, with_recursion_available
-from smeg.names.forwarding import ToOffice, ToResolvers
+from smeg.names.forwarding import ToOffice, ToResolvers, ToUpstream
 from smeg.names.resolver_silence import ResolverSilence
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE, CONTAINERS_NO_RESOLVER
 from smeg.schedule import Schedule
@@ -56,10 +54,13 @@ class ContainerDnsActor(Actor):
         self,
         runtime: Runtime,
         zone: str,
+        upstream: Sequence[Server] = (),
         port: int = DNS_PORT,
         resolvers: Callable[[], Sequence[Server]] = program_resolvers,
     ) -> None:
+        """`upstream` is the key `dnsUpstream`."""
         super().__init__(runtime)
+        self._upstream: dict[Server, str | None] = dict.fromkeys(upstream)
         self._port = port
         self._zone = ContainerZone(tuple(zone.split(".")))
         self._responder = Responder(self._zone)
@@ -69,12 +70,13 @@ class ContainerDnsActor(Actor):
         self._bridges = m.ContainerBridges({})
         self._listeners: dict[int, ExitDnsListener] = {}
         """By the index of the interface, which differs when the interface has been made again."""
-        self._listen_at: float | None = 0.0
+        self._listen_at: float | None = None
+        """None at first: after a restart, the Host actor names the bridges only when the meshes are known."""
         self._unusable: Problem | None = None
         self._allowance = TokenBuckets(RATE_OF_CONTAINER, BURST_OF_CONTAINER, TokenBucket(RATE, BURST), _MAX_CONTAINERS)
         self._pending: Counter[Address] = Counter()
         self._waiting: dict[tuple[bytes, bool], list[OnAnswer]] = {}
-        """The receivers of each answer that the resolvers owe: by the query without its id, and whether it is TCP."""
+        """The receivers of each answer that another server owes: by the query without its id, and whether it is TCP."""
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         self._zone.update(message)
@@ -97,7 +99,7 @@ class ContainerDnsActor(Actor):
             self._listen_at = None if self._unusable is None else schedule.now + RETRY_INTERVAL
             schedule.wake_at(self._listen_at)
         for query in self._silence.due_tests(schedule):
-            self._ask_resolvers(query, repeated(query), False, lambda answer: None, schedule.now)
+            self._ask(ToResolvers(query), repeated(query), False, lambda answer: None, schedule.now)
         self._forwarder.act(schedule)
         for listener in self._listeners.values():
             listener.act(schedule)
@@ -138,8 +140,8 @@ class ContainerDnsActor(Actor):
 
     def _answer(self, received: ReceivedQuery, now: float) -> None:
         raw, tcp, client, reply = received.raw, received.tcp, received.client, partial(self._reply, received)
-        is_allowed = self._allowance.take(client.packed, now)
-        match choice := choose_answerer(raw, Container(self._zone)) if is_allowed else Reply(None):
+        asker = Container(self._zone, has_upstream=bool(self._upstream))
+        match choice := choose_answerer(raw, asker) if self._allowance.take(client.packed, now) else Reply(None):
             case Reply(answer):
                 received.reply(answer)
             case FromZone():
@@ -149,25 +151,29 @@ class ContainerDnsActor(Actor):
             case ToOffice():
                 self._pending[client] += 1
                 self._forwarder.ask_office(choice, raw, tcp, reply, now)
-            case ToResolvers():
+            case ToResolvers() | ToUpstream():
                 self._pending[client] += 1
-                self._ask_resolvers(choice.query, raw, tcp, lambda answer: reply(choice.corrected(answer)), now)
+                self._ask(choice, raw, tcp, lambda answer: reply(choice.corrected(answer)), now)
 
-    def _ask_resolvers(self, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
+    def _ask(self, to: ToResolvers | ToUpstream, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
         """Equal queries share one lookup. So a query goes round only once if the resolver is a container that asks this
         actor in turn."""
         key = raw[2:], tcp
 
         def finish(answer: bytes | None) -> None:
-            self._silence.record(query, is_resolved(answer), now, self.runtime.now(), is_refused(answer))
+            if isinstance(to, ToResolvers):
+                self._silence.record(to.query, is_resolved(answer), now, self.runtime.now(), is_refused(answer))
             for receiver in self._waiting.pop(key):
                 receiver(answer)
 
         if key in self._waiting:
             self._waiting[key].append(done)
+            return
+        self._waiting[key] = [done]
+        if isinstance(to, ToUpstream):
+            self._forwarder.ask_by_links(self._upstream, to.query, raw, tcp, finish, now)
         else:
-            self._waiting[key] = [done]
-            self._forwarder.ask(query, raw, tcp, finish, now)
+            self._forwarder.ask(to.query, raw, tcp, finish, now)
 
     def _reply(self, received: ReceivedQuery, answer: bytes) -> None:
         self._pending[received.client] -= 1

@@ -48,12 +48,12 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
         from actors.port_mapping import PortMappingActor
 
         actors[ActorKind.PORT_MAPPING] = OptionalActor(lambda keys: PortMappingActor(runtime, _mapping_nonce(keys)))
+    upstream = tuple((each.host, each.port) for each in config.dns_upstream if each.port)
     if config.dns_address:
         from actors.dns import DnsActor
 
         # Without an interface, there is nothing to register with systemd-resolved, and names lead nowhere.
         registers = config.dns_resolved and config.has_interfaces
-        upstream = tuple((each.host, each.port) for each in config.dns_upstream if each.port)
         checks = config.has_interfaces
         dns = (config.dns_address, config.dns_port, registers, config.dns_zone, config.metered, upstream, checks)
         meanings = config.state_dir / (short_names_file.SECOND_FILE if config.hosts_file else short_names_file.FILE)
@@ -75,9 +75,11 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
     if config.has_interfaces and config.container_dns:
         from actors.container_dns import ContainerDnsActor
 
-        # The short names come from the actors for these two keys.
-        sources = (config.dns_zone, bool(config.dns_address), bool(config.hosts_file))
-        actors[ActorKind.CONTAINER_DNS] = OptionalActor(lambda _: ContainerDnsActor(runtime, config.dns_zone), sources)
+        names = (config.dns_zone, upstream)
+        has_short_names = (bool(config.dns_address), bool(config.hosts_file))
+        actors[ActorKind.CONTAINER_DNS] = OptionalActor(
+            lambda _: ContainerDnsActor(runtime, *names), (*names, *has_short_names)
+        )
     table = None if config.has_interfaces else DryRunRulesTable
     actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
     return actors

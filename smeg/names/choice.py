@@ -12,7 +12,7 @@ raises an exception. The first row that applies decides:
 | this host, a container, a device | for the addresses of a given name | `FromZone` |
 | this host, a container, a device | in a forwarded domain | `ToOffice` |
 | this host, a container, a device | below `.local` in an accepted domain (RFC 6762) | `Reply`: NXDOMAIN |
-| this host | any other in an accepted domain | `ToUpstream` |
+| this host; a container if `dnsUpstream` is set | any other in an accepted domain | `ToUpstream` |
 | this host, another member | any other | `FromZone` |
 | a container | for a name in a mesh of this host, or for a short name | `FromZone` |
 | a container | any other | `ToResolvers` |
@@ -62,6 +62,8 @@ class OtherMember(Struct, frozen=True):
 
 class Container(Struct, frozen=True):
     zone: ContainerZone
+    has_upstream: bool = False
+    """Whether the key `dnsUpstream` is set. The host's resolver may then be a container that would ask again."""
 
 
 class Device(Struct, frozen=True):
@@ -101,7 +103,7 @@ def choose_answerer(raw: bytes, asker: Asker) -> Choice:
         case Device():
             return _for_device(raw, asker)
         case Container():
-            return _for_container(raw, asker.zone)
+            return _for_container(raw, asker)
     zone = asker.zone
     is_accepted = zone.outside.accepted and zone.accepting_mesh(asked_name(raw)) is not None
     if not is_accepted or (query := ordinary_query(raw)) is None:
@@ -122,14 +124,14 @@ def _for_exit_user(raw: bytes, user: ExitUser) -> Choice:
     return ToResolvers(query, user.hidden) if isinstance(query, dns.message.Message) else Reply(query)
 
 
-def _for_container(raw: bytes, zone: ContainerZone) -> Choice:
+def _for_container(raw: bytes, container: Container) -> Choice:
     query = read_query(raw, OtherMeshes(), node=None)
     if not isinstance(query, dns.message.Message):
         return Reply(query)
-    choice = _in_accepted_domain(query, zone)
-    if isinstance(choice, Reply | ToOffice):
+    choice = _in_accepted_domain(query, container.zone)
+    if isinstance(choice, Reply | ToOffice) or (choice is not None and container.has_upstream):
         return choice
-    if choice is None and zone.has(labels_of(query.question[0].name)):
+    if choice is None and container.zone.has(labels_of(query.question[0].name)):
         return FromZone()
     return ToResolvers(query, is_given=choice is not None and choice.is_given)
 

@@ -31,9 +31,10 @@ class Bench:
 
     def start(self) -> ContainerDnsActor:
         runtime = ThreadedRuntime()
-        actor = ContainerDnsActor(runtime, "smeg", self.port, lambda: [self.resolver.server])
+        actor = ContainerDnsActor(runtime, "smeg", (), self.port, lambda: [self.resolver.server])
         directory = Directory(1, {(actor.kind, ""): runtime.start(actor)})
         actor.address.tell(directory)
+        actor.address.tell(m.ContainerBridges({}))
         self._stack.callback(actor.address.tell, m.Stop())
         return actor
 

@@ -162,11 +162,13 @@ def test_a_bridge_that_gets_a_network_card_is_no_longer_served(town) -> None:
 def test_a_pi_hole_container_as_the_hosts_resolver(town) -> None:
     pi_hole, server = town.world.host("pi-hole"), town.server
     attach(pi_hole, server.host, "docker0", 17, last=53)
-    filtering = serve_dns(pi_hole, f"--address=/test/{BY_PI_HOLE}", f"--server=/home.smeg/{CONTAINER_DNS}")
+    filtering = serve_dns(pi_hole, f"--address=/test/{BY_PI_HOLE}", f"--server=/home.smeg/example.org/{CONTAINER_DNS}")
+    server.reconfigure(dnsUpstream=str(town.router.address(4)))
     use_resolver(server.host, "172.17.0.53")
     for asker in (town.app, pi_hole):
         finds(asker, "ads.test", BY_PI_HOLE)
-    assert dig(server.host, "gate.home.smeg", server="172.17.0.53", seconds=20) == town.address
+    for name, address in (("git.lab.example.org", town.address), ("www.example.org", BY_ROUTER)):
+        assert dig(server.host, name, server="172.17.0.53", seconds=20) == address
 
     filtering.kill9()
     serve_dns(pi_hole, f"--server={CONTAINER_DNS}")
