@@ -7,7 +7,7 @@ raises an exception. The first row that applies decides:
 | an exit's user, a container, a device | malformed, for `localhost`, or for a name in a hidden mesh | `Reply` |
 | an exit's user | any other | `ToResolvers` |
 | another member | in an accepted domain, which the owner has accepted only for this host | `Reply`: REFUSED |
-| this host | for a name with which the daemon checks the host's resolver | `FromZone` |
+| this host, a container | for a name with which the daemon checks the host's resolver | `FromZone` |
 | this host, a container, a device | in an accepted domain: a zone transfer, or the mesh is starting | `Reply` |
 | this host, a container, a device | for the addresses of a given name | `FromZone` |
 | this host, a container, a device | in a forwarded domain | `ToOffice` |
@@ -128,10 +128,12 @@ def _for_container(raw: bytes, container: Container) -> Choice:
     query = read_query(raw, OtherMeshes(), node=None)
     if not isinstance(query, dns.message.Message):
         return Reply(query)
-    choice = _in_accepted_domain(query, container.zone)
+    name = labels_of(query.question[0].name)
+    # The host's resolver may be a container.
+    choice = None if is_check(name) else _in_accepted_domain(query, container.zone)
     if isinstance(choice, Reply | ToOffice) or (choice is not None and container.has_upstream):
         return choice
-    if choice is None and container.zone.has(labels_of(query.question[0].name)):
+    if choice is None and container.zone.has(name):
         return FromZone()
     return ToResolvers(query, is_given=choice is not None and choice.is_given)
 

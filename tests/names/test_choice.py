@@ -82,6 +82,7 @@ def test_who_answers(name: str, kind: str, for_host: str, for_member: str, for_d
         ("nas.office.lan", "A", "ToOffice"),
         ("a.example.org", "A", "FromZone"),
         ("a.example.org", "MX", "ToResolvers"),
+        ("_smeg-check-1.office.lan", "A", "FromZone"),
         ("tv.flat.local", "A", "NXDOMAIN"),
         ("printer.local", "A", "ToResolvers"),
         ("example.com", "A", "ToResolvers"),
