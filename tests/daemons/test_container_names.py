@@ -78,7 +78,6 @@ def town() -> Iterator[SimpleNamespace]:
         gate = Node(fresh(world, "gate"), world.wireguard())
         serve_dns(router, f"--address=/#/{BY_ROUTER}", "--local=//")
         serve_dns(gate.host, f"--address=/#/{BY_GATE}")
-        serve_dns(server.host, f"--address=/#/{BY_SERVER}")
         use_resolver(server.host, router.address(4))
         use_resolver(gate.host, "127.0.0.1")
         for node in (server, gate):
@@ -94,7 +93,10 @@ def town() -> Iterator[SimpleNamespace]:
             gate.cli_in_process("name", *command.split())
         for domain in ("example.org", "office.lan"):
             server.cli_in_process("name", "accept", domain)
-        wait_for("the gate has a name", lambda: dig(app, "gate.home.smeg").startswith("10."), 20)
+        wait_for("the short names work", lambda: all(dig(app, name).startswith("10.") for name in ("gate", "wiki")), 20)
+        # A host that serves DNS to its network gives no new short names.
+        serve_dns(server.host, f"--address=/#/{BY_SERVER}")
+        wait_for("it has started", lambda: dig(app, "www.test", server="172.17.0.1") == BY_SERVER, 20)
         address = dig(app, "gate.home.smeg")
         yield SimpleNamespace(world=world, router=router, app=app, server=server, gate=gate, address=address)
 
