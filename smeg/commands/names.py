@@ -41,7 +41,7 @@ class NameList(TypedDict):
     """The domains outside the mesh's zone in which this host lets the mesh give names."""
     applied: bool
     """Whether the accepted domains are already in force in the hosts file and in systemd-resolved."""
-    undecided: NotRequired[list[str]]
+    undecided: list[str]
     """The names that may still get a short form on this host."""
     older_members: list[str]
     """Members with a release that does not know these names."""
