@@ -25,7 +25,7 @@ from smeg.answers.plan_reports import changes, describe
 from smeg.answers.problems import name_conflicts, path_problems
 from smeg.answers.route_reports import RouteReports
 from smeg.answers.rules import RulesReport
-from smeg.answers.short_names import clashes_of_others, long_names, short_name_notes
+from smeg.answers.short_names import clashes_of_others, long_names, short_name_notes, unserved_short_names
 from smeg.answers.why import Tracer
 from smeg.answers.withheld import with_reasons, withheld_notes
 from smeg.commands.members import MemberList, MemberState
@@ -217,8 +217,7 @@ class Dashboard:
         return RulesReport(self.find(text), {view.id: view.name for view in self.meshes.values()}, wall)
 
     def names(self, view: MeshView) -> NamesReport:
-        actors = {actor.name for actor in self._supervised.actors}
-        services: Services = {each: self._names_in_force.get(each) for each in ("hosts", "dns") if each in actors}
+        services = self._name_services
         is_applied = all(self._applied.get(each) == self._outside.accepted for each in services)
         lacks_upstream = "dns" in services and self._dns is not None and self._dns.lacks_upstream
         return NamesReport(view, self._outside, self.zone, services, is_applied, lacks_upstream=lacks_upstream)
@@ -270,6 +269,11 @@ class Dashboard:
         return status
 
     @property
+    def _name_services(self) -> Services:
+        actors = {actor.name for actor in self._supervised.actors}
+        return {each: self._names_in_force.get(each) for each in ("hosts", "dns") if each in actors}
+
+    @property
     def _short_names_in_force(self) -> m.ShortNamesDecided | None:
         """Programs read the hosts file before they ask DNS."""
         return self._short_names.get("hosts") or self._short_names.get("dns")
@@ -289,6 +293,7 @@ class Dashboard:
         found += all_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)
         found += short_name_notes(self._short_names_in_force, self._name)
+        found += unserved_short_names(self._short_names_in_force, self._name_services)
         return problems_and_notes(with_dialled_endpoints(found))
 
     def metrics(self, now: float, queues: Mapping[str, Queue], process: Process) -> str:

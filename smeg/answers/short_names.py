@@ -1,13 +1,14 @@
-"""The notes of `status` and `up` about members whose short names have another meaning on this host."""
+"""The notes of `status` and `up` about members whose short names do not lead to them on this host."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 
+from smeg.answers.given_names import Services
 from smeg.answers.wording import first_few
 from smeg.errors import Problem
-from smeg.messages import ShortNameClash, ShortNameOwner, ShortNamesDecided
-from smeg.problems.names import SHORT_NAME_HIDES, SHORT_NAME_TAKEN, SHORT_NAMES_UNSAVED
+from smeg.messages import CheckResult, ShortNameClash, ShortNameOwner, ShortNamesDecided
+from smeg.problems.names import SHORT_NAME_HIDES, SHORT_NAME_TAKEN, SHORT_NAMES_UNSAVED, SHORT_NAMES_UNSERVED
 
 NOTE_CODES = ("short-name-taken", "short-name-hides")
 _REASONS = {
@@ -38,6 +39,17 @@ def short_name_notes(decided: ShortNamesDecided | None, own_name: str) -> list[P
         effect = "short names may change their meaning at the next start"
         notes.append(SHORT_NAMES_UNSAVED.caused_by(decided.unsaved, effect))
     return notes
+
+
+def unserved_short_names(decided: ShortNamesDecided | None, services: Services) -> Iterator[Problem]:
+    """A note if the host's resolver asks the daemon, but no actor gives short names."""
+    dns = services.get("dns")
+    finds_long_names = dns is not None and CheckResult.FOUND in (dns.checks or {}).values()
+    if finds_long_names and decided is None and "hosts" not in services:
+        yield SHORT_NAMES_UNSERVED.problem(
+            "this host finds no short names of members, because smeg-node gives them only through a hosts file, or "
+            "through a systemd-resolved that it has set up itself"
+        )
 
 
 def _note(owner: ShortNameOwner, clashes: Collection[ShortNameClash]) -> Problem:

@@ -155,6 +155,12 @@ SHORT_NAME_HIDES = ProblemKind(
     "A short name leads to a member, although the host's resolver knows that name, too.",
     "to reach a host outside the mesh, use its full name or its address",
 )
+SHORT_NAMES_UNSERVED = ProblemKind(
+    "short-names-unserved",
+    Gravity.NOTE,
+    "The host finds the long names through a resolver that the owner has set up, but it finds no short names.",
+    "use the long names, or add `hostsFile: /etc/hosts` to the configuration and run `smeg-cli reload`",
+)
 SHORT_NAMES_UNSAVED = ProblemKind(
     "short-names-unsaved",
     Gravity.NOTE,

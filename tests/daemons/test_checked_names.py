@@ -95,6 +95,7 @@ def test_each_domain_that_dnsmasq_does_not_pass_on_is_noted(world: World) -> Non
     with dnsmasq(node, *ON_LOOPBACK):
         await_notes(node, "the names in home.smeg or *.lab.example.org: its resolver does not ask smeg-node")
         assert "own.home.smeg" not in (node.host.folder / "queries").read_text()
+        assert not notes(node, "short-names-unserved")
         assert_states("not-found", "not-found")
     with dnsmasq(node, *ON_LOOPBACK, ASKS_DAEMON):
         await_notes(node, "*.lab.example.org: its resolver does not ask smeg-node")
@@ -106,6 +107,8 @@ def test_each_domain_that_dnsmasq_does_not_pass_on_is_noted(world: World) -> Non
     with dnsmasq(node, *complete):
         await_notes(node)
         assert_states("active", "active")
+        assert not finds(node, "wiki")
+        assert notes(node, "short-names-unserved")
 
 
 def test_a_host_that_serves_dns_gives_no_new_short_names(world: World) -> None:
