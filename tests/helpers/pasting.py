@@ -27,6 +27,11 @@ def recipes(page: str) -> dict[str, list[str]]:
     return {heading: re.findall(r"^```sh\n(.*?)^```", text, re.MULTILINE | re.DOTALL) for heading, text in pairs}
 
 
+def section(page: str, heading: str) -> str:
+    """The text from this heading of the second level to the next."""
+    return (ROOT / page).read_text().split(f"\n## {heading}\n")[1].partition("\n## ")[0]
+
+
 def with_code(block: str, output: str) -> str:
     """The block with the example code replaced by the one in `output`, which another machine has printed."""
     found = re.search(r"\d+-[a-z]+-[a-z]+@\S+", output)

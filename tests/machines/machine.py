@@ -86,6 +86,11 @@ class Machine(Shell):
     def is_on(self) -> bool:
         return self._init is not None
 
+    @property
+    def network_namespace(self) -> str:
+        """The name by which the router knows the machine's network namespace, until the machine is switched off."""
+        return f"{self.name}.{self._boot}"
+
     def prepare(self, command: str) -> str:
         """Run a command in the files of the machine while it is switched off, such as `systemctl enable ufw`."""
         return self._router.run(f"unshare --net --uts chroot {self._disk}/root sh -ec {shlex.quote(command)}")
