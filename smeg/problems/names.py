@@ -108,8 +108,8 @@ NAMES_NEED_DNS = ProblemKind(
     "names-need-dns",
     Gravity.NOTE,
     "The host looks up the mesh's names only in a hosts file, so wildcards and forwarded domains do not work.",
-    "follow the steps for systemd-resolved, dnsmasq or unbound in `smeg-cli manual dns`; if you install "
-    "systemd-resolved without these steps, this host may lose its DNS servers",
+    "follow the steps for systemd-resolved, dnsmasq or unbound in `smeg-cli manual dns`; without these steps, "
+    "installing systemd-resolved discards the DNS servers in /etc/resolv.conf",
 )
 OFFICE_DNS_SILENT = ProblemKind(
     "office-dns-silent",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+import dns.message
 import pytest
 
 from tests.helpers.pasting import blocks, recipes
@@ -50,6 +51,13 @@ SETUPS = {
     ),
 }
 """The lines for resolved.conf, the commands for `resolvectl`, and the address that the chosen server gives."""
+_QUERY = dns.message.make_query(INTERNET_NAME, "A").to_wire(prepend_length=True)
+ASK_BY_TCP = f"""python3 -c '
+import socket
+daemon = socket.create_connection(("::1", 51753), 20)
+daemon.sendall(bytes.fromhex("{_QUERY.hex()}"))
+size = int.from_bytes(daemon.recv(2, socket.MSG_WAITALL))
+print(socket.inet_ntoa(daemon.recv(size, socket.MSG_WAITALL)[-4:]))'"""
 
 
 def finds(machine: Machine, name: str, address: str) -> None:
@@ -71,6 +79,7 @@ def test_with_resolved_the_same_server_is_asked(bed: Bed) -> None:
         laptop.eventually(f"resolvectl query -4 --interface=smeg-home {INTERNET_NAME} | grep -wF {address} # {setup}")
         answers = laptop.run(f"for _ in 1 2 3 4 5; do resolvectl query -4 --interface=smeg-home {INTERNET_NAME}; done")
         assert set(re.findall(r"198\.51\.100\.\d+", answers)) == {address}, setup
+        assert laptop.run(ASK_BY_TCP).strip() == address, setup
         without_smegmesh = laptop.run(f"resolvectl revert smeg-home; resolvectl query -4 {INTERNET_NAME}")
         assert address in without_smegmesh.split(), setup
 

@@ -26,10 +26,10 @@ class Bench:
         self.queries = OutsideQueries(configured, lambda: [OWN])
         self.now, self.answers = 0.0, []
 
-    def send(self, name="www.example.org"):
+    def send(self, name="www.example.org", is_endpoint=False):
         query = dns.message.make_query(name, "A")
         received = ReceivedQuery(query.to_wire(), ip_address("::1"), False, self.answers.append)
-        self.queries.pass_on(ToUpstream(query), received, self.now)
+        self.queries.pass_on(ToUpstream(query, is_endpoint=is_endpoint), received, self.now)
 
     def step(self):
         select.select([self.queries.forwarder.descriptor], [], [], 0.01)
@@ -76,6 +76,9 @@ def test_the_key_takes_the_place_of_the_servers_of_the_host(bench, resolver, hos
     router = resolver(giving("192.0.2.1"))
     host_has(scope(router))
     assert bench(OWN, resolver(giving("192.0.2.2")).server).ask() == "192.0.2.2"
+    host = bench(resolver(giving("192.0.2.3")).server)
+    host.send("vpn.example.org", is_endpoint=True)
+    assert host.answer() == "192.0.2.3"
     assert bench(OWN).ask() == "SERVFAIL"
     assert router.asked == []
 

@@ -1,0 +1,47 @@
+"""Without systemd-resolved, the upstream servers come from files, and are never guessed."""
+
+import pytest
+
+from smeg.edges.dns import nameservers, resolved, upstream
+from smeg.edges.dns.upstream import is_upstream_known, read_upstream
+
+CACHE, ROUTER, SPARE = "127.0.0.1", "198.51.100.53", "198.51.100.54"
+
+
+def hosts(scopes):
+    return [host for scope in scopes for host, _ in scope.servers]
+
+
+@pytest.mark.parametrize(
+    ("of_programs", "chosen_by_network_manager", "is_known", "for_names", "for_endpoints"),
+    [
+        pytest.param([SPARE, CACHE], [ROUTER], True, [SPARE], [SPARE], id="another host"),
+        pytest.param([CACHE], [CACHE], True, [ROUTER], [ROUTER], id="the cache of NetworkManager"),
+        pytest.param([CACHE], [ROUTER], False, [], [ROUTER], id="a resolver of its own"),
+        pytest.param([CACHE, SPARE], [], False, [], [SPARE, ROUTER], id="a resolver and a spare server"),
+    ],
+)
+def test_the_servers_behind_a_resolver_are_used_only_if_they_are_known(
+    tmp_path, monkeypatch, of_programs, chosen_by_network_manager, is_known, for_names, for_endpoints
+):
+    files = {"programs": of_programs, "resolv.conf": chosen_by_network_manager, "announced": [ROUTER]}
+    for name, servers in files.items():
+        (tmp_path / name).write_text("".join(f"nameserver {each}\n" for each in servers))
+    monkeypatch.setattr(resolved, "is_running", lambda: False)
+    monkeypatch.setattr(nameservers, "_FILES", (tmp_path / "programs",))
+    monkeypatch.setattr(nameservers, "_NETWORK_MANAGER", tmp_path / "announced")
+    monkeypatch.setattr(upstream, "program_resolvers", lambda: nameservers.program_resolvers(tmp_path / "programs"))
+    found = read_upstream([])
+    assert (is_upstream_known(), hosts(found.scopes), hosts(found.for_endpoints)) == (
+        is_known,
+        for_names,
+        for_endpoints,
+    )
+
+
+def test_no_server_is_asked_if_resolved_runs_but_does_not_name_its_servers(monkeypatch, tmp_path):
+    monkeypatch.setattr(resolved, "is_running", lambda: True)
+    monkeypatch.setenv("DBUS_SYSTEM_BUS_ADDRESS", f"unix:path={tmp_path}/no-bus")
+    found = read_upstream([])
+    assert found.error
+    assert found.scopes == found.for_endpoints == ()
