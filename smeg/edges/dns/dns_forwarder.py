@@ -18,7 +18,7 @@ import secrets
 import select
 import socket
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
+from ipaddress import ip_address
 
 import dns.exception
 import dns.message
@@ -26,8 +26,10 @@ import dns.rcode
 from msgspec import Struct, field
 
 from smeg.edges.dns.nameservers import PORT, Server
+from smeg.edges.netlink.route_lookup import look_up
 from smeg.model.exits import ANY_DNS_SERVER
 from smeg.model.interface import DIRECT_MARK, EXIT_MARK
+from smeg.model.kernel_routing import Packet
 from smeg.model.settings.given_names import DnsServer
 from smeg.names.forwarding import ToOffice
 from smeg.names.office_silence import OfficeSilence, Suspect
@@ -45,8 +47,6 @@ MAX_RESOLVERS = 8
 MAX_ATTEMPTS = 3
 """Sockets of one query. One more closes the oldest."""
 _MAX_MESSAGE = 65535
-_UNICAST_IF = {socket.AF_INET: (socket.IPPROTO_IP, 50), socket.AF_INET6: (socket.IPPROTO_IPV6, 76)}
-"""The socket options `IP_UNICAST_IF` and `IPV6_UNICAST_IF`, which the module `socket` lacks."""
 _OF_EXIT = [(str(address), PORT) for address in ANY_DNS_SERVER]
 _FAILURES = (dns.rcode.SERVFAIL, dns.rcode.NOTIMP, dns.rcode.REFUSED)
 
@@ -231,7 +231,9 @@ class DnsForwarder:
                 one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, lookup.interface.encode())
             if lookup.mark:
                 one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, lookup.mark)
-            _connect(one, address, lookup.links.get(server))
+            if (link := lookup.links.get(server)) is not None and _needs_binding(server, link):
+                one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, os.fsencode(link))
+            one.connect(address)
             if not lookup.tcp:
                 one.send(message)
         except OSError as error:
@@ -298,20 +300,11 @@ class DnsForwarder:
         attempt.socket.close()
 
 
-def _connect(one: socket.socket, address: tuple[object, ...], link: str | None) -> None:
-    """Connect by an interface in the way of systemd-resolved. The socket does not stay bound to the interface, because
-    the answer may come through an exit."""
-    if link is None:
-        one.connect(address)
-        return
-    one.setsockopt(*_UNICAST_IF[one.family], socket.if_nametoindex(link).to_bytes(4))
-    one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, os.fsencode(link))
-    try:
-        one.connect(address)
-    finally:
-        # Without the capability NET_RAW, the socket stays bound.
-        with suppress(PermissionError):
-            one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"")
+def _needs_binding(server: Server, link: str) -> bool:
+    """Whether the routes of this host would take a query past its link. Other sockets stay unbound, so that an exit can
+    divert their queries. Raises `OSError`."""
+    routed = look_up(Packet(ip_address(server[0].partition("%")[0]), 0, DIRECT_MARK))
+    return routed.kind != "local" and routed.interface != link
 
 
 def _addresses(office: ToOffice, server: DnsServer) -> list[Server]:

@@ -6,7 +6,7 @@ The file `resolv.conf` that resolved writes is not enough: it lacks ports and ro
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from ipaddress import ip_address
 from typing import TypeVar
 
@@ -68,16 +68,16 @@ class _Property(Struct):
 _Properties = TypeVar("_Properties", _Manager, _Link)
 
 
-def read_scopes(own: Iterable[Server]) -> list[Scope]:
+def read_scopes(own: Collection[Server]) -> list[Scope]:
     """The scopes that resolved would have without the servers in `own`. This can take seconds. Raises
     `UnknownScopesError`."""
-    interfaces, own = dict(socket.if_nameindex()), set(own)
     manager = _read(_Manager, _PATH)
     # A host with containers has hundreds of links, so only the links that may have a server are read.
     named = {each.link for each in manager.servers} | {link for link, _, _ in manager.domains}
     links = _read_links(named - {_GLOBAL, _LOOPBACK})
     if any(each.link == _LOOPBACK for each in _global_servers(manager, links)):
-        links |= _read_links(interfaces.keys() - links.keys())
+        links |= _read_links(dict(socket.if_nameindex()).keys() - links.keys())
+    interfaces = dict(socket.if_nameindex())
 
     def scope(index: int, servers: list[_ListedServer], state: _Manager | _Link) -> Scope:
         current_first = sorted(servers, key=lambda each: each.address != state.current.address)
@@ -94,7 +94,8 @@ def read_scopes(own: Iterable[Server]) -> list[Scope]:
     of_host = scope(_GLOBAL, _global_servers(manager, links), manager)
     if not any(each.servers for each in (of_host, *of_links.values())):
         of_host = scope(_GLOBAL, manager.fallback, manager)
-    return [of_host, *(each for index, each in of_links.items() if links[index].protocols & _UNICAST_DNS)]
+    in_use = (index for index, link in links.items() if link.protocols & _UNICAST_DNS and index in interfaces)
+    return [of_host, *(of_links[index] for index in in_use)]
 
 
 def _global_servers(manager: _Manager, links: dict[int, _Link]) -> list[_ListedServer]:

@@ -57,7 +57,7 @@ def read_upstream(own: Collection[Server]) -> Upstream:
         listed = _plain(_listed_servers() or ())
         return Upstream((listed,), (listed if listed.servers else _plain(_elsewhere(announced_servers())),))
     try:
-        scopes = tuple(map(_without_links_to_this_host, read_scopes(own)))
+        scopes = tuple(read_scopes(own))
     except UnknownScopesError as error:
         return Upstream(error=str(error))
     return Upstream(scopes, tuple(replace(scope, demands_tls=False) for scope in scopes))
@@ -76,13 +76,6 @@ def _elsewhere(servers: Iterable[Server]) -> list[Server]:
 
 def _plain(servers: Iterable[Server]) -> Scope:
     return Scope(dict.fromkeys(servers))
-
-
-def _without_links_to_this_host(scope: Scope) -> Scope:
-    """A query that has to leave by an interface would not reach a server on this host."""
-    return replace(
-        scope, servers={each: None if is_on_this_host(each) else link for each, link in scope.servers.items()}
-    )
 
 
 class UpstreamReader:
