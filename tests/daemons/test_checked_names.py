@@ -111,6 +111,21 @@ def test_each_domain_that_dnsmasq_does_not_pass_on_is_noted(world: World) -> Non
         assert notes(node, "short-names-unserved")
 
 
+@pytest.mark.long
+def test_with_both_keys_only_the_names_that_need_dns_are_missed(world: World) -> None:
+    node = started(world, "both", hostsFile="/etc/hosts", dnsAddress="::1", dnsResolved=False)
+    for name in ("wiki", "*.web.home.smeg"):
+        node.call("add-name", mesh=MESH, name=name, target="both")
+    await_notes(node, "*.web.home.smeg: a lookup through its resolver got an error or no answer")
+    assert states(node) == {"wiki.home.smeg": "active", "*.web.home.smeg": "not-found"}
+    set_sources(node, "files")
+    await_notes(node, "*.web.home.smeg: the line `hosts` in /etc/nsswitch.conf lacks `dns`")
+    set_sources(node, "files dns")
+    with dnsmasq(node, *ON_LOOPBACK, ASKS_DAEMON):
+        await_notes(node)
+        assert set(states(node).values()) == {"active"}
+
+
 def test_a_host_that_serves_dns_gives_no_new_short_names(world: World) -> None:
     node = started(world, "filter", hostsFile="/etc/hosts")
 
@@ -118,9 +133,10 @@ def test_a_host_that_serves_dns_gives_no_new_short_names(world: World) -> None:
         node.call("add-name", mesh=MESH, name=name, target="filter")
         wait_for(f"{name} is in the file", lambda: finds(node, f"{name}.home.smeg"), 20)
 
-    with dnsmasq(node, *ON_LOOPBACK):
+    sh(node.host, "ip link add virbr0 up type bridge; ip address add 192.168.122.1/24 dev virbr0")
+    with dnsmasq(node, *ON_LOOPBACK, "--listen-address=192.168.122.1"):
         add("before")
-        wait_for("a server on loopback does not count", lambda: finds(node, "before"), 20)
+        wait_for("a server for this host and its virtual machines does not count", lambda: finds(node, "before"), 20)
     with dnsmasq(node):
         add("nas")
         wait_for("status says why", lambda: "ran a DNS server" in "".join(notes(node, "short-name-taken")), 20)
