@@ -141,8 +141,7 @@ def _read_and_remove(archive: Path) -> bytes:
     try:
         return archive.read_bytes()
     except OSError as error:
-        hint = "run this as the user that runs smeg-node, or as root"
-        raise LocalError("no-permission", f"cannot read {archive}: {error.strerror}", hint) from None
+        raise LocalError("no-permission", f"cannot read {archive}: {error.strerror}", "run this as root") from None
     finally:
         with suppress(OSError):
             archive.unlink()
@@ -151,7 +150,7 @@ def _read_and_remove(archive: Path) -> bytes:
 def _archive_without_daemon(folder: Path) -> tuple[bytes, frozenset[str]]:
     """The archive of a state folder that no daemon uses, and the meshes whose keys have had no backup."""
     if not (folder / "identity.key").exists():
-        hint = "give the configuration file of smeg-node with --config, or run this as its user"
+        hint = "give the configuration file of smeg-node with --config, or run this as root"
         raise LocalError("no-state", f"there is no state of smeg-node in {folder}", hint)
     with closing(Store(folder, os.urandom)) as store:
         return _read_and_remove(store.take_backup()), store.only_here()

@@ -138,7 +138,7 @@ def private_key(plan: InterfacePlan, config_file: Path | None) -> str:
             "bad-reply", "smeg-node did not say which mesh this is", "use the same release of smeg-cli and smeg-node"
         )
     path = configured(config_file).state_dir / "meshes" / mesh / "wireguard.key"
-    hint = "run this as the user that runs smeg-node, and give its configuration file with --config"
+    hint = "run this as root, and give the configuration file of smeg-node with --config"
     try:
         key = Secret(as_owner(path, lambda: read_secret(path).reveal(), bytes))
     except (LocalError, OSError) as error:

@@ -31,6 +31,13 @@ FIREWALL = "open it with `ufw allow 51800/tcp && ufw allow 51820/udp`"
         (USER, False, "start it with `smeg-cli up`", "start it with `sudo smeg-cli up`"),
         (USER, False, "such as `sudo smeg-cli up`", "such as `sudo smeg-cli up`"),
         (USER, False, "chmod 600 /etc/key", "sudo chmod 600 /etc/key"),
+        (USER, False, "chmod has left the mesh", "chmod has left the mesh"),
+        (USER, False, "run `sudo make install`", "run `sudo make install`"),
+        (ROOT, True, "run `sudo wireguard-go -f test0`", "run `sudo wireguard-go -f test0`"),
+        (ROOT, True, "install a newer one", "install a newer one"),
+        (ROOT, True, "install nftables: `apt install nftables`", "install nftables: `sudo apt install nftables`"),
+        (ROOT, True, "date has left the mesh", "date has left the mesh"),
+        (ROOT, True, "`nft` is missing", "`nft` is missing"),
         (USER, True, "set `role: client`, or use `wg`", "set `role: client`, or use `wg`"),
     ],
 )

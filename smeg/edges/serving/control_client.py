@@ -143,8 +143,8 @@ def _not_running(why: str) -> LocalError:
 
 def _no_permission(path: Path) -> LocalError:
     hint = (
-        "run this as the user that runs smeg-node, or as root; `smeg-cli service allow USER` lets a user see status "
-        "and members without that"
+        "run this as root, for example with sudo; `smeg-cli service allow USER` lets a user see status and members "
+        "without sudo"
     )
     return LocalError("no-permission", f"user {os.geteuid()} has no permission to use {path}", hint)
 

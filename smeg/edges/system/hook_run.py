@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import stat
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -77,9 +78,9 @@ def check_trusted(path: Path) -> None:
         found = each.stat()
         sticky = stat.S_ISDIR(found.st_mode) and found.st_mode & stat.S_ISVTX
         if found.st_uid not in (0, os.geteuid()):
-            what, how = f"{each} belongs to another user", f"chown root {each}"
+            what, how = f"{each} belongs to another user", f"chown root {shlex.quote(str(each))}"
         elif found.st_mode & (stat.S_IWGRP | stat.S_IWOTH) and not sticky:
-            what, how = f"other users can change {each}", f"chmod go-w {each}"
+            what, how = f"other users can change {each}", f"chmod go-w {shlex.quote(str(each))}"
         else:
             continue
         raise LocalError("hooks-exposed", f"the configuration contains commands to run, but {what}", how)
