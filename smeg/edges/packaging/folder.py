@@ -1,4 +1,4 @@
-"""Completes a folder into which smegmesh was installed: it gets its programs, the installer and the manifest.
+"""Adds the programs, the installer, the sources and the manifest to a folder into which smegmesh was installed.
 
 The completed folder does not contain its own path, so it can be moved. As a program, this module completes the virtual
 environment that runs it.
@@ -18,7 +18,7 @@ from smeg import __version__
 from smeg.edges.disk.mesh_description import FORMAT
 from smeg.edges.disk.schema import STEPS
 from smeg.edges.packaging.running import run, sources
-from smeg.edges.system.installation import MANIFEST, Manifest, installer_text
+from smeg.edges.system.installation import MANIFEST, SOURCES, Manifest, installer_text
 
 _WRAPPER = """#!/bin/sh
 # Python is started by its real path, so that a running program never imports the files of the next version.
@@ -85,6 +85,8 @@ def complete(folder: Path, processor: str, *, self_contained: bool) -> None:
         state_format=f"{len(STEPS)}.{FORMAT}",
     )
     (folder / MANIFEST).write_text(manifest.text())
+    # This file comes after the hash, because a commit that changes no source must not make a new version.
+    sources("pack", folder / SOURCES)
     open_to_all(folder)
 
 

@@ -1,12 +1,32 @@
 #!/bin/sh
-# Builds smegmesh around a Python of this machine. Run this at the top of the repository.
+# Builds smegmesh around a Python of this machine, from the sources in which this script lies.
 #
 #   from-source.sh install BUILD PREFIX [PYTHON]  is `make install`
 #   from-source.sh deb BUILD                      is `make deb`
+#   from-source.sh check                          prints what `build` would do, and what it lacks. It changes nothing
+#   from-source.sh build FOLDER                   builds FOLDER/smegmesh, as if a tar file had been unpacked there
+#
+# `smeg-cli add` and `upgrade` run the last two on another machine. Relative paths begin at the top of the sources.
 set -eu
 umask 022
-scripts=$(dirname "$0")
-build=$2
+export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+export PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_INPUT=1
+unset CDPATH
+cd "$(dirname "$0")/../../.."
+scripts=smeg/edges/packaging
+
+fail() {
+  echo "error: $1" >&2
+  exit 1
+}
+
+# Makes $work below the given folder, until this script ends.
+make_work_folder() {
+  work=$(mktemp -d "$(readlink -f "$1")/.smegmesh-build.XXXXXX")
+  trap 'rm -rf "$work"' EXIT
+  trap 'exit 1' HUP INT PIPE TERM
+  export TMPDIR="$work"
+}
 
 # The service sees neither home folders nor /tmp (ProtectHome and PrivateTmp in its unit). This prints the first such
 # place that a Python needs.
@@ -17,7 +37,7 @@ places = [form(each) for each in folders for form in (os.path.abspath, os.path.r
 print(next((each for each in places if re.match("/(home|root|run/user|tmp|var/tmp)/", each + "/")), ""))'
 }
 
-# Prints the first Python that is new enough, and that the service can see.
+# Prints the first Python that is new enough, and that the service can see. Fails if there is none.
 choose_python() {
   for each in python3 /usr/bin/python3 /usr/bin/python3.1[1-9] /usr/local/bin/python3.1[1-9]; do
     if "$each" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && [ -z "$(hidden_folder "$each")" ]; then
@@ -25,7 +45,7 @@ choose_python() {
       return
     fi
   done
-  echo python3
+  return 1
 }
 
 require_visible_python() {
@@ -40,21 +60,43 @@ END
   fi
 }
 
+# need_packages [--list]
+need_packages() {
+  sh "$scripts/needs.sh" "$@" python "$python" && sh "$scripts/needs.sh" "$@" programs ip:iproute2
+}
+
+need_wireguard() {
+  sh "$scripts/needs.sh" kernel-wireguard || sh "$scripts/needs.sh" "$@" programs wireguard-go:wireguard-go
+}
+
+pip() { "$folder/bin/python3" -I -m pip --quiet "$@"; }
+
 # Builds $folder below the given folder. The environment is new each time, so no package of an earlier version stays.
-# It is not built in /tmp, where some machines do not let programs run.
+# It is not built in /tmp, which is often small, and where some machines do not let programs run.
 build_folder() {
   mkdir -p "$1"
-  work=$(mktemp -d "$(readlink -f "$1")/.smegmesh-build.XXXXXX")
-  trap 'rm -rf "$work"' EXIT
-  trap 'exit 1' HUP INT TERM
+  make_work_folder "$1"
   folder=$work/smegmesh
+  echo "Making an environment for $($python --version) ..."
   $python -m venv "$folder"
+  echo "Fetching and installing the Python packages ..."
+  pip install --no-compile --require-hashes -r "$scripts/locks/build-requirements.txt" -r "$scripts/locks/requirements.txt" ||
+    fail "pip could not install the Python packages"
+  echo "Building smegmesh ..."
   mkdir "$work/source"
   sh "$scripts/sources.sh" copy "$work/source"
-  "$folder/bin/python3" -I -m pip install --quiet --disable-pip-version-check --no-compile "$work/source[api]"
-  "$folder/bin/python3" -I -m pip uninstall --quiet --quiet --yes setuptools pip
+  pip install --no-compile --no-index --no-deps --no-build-isolation "$work/source" || fail "pip could not build smegmesh"
+  pip uninstall --quiet --yes setuptools pip
   [ ! -x .venv/bin/wireguard-go ] || cp .venv/bin/wireguard-go "$folder/bin/"
+  echo "Preparing the modules for a quick start ..."
   "$folder/bin/python3" -IB -m smeg.edges.packaging.folder
+}
+
+# build_for_this_machine FOLDER
+build_for_this_machine() {
+  need_packages || fail "this machine lacks what the build needs"
+  need_wireguard || echo "note: tunnels need WireGuard in the kernel, or wireguard-go." >&2
+  build_folder "$1"
 }
 
 # Whether `make release` has built $folder from the sources as they are now.
@@ -66,26 +108,80 @@ has_built_folder() {
   return 1
 }
 
+# Only pip knows this machine's package index. Debian's Python comes without pip, so pip is then unpacked in $work, with
+# new lists of apt in $work if the machine's lists will not do. Prints a path from which Python can import pip.
+find_pip() {
+  $python -IBc 'import ensurepip, glob, sysconfig
+folders = sysconfig.get_config_var("WHEEL_PKG_DIR"), ensurepip.__path__[0] + "/_bundled"
+print([wheel for each in folders if each for wheel in glob.glob(each + "/pip-*.whl")][0])' 2>/dev/null && return
+  mkdir -p "$work/lists/partial"
+  set -- timeout 60 apt-get -qq -o Dir::Cache="$work" -o APT::Sandbox::User="$(id -un)"
+  (
+    cd "$work"
+    "$@" download python3-pip-whl 2>/dev/null || {
+      # The commands that apt runs after an update would change files of the machine.
+      echo '#clear APT::Update;' >apt.conf
+      set -- "$@" -c apt.conf -o Dir::State::Lists="$work/lists" -o Acquire::Languages=none
+      "$@" update
+      "$@" download python3-pip-whl
+    }
+  ) >&2 && dpkg-deb --extract "$work"/python3-pip-whl_*.deb "$work" && echo "$work"/usr/share/python-wheels/pip-*.whl
+}
+
+errors() { grep . "$work/errors" | tail -n 3 | paste -s -d ' ' -; }
+
+check_index() {
+  make_work_folder /var/tmp
+  if ! wheel=$(find_pip 2>"$work/errors"); then
+    echo "missing=$python has no pip, and apt cannot fetch pip: $(errors)"
+    return
+  fi
+  status=0
+  PYTHONPATH=$wheel timeout 60 "$python" -BPs -m pip download --quiet --no-cache-dir --retries 1 --timeout 20 \
+    --dest "$work" --require-hashes -r "$scripts/locks/build-requirements.txt" >"$work/errors" 2>&1 || status=$?
+  [ $status != 124 ] || echo "pip has not finished within a minute" >>"$work/errors"
+  [ $status = 0 ] || echo "missing=pip cannot fetch a package from the machine's package index: $(errors)"
+}
+
+no_python="Python 3.11 or later is not installed outside the home folders"
+
+check() {
+  sh "$scripts/install.sh" check | sed -n '/^missing=/p'
+  if python=$(choose_python); then
+    echo "python=$(command -v "$python")"
+    need_packages --list
+    # The build goes on without wireguard-go.
+    need_wireguard --list | sed '/^missing=/d'
+    check_index
+  else
+    echo "missing=$no_python"
+  fi
+}
+
 case $1 in
   install)
-    prefix=$3 python=${4-}
+    build=$2 prefix=$3 python=${4-}
     if [ -n "$python" ] || ! has_built_folder; then
-      python=${python:-$(choose_python)}
-      sh "$scripts/needs.sh" python "$python"
-      require_visible_python
+      python=${python:-$(choose_python || echo python3)}
+      ! command -v "${python%% *}" >/dev/null || require_visible_python
       sh "$scripts/install.sh" check-prefix --prefix "$prefix"
-      sh "$scripts/needs.sh" programs ip:iproute2
-      sh "$scripts/needs.sh" kernel-wireguard || sh "$scripts/needs.sh" programs wireguard-go:wireguard-go ||
-        echo "note: tunnels need WireGuard in the kernel, or wireguard-go." >&2
-      build_folder "$(dirname "$prefix")"
+      build_for_this_machine "$(dirname "$prefix")"
     fi
+    echo "Installing smegmesh in $prefix ..."
     sh "$folder/install" --prefix "$prefix" --optional-nftables
     ;;
   deb)
     python=/usr/bin/python3
     sh "$scripts/needs.sh" python $python
-    build_folder "$build"
-    "$folder/bin/python3" -IB -m smeg.edges.packaging.packages "$build"
+    build_folder "$2"
+    "$folder/bin/python3" -IB -m smeg.edges.packaging.packages "$2"
+    ;;
+  check) check ;;
+  build)
+    python=$(choose_python) || fail "$no_python"
+    prefix=$(sh "$scripts/install.sh" check | sed -n 's/^prefix=//p')
+    build_for_this_machine "$(dirname "${prefix:-/opt/smegmesh}")"
+    mv -T "$folder" "$2/smegmesh"
     ;;
   *) echo "from-source.sh: unknown command: $1" >&2 && exit 2 ;;
 esac

@@ -16,6 +16,7 @@ timer=smeg-go-back.timer
 timer_file=/etc/systemd/system/$timer
 timer_service_file=/etc/systemd/system/smeg-go-back.service
 needed_megabytes=200
+apt_seconds=600
 
 usage() {
   cat <<'END'
@@ -67,6 +68,7 @@ manifest_of() {
 
 # field FOLDER KEY
 field() { manifest_of "$1" | sed -n "s/^$2=//p"; }
+is_self_contained() { grep -qsx self_contained=yes "$here/manifest"; }
 name_of() { echo "$(field "$1" version)-$(field "$1" hash)"; }
 
 default_prefix() {
@@ -90,25 +92,38 @@ is_at_least() {
   [ "$major" -gt "$2" ] || { [ "$major" = "$2" ] && [ "${minor%%[!0-9]*}" -ge "$3" ]; }
 }
 
-# Prints one sentence for each reason why a self-contained folder cannot run here.
-system_problems() {
-  if [ "$(uname -s)" != Linux ] || ! is_at_least "$(uname -r)" 5 10; then
+# A 32-bit system may run on a 64-bit kernel, as Raspberry Pi OS does.
+processor() {
+  case $(uname -m)/$(getconf LONG_BIT 2>/dev/null) in
+    aarch64/32) echo armv7l ;;
+    x86_64/32) echo i686 ;;
+    *) uname -m ;;
+  esac
+}
+
+kernel_problem() {
+  { [ "$(uname -s)" = Linux ] && is_at_least "$(uname -r)" 5 10; } ||
     echo "smegmesh needs Linux 5.10 or later, and this machine has $(uname -sr)"
-  elif ! libc=$(getconf GNU_LIBC_VERSION 2>/dev/null); then
+}
+
+# Only a self-contained folder needs glibc.
+libc_problem() {
+  if ! libc=$(getconf GNU_LIBC_VERSION 2>/dev/null); then
     echo "smegmesh needs glibc 2.28 or later, and getconf reports no glibc on this machine"
   elif ! is_at_least "${libc#* }" 2 28; then
     echo "smegmesh needs glibc 2.28 or later, and this machine has $libc"
   fi
 }
 
-space_problem() {
-  place=$versions
-  while [ ! -d "$place" ]; do place=$(dirname "$place"); done
-  df -Pk "$place" | tail -n 1 | {
-    read -r _ _ _ free _
-    [ "$free" -ge $((needed_megabytes * 1024)) ] ||
-      echo "smegmesh needs $needed_megabytes MB in $place, and only $((free / 1024)) MB are free"
-  }
+# space_problems FOLDER... Each folder needs room for one copy of smegmesh, and folders may share a file system.
+space_problems() {
+  for place; do
+    while [ ! -d "$place" ]; do place=$(dirname "$place"); done
+    echo "$(df -Pk "$place" | tail -n 1 | awk '{ print $4, $6 }') $place"
+  done | awk -v each=$needed_megabytes '
+    { free[$2] = int($1 / 1024); places[$2] = places[$2] (needed[$2] ? " and " : "") $3; needed[$2] += each }
+    END { for (disk in free) if (free[disk] < needed[disk])
+      print "smegmesh needs " needed[disk] " MB in " places[disk] ", and only " free[disk] " MB are free" }'
 }
 
 package_manager() {
@@ -120,19 +135,33 @@ package_manager() {
   done
 }
 
-# A new machine is often still installing its updates, so apt waits for its lock.
-apt_get() { DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=120 --no-install-recommends "$@"; }
+# A new machine is often still running apt by itself. apt cannot wait for the lock of its lists, so it is run again for
+# as long as its error, which stays in $apt_error, names a lock. Descriptor 3 is for the user.
+apt_get() {
+  until apt_error=$(DEBIAN_FRONTEND=noninteractive apt-get -qq --no-install-recommends "$@" 2>&1 >/dev/null 3>&-); do
+    case $apt_error in */apt/*/lock* | */dpkg/lock*) [ -w /var/lib/dpkg ] || return ;; *) return 1 ;; esac
+    [ -n "${apt_deadline-}" ] || echo "Waiting for apt, which another program is using ..." >&3
+    [ "$(date +%s)" -lt "${apt_deadline:=$(($(date +%s) + apt_seconds))}" ] || return
+    sleep 2
+  done
+}
+
+# apt's lists may be old or empty. An update that fails for one source still renews the lists of the others.
+apt_install() {
+  apt_get install "$@" && return
+  apt_get update || echo "$apt_error" >&2
+  apt_get install "$@" || { echo "$apt_error" >&2 && return 1; }
+}
 
 install_nftables() {
   case $(package_manager) in
-    # apt's lists may be old or empty. An update that fails for one source still renews the lists of the others.
-    apt-get) apt_get install nftables 2>/dev/null || { apt_get update; apt_get install nftables; } ;;
+    apt-get) apt_install nftables ;;
     dnf | yum) "$(package_manager)" install -qy nftables ;;
     zypper) zypper --non-interactive install nftables ;;
     pacman) pacman -S --noconfirm nftables ;;
     apk) apk add nftables ;;
     *) echo "This machine has no package manager that the installer knows." >&2 ;;
-  esac >/dev/null && has nft
+  esac 3>&1 >/dev/null && has nft
 }
 
 ensure_nftables() {
@@ -143,8 +172,7 @@ ensure_nftables() {
   elif [ "$nftables" = optional ]; then
     echo "note: nftables could not be installed. Rules, exits and shared networks need it." >&2
   else
-    fail "nftables could not be installed, and so smegmesh was not installed" \
-      "install nftables, or add --optional-nftables to do without rules, exits and shared networks"
+    fail "nftables could not be installed, and so smegmesh was not installed" "install nftables, and try again"
   fi
 }
 
@@ -153,8 +181,8 @@ ensure_nftables() {
 # Copies the folder of this script to $versions/$name. The copy gets that name only when it is complete and runs.
 copy_folder() {
   [ ! -d "$versions/$name" ] || return 0
-  problem=$(space_problem)
-  [ -z "$problem" ] || fail "$problem" "free some space, or choose another --prefix"
+  problem=$(space_problems "$versions")
+  [ -z "$problem" ] || fail "$problem" "free some space, and try again"
   copy=$versions/unfinished/$name
   rm -rf "$versions/unfinished"
   mkdir -p "$versions/unfinished"
@@ -341,7 +369,7 @@ begin_changes() {
 
 check() {
   if has_systemd; then echo systemd=yes; else echo systemd=no; fi
-  echo "processor=$(uname -m)"
+  echo "processor=$(processor)"
   if has_package; then
     printf '%s\n' installed=package cli=/usr/bin/smeg-cli
   elif is_installation "$prefix"; then
@@ -354,11 +382,14 @@ check() {
     echo installed=no
   fi
   {
-    system_problems
-    space_problem
+    kernel_problem
+    ! is_self_contained || libc_problem
+    # `smeg-cli add` and `upgrade` send this script ahead of a folder, which they unpack in /var/tmp.
+    if [ -e "$here/manifest" ]; then space_problems "$versions"; else space_problems "$versions" /var/tmp; fi
     for program in tar gzip flock timeout; do has $program || echo "the program $program is not installed"; done
     has nft || [ -n "$(package_manager)" ] || echo "nftables is not installed, and no known package manager was found"
   } | sed 's/^/missing=/'
+  libc_problem | sed 's/^/unfit_for_release=/'
   has nft || [ -z "$(package_manager)" ] || echo will_install=nftables
 }
 
@@ -387,11 +418,11 @@ check_folder() {
   [ -e "$here/manifest" ] || fail "$here is not a built folder of smegmesh" \
     "run the installer in an unpacked tar file of smegmesh, or run \`make install\` in the repository"
   name=$(name_of "$here")
-  [ "$(field "$here" self_contained)" = yes ] || return 0
-  [ "$(field "$here" processor)" = "$(uname -m)" ] ||
-    fail "this folder is for the processor $(field "$here" processor), and this machine has $(uname -m)" \
-      "use the tar file for $(uname -m) if there is one, or run \`make install\` in the repository"
-  problem=$(system_problems)
+  is_self_contained || return 0
+  [ "$(field "$here" processor)" = "$(processor)" ] ||
+    fail "this folder is for the processor $(field "$here" processor), and this machine has $(processor)" \
+      "use the tar file for $(processor) if there is one, or run \`make install\` in the repository"
+  problem=$(kernel_problem && libc_problem)
   [ -z "$problem" ] || fail "$problem"
 }
 
@@ -556,4 +587,5 @@ main() {
   esac
 }
 
-main "$@" </dev/null
+# needs.sh installs its packages with the first form.
+if [ "${1-}" = apt-install ]; then shift && apt_install "$@" 3>&1; else main "$@"; fi </dev/null

@@ -8,7 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from smeg.edges.packaging.running import LOCKS
-from smeg.edges.packaging.runtime import WIREGUARD, wheels_for
+from smeg.edges.packaging.runtime import WIREGUARD
 from smeg.edges.packaging.tools import (
     BUILDER,
     PROCESSORS,
@@ -24,7 +24,7 @@ _HEADER = "# Written by `make renew-locks`.\n"
 _BUILD_REQUIREMENTS = LOCKS / "build-requirements.txt"
 """The packages with which the Dockerfile and `make release` build Python packages from source."""
 _OLDEST_PYTHON = "3.11"
-"""The image, and the program that builds a release, install the locked packages for other versions of Python too."""
+"""The lock of the Python packages holds for this version and all later ones, and for every processor."""
 _OLDEST_GO = "1.24.0"
 """The first version that knows `tool` in go.mod. The image and `make wireguard-go` do not use the locked Go."""
 _WITHOUT_ICU = "pinned_packages: [icu<0]"
@@ -64,7 +64,8 @@ def _lock_python_packages(tools: Tools, lock: Path, packages: list[str]) -> None
         wanted = Path(work, "requirements.in")
         wanted.write_text("\n".join(packages))
         locked = Path(work, "requirements.txt")
-        options = ["--generate-hashes", "--no-header", "--no-annotate", *wheels_for(BUILDER)]
+        # uv lists the hashes of all files of a version. So pip can compile a package that has no wheel for a machine.
+        options = ["--universal", "--generate-hashes", "--no-header", "--no-annotate"]
         tools.pip("compile", wanted, *options, f"--python-version={_OLDEST_PYTHON}", "--output-file", locked)
         lock.write_text(_HEADER + locked.read_text())
 

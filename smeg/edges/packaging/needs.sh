@@ -5,16 +5,19 @@
 #   needs.sh programs COMMAND:PACKAGE...  these commands
 #   needs.sh python PYTHON                a Python that can install smegmesh, and a compiler if a package has no wheel
 #   needs.sh kernel-wireguard             WireGuard in the kernel; this only sets the exit status
+#
+# With --list as the first argument, it installs nothing, and prints lines for `from-source.sh check`.
 set -eu
-
-apt_install() { DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null; }
 
 install_packages() {
   [ $# != 0 ] || return 0
-  if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-    echo "installing $*"
-    # apt's package lists may be old or missing. So they are updated after a failure.
-    apt_install "$@" 2>/dev/null || { apt-get update -qq && apt_install "$@"; }
+  if [ $only_list = yes ] && command -v apt-get >/dev/null; then
+    printf 'will_install=%s\n' "$@"
+  elif [ $only_list = yes ]; then
+    echo "missing=these Debian packages, or their equivalents, are not installed: $*"
+  elif [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
+    echo "Installing $* with apt ..."
+    sh "$(dirname "$0")/install.sh" apt-install "$@"
   else
     echo "These Debian packages, or their equivalents, are missing: $*" >&2
     echo "To install them on Debian: sudo apt-get install $*" >&2
@@ -46,7 +49,9 @@ need_python() {
 # and arm also cffi, PyNaCl, PyYAML and pyzmq.
 need_compiler() {
   rare_processor=$(python_says 'sys.maxsize < 2**32 or platform.machine() not in ("x86_64", "aarch64")')
+  compiles=no
   if [ "$rare_processor" = True ] || [ "$(python_says 'sys.version_info >= (3, 14)')" = True ]; then
+    compiles=yes
     has_header stdio.h || set -- gcc libc6-dev
     [ -e "$(python_says 'sysconfig.get_path("include")')/Python.h" ] || set -- "$@" "$(python_package)-dev"
   fi
@@ -56,7 +61,11 @@ need_compiler() {
     has_header ffi.h || set -- "$@" libffi-dev
     has_header zmq.h || set -- "$@" libzmq3-dev
   fi
-  [ $# = 0 ] || echo "Some Python packages have to be compiled for this Python or this processor."
+  if [ $only_list = yes ]; then
+    echo "compiles=$compiles"
+  elif [ $compiles = yes ]; then
+    echo "Some Python packages have to be compiled for this Python or this processor, which can take long."
+  fi
   install_packages "$@"
 }
 
@@ -66,6 +75,8 @@ has_kernel_wireguard() {
   unshare "$@" --net ip link add probe type wireguard 2>/dev/null
 }
 
+only_list=no
+if [ "$1" = --list ]; then only_list=yes && shift; fi
 what=$1
 shift
 case $what in

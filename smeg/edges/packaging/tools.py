@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
+import os
 import platform
 import shutil
 from collections.abc import Callable, Iterable
@@ -39,12 +40,21 @@ BUILDER = Processor("x86_64", "linux-64", "amd64")
 PROCESSORS = {each.name: each for each in (BUILDER, Processor("aarch64", "linux-aarch64", "arm64"))}
 
 
+def find_micromamba() -> str:
+    """micromamba's own setup defines a function of the shell, and names the program in the variable MAMBA_EXE."""
+    for name in ("micromamba", os.environ.get("MAMBA_EXE")):
+        if name and (program := shutil.which(name)):
+            return program
+    raise ClickException(
+        "building a release needs micromamba, which is neither on the PATH nor named by MAMBA_EXE: "
+        "see docs/internals/releasing.md"
+    )
+
+
 def conda_create(folder: Path, processor: Processor, *arguments: str | Path, **environment: str) -> str:
-    if shutil.which("micromamba") is None:
-        raise ClickException("building a release needs micromamba: see `smeg-cli manual releasing`")
     options = ["--yes", "--quiet", "--no-pyc", "--override-channels", "--channel=conda-forge"]
-    command = ["micromamba", "create", *options, f"--platform={processor.conda}", f"--prefix={folder}", *arguments]
-    return run(*command, cwd=None, **environment)
+    options += [f"--platform={processor.conda}", f"--prefix={folder}"]
+    return run(find_micromamba(), "create", *options, *arguments, cwd=None, **environment)
 
 
 class Tools:

@@ -13,6 +13,12 @@ from pathlib import Path
 
 MANIFEST = "manifest"
 """The name of the manifest in its folder."""
+SOURCES = "sources.tar.gz"
+"""The name of the file in which a folder keeps the sources that it was built from."""
+SOURCES_FOLDER = "sources"
+"""The only folder at the top of that file."""
+FROM_SOURCE = f"{SOURCES_FOLDER}/smeg/edges/packaging/from-source.sh"
+"""The script in that file that checks a machine, and builds smegmesh on it."""
 _VERSIONS = ".versions"
 
 
@@ -22,7 +28,7 @@ class Manifest:
 
     version: str
     commit_time: int
-    """The time of the commit in UTC, as YYYYMMDDhhmmss. It is 0 if the sources were not in a git repository."""
+    """The time of the commit in UTC, as YYYYMMDDhhmmss. It is 0 if the sources did not come with that time."""
     source: str
     """A hash of the sources. The builds for all processors have the same."""
     hash: str
@@ -80,6 +86,12 @@ def own_folder() -> Path | None:
 def own_manifest() -> Manifest | None:
     folder = own_folder()
     return None if folder is None else read_manifest(folder)
+
+
+def own_sources() -> Path | None:
+    """The sources of this installation as a tar file, which `own_manifest` describes. None if it has no manifest."""
+    folder = own_folder()
+    return None if folder is None else folder / SOURCES
 
 
 def version_before_upgrade(folder: Path | None) -> str | None:
