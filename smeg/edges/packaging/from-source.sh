@@ -14,6 +14,7 @@ export PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_INPUT=1
 unset CDPATH
 cd "$(dirname "$0")/../../.."
 scripts=smeg/edges/packaging
+wireguard=.venv/bin/wireguard-go
 
 fail() {
   echo "error: $1" >&2
@@ -60,13 +61,14 @@ END
   fi
 }
 
-# need_packages [--list]
-need_packages() {
-  sh "$scripts/needs.sh" "$@" python "$python" && sh "$scripts/needs.sh" "$@" programs ip:iproute2
-}
+needs() { sh "$scripts/needs.sh" "$@"; }
 
-need_wireguard() {
-  sh "$scripts/needs.sh" kernel-wireguard || sh "$scripts/needs.sh" "$@" programs wireguard-go:wireguard-go
+# need_wireguard [--list]
+need_wireguard() { [ -x "$wireguard" ] || needs kernel-wireguard || needs "$@" programs wireguard-go:wireguard-go; }
+
+need_programs() {
+  needs programs ip:iproute2
+  need_wireguard || echo "note: tunnels need WireGuard in the kernel, or wireguard-go." >&2
 }
 
 pip() { "$folder/bin/python3" -I -m pip --quiet "$@"; }
@@ -87,16 +89,9 @@ build_folder() {
   sh "$scripts/sources.sh" copy "$work/source"
   pip install --no-compile --no-index --no-deps --no-build-isolation "$work/source" || fail "pip could not build smegmesh"
   pip uninstall --quiet --yes setuptools pip
-  [ ! -x .venv/bin/wireguard-go ] || cp .venv/bin/wireguard-go "$folder/bin/"
+  [ ! -x "$wireguard" ] || cp "$wireguard" "$folder/bin/"
   echo "Preparing the modules for a quick start ..."
   "$folder/bin/python3" -IB -m smeg.edges.packaging.folder
-}
-
-# build_for_this_machine FOLDER
-build_for_this_machine() {
-  need_packages || fail "this machine lacks what the build needs"
-  need_wireguard || echo "note: tunnels need WireGuard in the kernel, or wireguard-go." >&2
-  build_folder "$1"
 }
 
 # Whether `make release` has built $folder from the sources as they are now.
@@ -128,7 +123,8 @@ print([wheel for each in folders if each for wheel in glob.glob(each + "/pip-*.w
   ) >&2 && dpkg-deb --extract "$work"/python3-pip-whl_*.deb "$work" && echo "$work"/usr/share/python-wheels/pip-*.whl
 }
 
-errors() { grep . "$work/errors" | tail -n 3 | paste -s -d ' ' -; }
+# Prints the last errors in one line, without the names of Python's objects, which pip's errors contain.
+errors() { grep . "$work/errors" | tail -n 3 | sed 's/<[^>]* object at [^>]*>[:,] //' | paste -s -d ' ' -; }
 
 check_index() {
   make_work_folder /var/tmp
@@ -145,11 +141,21 @@ check_index() {
 
 no_python="Python 3.11 or later is not installed outside the home folders"
 
+# If the installed version has its own wireguard-go, the new version keeps that program: the system's is often slower.
+look_at_machine() {
+  survey=$(sh "$scripts/install.sh" check)
+  prefix=$(echo "$survey" | sed -n 's/^prefix=//p')
+  prefix=${prefix:-/opt/smegmesh}
+  wireguard=$prefix/bin/wireguard-go
+}
+
 check() {
-  sh "$scripts/install.sh" check | sed -n '/^missing=/p'
+  look_at_machine
+  echo "$survey" | sed -n '/^missing=/p'
   if python=$(choose_python); then
     echo "python=$(command -v "$python")"
-    need_packages --list
+    needs --list python "$python"
+    needs --list programs ip:iproute2
     # The build goes on without wireguard-go.
     need_wireguard --list | sed '/^missing=/d'
     check_index
@@ -163,24 +169,28 @@ case $1 in
     build=$2 prefix=$3 python=${4-}
     if [ -n "$python" ] || ! has_built_folder; then
       python=${python:-$(choose_python || echo python3)}
-      ! command -v "${python%% *}" >/dev/null || require_visible_python
+      needs python "$python"
+      require_visible_python
       sh "$scripts/install.sh" check-prefix --prefix "$prefix"
-      build_for_this_machine "$(dirname "$prefix")"
+      need_programs
+      build_folder "$(dirname "$prefix")"
     fi
     echo "Installing smegmesh in $prefix ..."
     sh "$folder/install" --prefix "$prefix" --optional-nftables
     ;;
   deb)
     python=/usr/bin/python3
-    sh "$scripts/needs.sh" python $python
+    needs python $python
     build_folder "$2"
     "$folder/bin/python3" -IB -m smeg.edges.packaging.packages "$2"
     ;;
   check) check ;;
   build)
     python=$(choose_python) || fail "$no_python"
-    prefix=$(sh "$scripts/install.sh" check | sed -n 's/^prefix=//p')
-    build_for_this_machine "$(dirname "${prefix:-/opt/smegmesh}")"
+    look_at_machine
+    needs python "$python"
+    need_programs
+    build_folder "$(dirname "$prefix")"
     mv -T "$folder" "$2/smegmesh"
     ;;
   *) echo "from-source.sh: unknown command: $1" >&2 && exit 2 ;;

@@ -139,7 +139,8 @@ package_manager() {
 # as long as its error, which stays in $apt_error, names a lock. Descriptor 3 is for the user.
 apt_get() {
   until apt_error=$(DEBIAN_FRONTEND=noninteractive apt-get -qq --no-install-recommends "$@" 2>&1 >/dev/null 3>&-); do
-    case $apt_error in */apt/*/lock* | */dpkg/lock*) [ -w /var/lib/dpkg ] || return ;; *) return 1 ;; esac
+    case $apt_error in */lists/lock* | */archives/lock* | */dpkg/lock*) ;; *) return 1 ;; esac
+    [ -w /var/lib/dpkg ] || return
     [ -n "${apt_deadline-}" ] || echo "Waiting for apt, which another program is using ..." >&3
     [ "$(date +%s)" -lt "${apt_deadline:=$(($(date +%s) + apt_seconds))}" ] || return
     sleep 2
