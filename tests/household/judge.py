@@ -65,13 +65,15 @@ class Judge:
         self._happened_at = time
 
     def see(self, look: Look) -> list[Wrong]:
-        were_alone = {machine for machine in self._last.said if self._is_alone(machine)}
+        were_alone = [
+            machine for machine, said in self._last.said.items() if any(each.code == "alone" for each in said)
+        ]
         self._last = look
         began, self._happened_at = min(look.time, self._happened_at), inf
-        # The time limit for a cause starts again when a machine moves or reaches a member again, and when its daemon
-        # starts.
+        # The time limit for a cause starts again when a machine moves, and when its daemon starts. It also starts
+        # again when a machine that is online stops being alone, because other members may have returned, too.
         moved, self._moves = self._situation.moves - self._moves, self._situation.moves.copy()
-        moved.update(machine for machine in were_alone & look.said.keys() if not self._is_alone(machine))
+        moved.update(filter(self._situation.is_connected, were_alone))
         self._due_since = {
             (machine, due): max(since, look.time - look.uptimes[machine])
             for (machine, due), since in self._due_since.items()
@@ -105,9 +107,6 @@ class Judge:
         for (other, due), since in self._named_since.items():
             if other == machine and since <= began and not is_named(due, findings):
                 yield Wrong("no cause in doctor", machine, str(due), _lacking(due, findings))
-
-    def _is_alone(self, machine: str) -> bool:
-        return self._missed(machine, inf) == set(MEMBERS) - {machine}
 
     def _is_over(self, since: float) -> bool:
         return self._last.time - since >= self._limit

@@ -94,7 +94,9 @@ def test_a_server_that_hears_a_member_again_has_30_seconds_again_to_say_who_is_m
     assert bench.doctor("server", alone._replace(code="daemon")) == []
     del bench.situation.absent["ada"], bench.situation.absent["bo"]
     others = dict.fromkeys(("ada", "bo"), not_alive("no answer from nas"))
-    assert bench.watch(30, "nas", **others) == set()
+    # Gossip is back before the requests are.
+    assert bench.watch(1, "server", **others) == set()
+    assert bench.watch(29, "nas", **others) == set()
     assert bench.watch(1, "nas", **others) == {("no cause", "server")}
 
 
