@@ -24,7 +24,9 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.invitations import Admitting
 from smeg.commands.members import RoleName
 from smeg.edges.ssh.accounts import ssh_accounts
-from smeg.edges.ssh.connection import checked_destination, log_in
+from smeg.edges.ssh.connection import log_in
+from smeg.edges.ssh.destinations import with_default_port
+from smeg.edges.ssh.settings import Setting, as_options
 from smeg.errors import SmegError
 from smeg.steps.errors import problem_fields
 from smeg.steps.remote.adding import Addition, AddRequest, mesh_to_add_to
@@ -37,7 +39,9 @@ _Results = dict[str, Mapping[str, object]]
 
 
 @click.command()
-@click.argument("hosts", nargs=-1, required=True, metavar="[USER@]HOST...")
+@click.argument("hosts", nargs=-1, required=True, metavar="[USER@]HOST[:PORT]...")
+@remote.identity_option
+@remote.port_option
 @remote.mesh_option
 @click.option("--name", type=name_type, metavar="NAME", help="The name of the new member. Default: its host name.")
 @click.option("--tag", "tags", type=tag, multiple=True, help="A tag for the new members, which rules can name.")
@@ -52,6 +56,8 @@ _Results = dict[str, Mapping[str, object]]
 def add(
     settings: CliSettings,
     hosts: tuple[str, ...],
+    keys: list[Setting],
+    port: int | None,
     mesh: str | None,
     name: str | None,
     tags: tuple[str, ...],
@@ -64,13 +70,14 @@ def add(
     """Install smegmesh on other machines over ssh, and join them.
 
     USER must be root, or be allowed to use sudo on HOST. Your ssh keys, your agent and ~/.ssh/config apply, also under
-    sudo. For another port, write ssh://USER@HOST:PORT.
+    sudo.
 
     You can run the command again at any time. It completes an interrupted run, and otherwise changes nothing.
     """
     if name is not None and len(hosts) > 1:
         raise click.UsageError("--name is for one host")
-    results: _Results = {checked_destination(host): {} for host in hosts}
+    destinations = {host: with_default_port(host, port) for host in hosts}
+    results: _Results = {host: {} for host in hosts}
     own = remote.own_node(settings)
     with remote.signals_as_interrupts(), closing(Builds(packages)) as builds, ExitStack() as connections:
         chosen = mesh_to_add_to(own, mesh or only_mesh(own))
@@ -81,7 +88,7 @@ def add(
         additions = {}
         for host in results:
             try:
-                additions[host] = _prepare(request, host, connections)
+                additions[host] = _prepare(request, host, destinations[host], keys, connections)
             except SmegError as error:
                 results[host] = _failure(host, error)
         if len(additions) == len(results):
@@ -95,9 +102,10 @@ def add(
     return FAILED if any("error" in fields for fields in results.values()) else 0
 
 
-def _prepare(request: AddRequest, host: str, connections: ExitStack) -> Addition:
+def _prepare(request: AddRequest, host: str, destination: str, keys: list[Setting], connections: ExitStack) -> Addition:
     remote.report_about(host, "logging in")
-    machine = RemoteMachine(connections.enter_context(closing(log_in(ssh_accounts(), host))))
+    connection = connections.enter_context(closing(log_in(ssh_accounts(), destination, as_options(keys))))
+    machine = RemoteMachine(connection)
     addition = Addition(request, machine, partial(remote.report_about, host))
     machine.become_root(remote.ask_password)
     return addition

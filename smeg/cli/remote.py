@@ -14,6 +14,8 @@ import click
 from smeg.cli.parameters import FILE, MESH
 from smeg.cli.program import report, report_error
 from smeg.cli.settings import CliSettings
+from smeg.edges.ssh.destinations import MAX_PORT
+from smeg.edges.ssh.settings import Setting, key_file
 from smeg.errors import Problem
 from smeg.replacing import replace
 from smeg.steps.remote.own_node import OwnNode
@@ -26,6 +28,23 @@ package_option = click.option(
     "--package", "packages", type=FILE, metavar="FILE", multiple=True,
     help="A tar file from `make release`, to send instead of this machine's installation. Repeat the option for "
          "each processor architecture.",
+)  # fmt: skip
+port_option = click.option(
+    "-p", "--port", type=click.IntRange(1, MAX_PORT), metavar="PORT",
+    help="The port of sshd, for the machines that you name without :PORT.",
+)  # fmt: skip
+
+
+def _key_settings(context: click.Context, parameter: click.Parameter, files: tuple[str, ...]) -> list[Setting]:
+    if not all(file.isprintable() for file in files):
+        raise click.BadParameter("the name of the file has a control character")
+    # `upgrade` may later run in another folder.
+    return [key_file(os.path.abspath(file)) for file in files]
+
+
+identity_option = click.option(
+    "-i", "--identity", "keys", type=click.Path(exists=True, dir_okay=False, readable=False), metavar="FILE",
+    multiple=True, callback=_key_settings, help="A private key for ssh; can be repeated.",
 )  # fmt: skip
 
 

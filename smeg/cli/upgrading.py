@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from functools import partial
@@ -14,19 +15,23 @@ from smeg.cli.parameters import NODE, only_mesh
 from smeg.cli.program import FAILED, UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.members import MEMBERS, MemberRow
-from smeg.edges.ssh.accounts import ssh_accounts
+from smeg.edges.ssh.destinations import MAX_PORT
+from smeg.edges.ssh.settings import Setting
 from smeg.errors import SmegError
 from smeg.steps.errors import problem_fields
 from smeg.steps.remote.builds import Builds
+from smeg.steps.remote.member_logins import MemberLogins
 from smeg.steps.remote.members import members_called
 from smeg.steps.remote.upgrading import GOES_BACK, Outcome, Upgrader
 
 
 @click.command()
-@click.argument("members", nargs=-1, type=NODE, metavar="[MEMBER]...")
+@click.argument("members", nargs=-1, type=NODE, metavar="[MEMBER[:PORT]]...")
 @click.option("--all", "everybody", is_flag=True, help="Upgrade all other members.")
 @click.option("--dry-run", is_flag=True, help="Log in and show what would be done, but change nothing.")
-@click.option("--user", metavar="USER", help="The user for ssh. Default: the user that `add` has used.")
+@click.option("--user", metavar="USER", help="The user for ssh. Default: as for `add`, or from ~/.ssh/config.")
+@remote.identity_option
+@remote.port_option
 @remote.mesh_option
 @remote.package_option
 @with_settings
@@ -36,6 +41,8 @@ def upgrade(
     everybody: bool,
     dry_run: bool,
     user: str | None,
+    keys: list[Setting],
+    port: int | None,
     mesh: str | None,
     packages: tuple[Path, ...],
 ) -> int:
@@ -51,15 +58,20 @@ def upgrade(
     own = remote.own_node(settings)
     listed = own.ask(MEMBERS({"mesh": mesh or only_mesh(own)}))
     others = sorted((row for row in listed["members"] if not row["self"]), key=lambda row: row["name"])
-    chosen = others if everybody else members_called(listed["members"], members)
+    named = [_without_port(text) for text in members]
+    chosen = others if everybody else members_called(listed["members"], [name for name, _ in named])
+    ports = {row["node"]: port for row in chosen if port}
+    ports |= {members_called(listed["members"], [name])[0]["node"]: own_port for name, own_port in named if own_port}
+    logins = MemberLogins(own, listed, user, keys, ports)
     with remote.signals_as_interrupts(), closing(Builds(packages)) as builds:
-        upgrader = Upgrader(own, builds, listed["mesh"]["id"], ssh_accounts(), user, remote.ask_password, dry_run)
+        upgrader = Upgrader(own, builds, listed["mesh"]["id"], logins.log_in, remote.ask_password, dry_run)
         rows = list(_upgrade_in_turn(upgrader, chosen))
     states = {row["state"] for row in rows}
     if not rows:
         report("note", "the mesh has no other member")
     if "unreachable" in states:
-        report("hint", "a member's sshd, firewall and rules must allow ssh through the mesh; --user names another user")
+        report("hint", "a member's sshd, firewall and rules must allow ssh through the mesh")
+        report("hint", f"give another login with --user, --port and -i, or in ~/.ssh/config for NAME.{logins.zone}")
     if states & {"upgraded", "planned"}:
         report("note", "a running wireguard-go keeps the tunnels up, and is renewed only at the next stop of smeg-node")
     if settings.machine_format is not None:
@@ -67,6 +79,16 @@ def upgrade(
     if "failed" in states:
         return FAILED
     return UNHEALTHY if "unreachable" in states or ("skipped" in states and not everybody) else 0
+
+
+def _without_port(text: str) -> tuple[str, int | None]:
+    """The two parts of `MEMBER[:PORT]`."""
+    name, colon, port = text.partition(":")
+    if not colon:
+        return name, None
+    if not re.fullmatch("[0-9]{1,5}", port) or not 1 <= int(port) <= MAX_PORT:
+        raise click.UsageError(f"{text!r} is not MEMBER or MEMBER:PORT")
+    return name, int(port)
 
 
 def _upgrade_in_turn(upgrader: Upgrader, members: Sequence[MemberRow]) -> Iterator[dict[str, object]]:

@@ -130,4 +130,4 @@ def test_the_host_key_is_checked_whether_add_has_remembered_it_or_not(trio: list
     with at_terminal(laptop, "sudo smeg-cli upgrade web --user admin") as terminal:
         terminal.type_after("continue connecting", "yes\n")
         assert terminal.exit_status() == 0
-    assert member["address"] in terminal.screen
+    assert member["node"] in terminal.screen

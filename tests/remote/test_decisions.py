@@ -15,7 +15,6 @@ import pytest
 from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import parse_endpoint
 from smeg.edges.ssh.accounts import ssh_accounts
-from smeg.edges.ssh.connection import checked_destination
 from smeg.edges.ssh.logins import log_in_to_member
 from smeg.edges.system.installation import Manifest
 from smeg.errors import LocalError
@@ -47,19 +46,6 @@ def builds(tmp_path: Path) -> Iterator[Builds]:
 def survey(manifest: Manifest = OLD, **lines: str) -> Survey:
     lines = {"systemd": "yes", "installed": "folder", "pending": "no", **lines}
     return Survey.parse(manifest.text() + "".join(f"{key}={value}\n" for key, value in lines.items()))
-
-
-@pytest.mark.parametrize(
-    "text", ["web", "root@203.0.113.9", "root@2001:db8::1", "a.b@example.org@web", "ssh://root@[2001:db8::1]:2222"]
-)
-def test_destinations_are_written_as_for_ssh(text: str) -> None:
-    assert checked_destination(text) == text
-
-
-@pytest.mark.parametrize("text", ["", "-v", "root@-v", "-v@web", "web db", "web;db", "$HOME@web", "web\n", "root@"])
-def test_an_option_or_text_for_a_shell_is_no_destination(text: str) -> None:
-    with pytest.raises(LocalError, match="not a destination"):
-        checked_destination(text)
 
 
 def test_an_odd_id_from_the_daemon_names_no_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

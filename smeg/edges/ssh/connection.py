@@ -11,7 +11,7 @@ import os
 import re
 import shlex
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from ipaddress import ip_address
@@ -21,6 +21,7 @@ from typing import IO, Any
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.ssh.accounts import Account
+from smeg.edges.ssh.destinations import Destination
 from smeg.errors import LocalError
 
 COMMAND_SECONDS = 60.0
@@ -31,24 +32,15 @@ _MAX_GREETING_LINES = 1000
 _MAX_ERROR_LINES = 12
 _MARK = "smegmesh-output-begins"
 """Printed before each command, because the start-up files of a shell may print something too."""
-_DESTINATION = re.compile(r"(ssh://)?(\w[\w.@+-]*@)?[\w:\[][\w.:%\[\]-]*")
 _AUTHENTICATED = re.compile(r"^Authenticated to \S+ \(\[(?P<host>[0-9a-f.:]+)\]:(?P<port>\d+)\)", re.MULTILINE)
-_NO_ERRORS = ("Authenticated ", "Allocated port ", "Transferred: ", "Bytes per second: ")
+_HOST_KEY = re.compile(r"^debug1: Server host (?:key|certificate): \S+ (SHA256:[A-Za-z0-9+/]+)", re.MULTILINE)
+_NO_ERRORS = ("debug1: ", "Authenticated ", "Allocated port ", "Transferred: ", "Bytes per second: ")
 _LOGIN_OPTIONS = (
     "-oControlMaster=yes", "-oControlPersist=no", "-oClearAllForwardings=yes", "-oRemoteCommand=none",
-    "-oForwardAgent=no", "-oForwardX11=no", "-oRequestTTY=no", "-oLogLevel=VERBOSE", "-oServerAliveInterval=15",
+    "-oForwardAgent=no", "-oForwardX11=no", "-oRequestTTY=no", "-oLogLevel=DEBUG1", "-oServerAliveInterval=15",
 )  # fmt: skip
 _SESSION_OPTIONS = ("-F", "/dev/null", "-T", "-oProxyCommand=false")
 """With this `ProxyCommand`, ssh fails if the login has ended, and does not log in again."""
-
-
-def checked_destination(text: str) -> str:
-    """`[USER@]HOST` or `ssh://[USER@]HOST[:PORT]`, without anything that ssh would take for an option, or that a
-    `ProxyCommand` would pass to a shell. Raises `LocalError`."""
-    if not _DESTINATION.fullmatch(text):
-        hint = "write [USER@]HOST, or ssh://[USER@]HOST:PORT"
-        raise LocalError("bad-argument", f"{text!r} is not a destination for ssh", hint)
-    return text
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,9 +58,16 @@ class Output:
 class Connection:
     """Logs in when it is created. Raises `LocalError`: `no-ssh`, `ssh-denied`, `ssh-failed`."""
 
-    def __init__(self, account: Account, destination: str, options: Sequence[str] = ()) -> None:
+    def __init__(
+        self, account: Account, destination: str, options: Sequence[str] = (), label: str | None = None
+    ) -> None:
         self.account = account
-        self.destination = checked_destination(destination)
+        self.destination = destination
+        self.options = tuple(options)
+        self.label = label or destination
+        """The name of the machine in a prompt for a password."""
+        self.fingerprint: str | None = None
+        """The fingerprint of the host key that ssh has verified."""
         self.dialled: Endpoint | None = None
         """The address and port to which ssh has connected. None with a jump host or another proxy."""
         self.accepted_at: Endpoint | None = None
@@ -78,7 +77,8 @@ class Connection:
             folder = Path(resources.enter_context(TemporaryDirectory(prefix="smeg-ssh-", dir="/tmp")))
             self._socket = str(folder / "socket")
             # The log is opened before the folder is given away, so root never follows a link of another user.
-            self._log = resources.enter_context((folder / "log").open("w+", errors="replace"))
+            # ssh ends each entry with CR LF, and an entry may have several lines.
+            self._log = resources.enter_context((folder / "log").open("w+", errors="replace", newline="\r\n"))
             for path in (folder / "log", folder):
                 os.chown(path, account.user.pw_uid, -1)
             self._login = resources.enter_context(self._start([*options, "-E", self._log.name]))
@@ -88,7 +88,8 @@ class Connection:
 
     def _start(self, options: Sequence[str]) -> subprocess.Popen[bytes]:
         script = _in_shell(f"echo {_MARK} $SSH_CONNECTION; exec cat")
-        command = ["ssh", *_LOGIN_OPTIONS, "-S", self._socket, *options, "--", self.destination, script]
+        destination = Destination.parse(self.destination).arguments()
+        command = ["ssh", *_LOGIN_OPTIONS, "-S", self._socket, *options, *destination, script]
         try:
             return subprocess.Popen(
                 command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, **self.account.process_options()
@@ -104,17 +105,21 @@ class Connection:
             before, mark, addresses = line.decode(errors="replace").partition(_MARK)
             if mark:
                 self.accepted_at = _endpoint(addresses.split()[2:])
-                if found := _AUTHENTICATED.search(self._log.read()):
+                log = self._log.read()
+                if found := _AUTHENTICATED.search(log):
                     self.dialled = _endpoint(found.groups())
+                if found := _HOST_KEY.search(log):
+                    self.fingerprint = found[1]
                 return
             greeting += before
         # Some cloud images answer root only with the name of the user to log in as.
         said = _last_lines(greeting + self._new_log_lines())
         user = self.account.user.pw_name
+        typed = " ".join(Destination.parse(self.destination).arguments())
         raise LocalError(
             "ssh-denied" if "Permission denied (" in said else "ssh-failed",
             f"ssh, run by {user}, got no shell" + (f": {said}" if said else ""),
-            f"check that `ssh {self.destination}` works for {user}",
+            f"check that `ssh {typed}` works for {user}",
         )
 
     def _new_log_lines(self) -> str:
@@ -190,12 +195,17 @@ class Connection:
 
 
 def log_in(accounts: Sequence[Account], destination: str, options: Sequence[str] = ()) -> Connection:
+    """Raises `LocalError`."""
+    return first_accepted(accounts, lambda account: Connection(account, destination, options))
+
+
+def first_accepted(accounts: Sequence[Account], connect: Callable[[Account], Connection]) -> Connection:
     """Log in as the first account whose keys the server accepts. No other failure, such as a wrong host key, leads to
     the next account. Raises `LocalError`."""
     problems = []
     for account in accounts:
         try:
-            return Connection(account, destination, options)
+            return connect(account)
         except LocalError as error:
             problems.append(error.problem)
             if error.problem.code != "ssh-denied":

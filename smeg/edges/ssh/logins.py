@@ -1,91 +1,161 @@
 """Remembers how ssh has reached a member, and logs in the same way at the member's address in the mesh.
 
-Each member has a file `~/.ssh/smegmesh/NODE-ID` of the user who ran ssh. It has the format of `known_hosts`, and its
-first line is a comment with the destination and the port of sshd. The daemon cannot write there. The file is read and
-written only by processes of its user, also under `sudo`.
+Each member has a file `~/.ssh/smegmesh/NODE-ID` of the user who ran ssh. It has the format of `known_hosts`:
+
+    # admin@web.example.org port 22
+    # user admin
+    # identityfile ~/.ssh/servers
+    NODE-ID ssh-ed25519 AAAA…
+
+The first line has the destination and the port of sshd. Files of release 5 have no further comments. The daemon cannot
+write there. The file is read and written only by processes of its user, also under `sudo`.
 """
 
 from __future__ import annotations
 
 import re
 import subprocess
+from base64 import b64decode, b64encode
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from hashlib import sha256
 from ipaddress import IPv6Address
 
 from smeg.documents.addresses import NODE_ID
 from smeg.edges.ssh.accounts import Account, ssh_accounts
-from smeg.edges.ssh.connection import Connection, checked_destination, log_in
+from smeg.edges.ssh.connection import Connection, first_accepted
+from smeg.edges.ssh.destinations import Destination
+from smeg.edges.ssh.settings import (
+    KEYS,
+    MeshNames,
+    Setting,
+    as_options,
+    chosen_keys,
+    knows_host_key,
+    login_settings,
+    member_settings,
+    run_client,
+)
 from smeg.errors import LocalError
 
 _HEAD = re.compile(r"# (?P<destination>\S+) port (?P<port>[0-9]{1,5})\s")
-_HOST_KEY = re.compile(r"^(?:[^#\s]+ )??((?:ssh|ecdsa)-[a-z0-9-]+ [A-Za-z0-9+/=]+)", re.MULTILINE)
-"""A public key in a `.pub` file, or after the name of its host as in `known_hosts`."""
+_SETTING = re.compile(rf"^# (user|{'|'.join(KEYS)}) (.+)$", re.MULTILINE)
+_HOST_KEY = re.compile(r"^[^#\s]+ ((?:ssh|ecdsa)-[a-z0-9-]+ [A-Za-z0-9+/=]+)", re.MULTILINE)
 _READ = '[ ! -e "$1" ] || cat "$1"'
 _WRITE = 'umask 077; mkdir -p "${1%/*}"; cat >"$1.new"; mv "$1.new" "$1"'
 _CONNECT_SECONDS = 15
-_THROUGH_MESH = ("-oProxyCommand=none", "-oAddressFamily=inet6", f"-oConnectTimeout={_CONNECT_SECONDS}")
+_THROUGH_MESH = (
+    "-oProxyCommand=none", "-oAddressFamily=inet6", "-oCheckHostIP=no", f"-oConnectTimeout={_CONNECT_SECONDS}",
+)  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """How ssh has reached a machine. The port of sshd and the host keys are what that machine says."""
+    """How ssh has reached a machine."""
 
     account: Account
     destination: str
-    port: int
-    host_keys: frozenset[str]
+    options: tuple[str, ...]
+    accepted_port: int | None
+    """The port of sshd as the machine sees it. A router may have forwarded another port to it."""
+    fingerprint: str | None
+    """Of the host key that ssh has verified."""
 
 
 def read_login(connection: Connection) -> Login:
-    """Raises `LocalError`."""
-    keys = _HOST_KEY.findall(connection.run("cat /etc/ssh/ssh_host_*_key.pub").text)
-    port = connection.accepted_at.port if connection.accepted_at else 22
-    return Login(connection.account, connection.destination, port, frozenset(keys))
+    port = connection.accepted_at.port if connection.accepted_at else None
+    return Login(connection.account, connection.destination, connection.options, port, connection.fingerprint)
 
 
 def remember_login(login: Login, node: str, address: IPv6Address) -> None:
     """Save a login for the member that the machine claims to be. `address` is that member's address in the mesh.
 
     Any machine can make that claim, and a clone makes it in good faith. So a login for another host is never replaced,
-    and the host keys are taken from the member's address. Raises `LocalError`.
+    and the member's address has to show the host key that ssh has verified. Raises `LocalError`.
     """
     for account in ssh_accounts():
         saved = _HEAD.match(_access(account, node, _READ))
-        if saved and _host(saved["destination"]) != _host(login.destination):
+        if saved and _host_and_port(saved["destination"]) != _host_and_port(login.destination):
             message = f"{_path(account, node)} has the login {saved['destination']} for this member"
             raise LocalError("other-login", message, "if that is this machine, delete the file and run `add` again")
-    head, text = f"# {login.destination} port {login.port}\n", _access(login.account, node, _READ)
-    if text.startswith(head) and frozenset() < frozenset(_HOST_KEY.findall(text)) <= login.host_keys:
-        return
-    keys = _host_keys_at(login.account, address, login.port)
-    if login.host_keys and not login.host_keys & keys:
+    settings = login_settings(login.account, Destination.parse(login.destination), login.options)
+    values, old_text = dict(settings), _access(login.account, node, _READ)
+    port, key = _find_sshd(login, address, int(values["port"]), old_text)
+    comments = [f"{login.destination} port {port}", f"user {values['user']}"]
+    comments += [f"{keyword} {value}" for keyword, value in chosen_keys(login.account, settings)]
+    text = "".join(f"# {comment}\n" for comment in comments) + f"{node} {key}\n"
+    if text != old_text:
+        _access(login.account, node, _WRITE, text)
+
+
+def _host_and_port(text: str) -> tuple[str, int]:
+    destination = Destination.parse(text)
+    return destination.host, destination.port or 22
+
+
+def _find_sshd(login: Login, address: IPv6Address, dialled_port: int, saved_text: str) -> tuple[int, str]:
+    """The port at which the member's address shows the verified host key, and that key. Raises `LocalError`."""
+    if login.fingerprint is None:
+        raise LocalError("ssh-failed", "ssh does not say which host key it has verified")
+    ports = list(dict.fromkeys([login.accepted_port or dialled_port, dialled_port]))
+    saved = _HEAD.match(saved_text)
+    if saved and int(saved["port"]) == ports[0] and (key := _host_keys(saved_text).get(login.fingerprint)):
+        return ports[0], key
+    shows_other_keys = False
+    for port in ports:
+        scan = ["ssh-keyscan", "-t", "ed25519,ecdsa,rsa", "-T", str(_CONNECT_SECONDS), "-p", str(port), str(address)]
+        keys = _host_keys(run_client(login.account, scan).stdout)
+        if login.fingerprint in keys:
+            return port, keys[login.fingerprint]
+        shows_other_keys |= bool(keys)
+    if shows_other_keys:
         message = f"the member at {address} has other host keys than this machine, which claims to be that member"
         raise LocalError("other-node", message, "check whether one of the two is a clone")
-    _access(login.account, node, _WRITE, head + "".join(f"{node} {key}\n" for key in sorted(keys)))
-
-
-def _host(destination: str) -> str:
-    return destination.removeprefix("ssh://").rpartition("@")[2]
-
-
-def _host_keys_at(account: Account, address: IPv6Address, port: int) -> frozenset[str]:
-    """Raises `LocalError` if no host key is shown there."""
-    command = ["ssh-keyscan", "-t", "ed25519,ecdsa,rsa", "-T", str(_CONNECT_SECONDS), "-p", str(port), str(address)]
-    try:
-        done = subprocess.run(command, input=b"", capture_output=True, check=False, **account.process_options())
-    except OSError as error:
-        raise LocalError("no-ssh", f"cannot run ssh-keyscan: {error.strerror}") from None
-    if keys := _HOST_KEY.findall(done.stdout.decode(errors="replace")):
-        return frozenset(keys)
+    message = f"ssh-keyscan gets no host key from port {' or '.join(map(str, ports))} of {address}"
     hint = "its sshd has to listen on IPv6, and its firewall and the rules have to allow ssh; then run `add` again"
-    raise LocalError("ssh-failed", f"ssh-keyscan gets no host key from port {port} of {address}", hint)
+    raise LocalError("ssh-failed", message, hint)
 
 
-def log_in_to_member(accounts: Sequence[Account], node: str, address: IPv6Address, user: str | None) -> Connection:
-    """Log in at a member's address. `user` replaces the remembered user. If no host key is remembered, ssh checks the
-    key as for any other host. Raises `LocalError`."""
-    destination = checked_destination(f"{user}@{address}" if user else str(address))
+def _host_keys(known_hosts: str) -> dict[str, str]:
+    """The keys in a text by their fingerprints, as ssh writes them."""
+    keys = {}
+    for key in _HOST_KEY.findall(known_hosts):
+        with suppress(ValueError):
+            digest = sha256(b64decode(key.partition(" ")[2])).digest()
+            keys[f"SHA256:{b64encode(digest).decode().rstrip('=')}"] = key
+    return keys
+
+
+def log_in_to_member(
+    accounts: Sequence[Account],
+    node: str,
+    address: IPv6Address,
+    user: str | None,
+    given: Sequence[Setting] = (),
+    names: MeshNames | None = None,
+) -> Connection:
+    """Log in at a member's address: as saved, or else as ssh would under the member's `names`. `user` and the `given`
+    settings take precedence. Raises `LocalError`."""
+    if user:
+        Destination.parse(f"{user}@{address}")  # Refuses a user with characters that a shell would interpret.
+        given = [Setting("user", user), *given]
+
+    def connect(account: Account, destination: str, settings: Sequence[Setting], has_saved_key: bool) -> Connection:
+        options = [*_THROUGH_MESH, f"-oHostName={address}", *as_options(settings)]
+        if has_saved_key:
+            options += as_options([Setting("userknownhostsfile", _path(account, node).replace("%", "%%"))])
+            options += ["-oStrictHostKeyChecking=yes", "-oUpdateHostKeys=no"]
+        # Release 5 had ssh store other host keys under the address. A new name would hide a change of such a key.
+        if has_saved_key or not knows_host_key(account, Destination.parse(destination), options):
+            options.append(f"-oHostKeyAlias={node}")
+        users = [value for keyword, value in settings if keyword == "user"]
+        return Connection(account, destination, options, label=f"{users[0]}@{node}" if users else node)
+
+    def connect_unsaved(account: Account) -> Connection:
+        settings = member_settings(account, names) if names else []
+        return connect(account, str(address), [*given, *settings], has_saved_key=False)
+
     for account in accounts:
         text = _access(account, node, _READ)
         if not text:
@@ -94,13 +164,11 @@ def log_in_to_member(accounts: Sequence[Account], node: str, address: IPv6Addres
         if head is None:
             message = f"the first line of {_path(account, node)} is not `# [USER@]HOST port PORT`"
             raise LocalError("file-failed", message, "delete the file, and give --user")
-        # The destination still selects its section of ~/.ssh/config, with the user and the key file.
-        options = [*_THROUGH_MESH, f"-oHostName={address}", "-p", head["port"], *(["-l", user] if user else [])]
-        if text[head.end() :].strip():
-            options += [f"-oHostKeyAlias={node}", f'-oUserKnownHostsFile="{_path(account, node)}"']
-            options += ["-oStrictHostKeyChecking=yes", "-oCheckHostIP=no", "-oUpdateHostKeys=no"]
-        return Connection(account, head["destination"], options)
-    return log_in(accounts, destination, _THROUGH_MESH)
+        rest = text[head.end() :]
+        saved = [Setting("port", head["port"]), *(Setting(*each) for each in _SETTING.findall(rest))]
+        # The user has typed the destination, so it may select a section of ~/.ssh/config.
+        return connect(account, head["destination"], [*given, *saved], bool(_SETTING.sub("", rest).strip()))
+    return first_accepted(accounts, connect_unsaved)
 
 
 def _path(account: Account, node: str) -> str:

@@ -128,11 +128,15 @@ class RemoteMachine:
             raise LocalError("needs-root", "this user is not root, and sudo is not installed", hint)
         # With `-k`, sudo does not rely on an earlier password, which could expire between two commands.
         self._sudo = ["sudo", "-k", "-n"]
-        output = self._run(["true"])
+        # sudo has the same exit status for every refusal, so only its untranslated message tells them apart.
+        output = self.connection.run(shlex.join(["env", "LC_ALL=C", *self._sudo, "sh", "-c", "true"]))
+        if output.status and "must have a tty" in output.errors:
+            hint = "log in as root, or add `Defaults:USER !requiretty` for this user there, with visudo"
+            raise LocalError("needs-root", "sudo has the setting requiretty, and so refuses commands by ssh", hint)
         for _ in range(_PASSWORD_ATTEMPTS):
             if not output.status:
                 break
-            password = ask_password(self.connection.destination)
+            password = ask_password(self.connection.label)
             if password is None:
                 hint = "run this at a terminal to type a password, or log in as root"
                 break

@@ -9,21 +9,20 @@ former version did not look for is not new (`smeg/steps/overlooked.py`).
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection
 from contextlib import closing
 from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
 from smeg.commands.members import MemberRow
 from smeg.commands.node import STATUS
-from smeg.edges.ssh.accounts import Account
-from smeg.edges.ssh.logins import log_in_to_member
+from smeg.edges.ssh.connection import Connection
 from smeg.edges.system.installation import Manifest
 from smeg.errors import LocalError, Problem, SmegError
 from smeg.steps.polling import poll_for
 from smeg.steps.remote.builds import Build, Builds
 from smeg.steps.remote.machine import AskPassword, Progress, RemoteMachine, RemoteStatus, Survey
-from smeg.steps.remote.members import address_of, why_silent
+from smeg.steps.remote.members import why_silent
 from smeg.steps.remote.own_node import OwnNode
 
 GOES_BACK = "a member whose upgrade is not confirmed goes back by itself within two minutes"
@@ -80,8 +79,7 @@ class Upgrader:
     builds: Builds
     mesh: str
     """The id of the mesh."""
-    accounts: Sequence[Account]
-    user: str | None
+    log_in: Callable[[MemberRow], Connection]
     ask_password: AskPassword
     dry_run: bool
 
@@ -91,7 +89,7 @@ class Upgrader:
             return Outcome("skipped", reason)
         node = member["node"]
         try:
-            connection = log_in_to_member(self.accounts, node, address_of(self.mesh, member), self.user)
+            connection = self.log_in(member)
         except LocalError as error:
             if error.problem.code in ("ssh-denied", "ssh-failed"):
                 return Outcome("unreachable", error.problem.message)

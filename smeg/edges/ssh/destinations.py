@@ -1,0 +1,54 @@
+"""Reads the destinations that people type: `[USER@]HOST[:PORT]`, or `ssh://[USER@]HOST[:PORT]`.
+
+An IPv6 address needs brackets if a port follows. ssh gets the port as an option, because it knows no `HOST:PORT`, and
+some of its versions refuse an IPv6 address after `ssh://`.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from smeg.errors import LocalError
+
+MAX_PORT = 65535
+_DESTINATION = re.compile(
+    r"(ssh://)?(?:(?P<user>\w[\w.@+-]*)@)?"
+    r"(?:(?P<ipv6>\w*:\w*:[\w.:%-]*)"
+    r"|(?:(?P<name>\w[\w.%-]*)|\[(?P<bracketed>[\w:][\w.:%-]*)\])(?::(?P<port>[0-9]{1,5}))?)"
+)
+
+
+class Destination(NamedTuple):
+    user: str | None
+    host: str
+    port: int | None
+
+    @classmethod
+    def parse(cls, text: str) -> Destination:
+        """Refuses anything that ssh would take for an option, or that a `ProxyCommand` would pass to a shell. Raises
+        `LocalError`."""
+        found = _DESTINATION.fullmatch(text)
+        port = int(found["port"]) if found and found["port"] else None
+        if found is None or (port is not None and not 1 <= port <= MAX_PORT):
+            hint = "write [USER@]HOST[:PORT], or [USER@][IPV6-ADDRESS]:PORT"
+            raise LocalError("bad-argument", f"{text!r} is not a destination for ssh", hint)
+        return cls(found["user"], found["ipv6"] or found["name"] or found["bracketed"], port)
+
+    def __str__(self) -> str:
+        if self.port is None:
+            return self._with_user(self.host)
+        return self._with_user(f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}")
+
+    def arguments(self) -> list[str]:
+        """The arguments for ssh. An earlier option for the port or the user takes precedence."""
+        return [*([] if self.port is None else [f"-oPort={self.port}"]), self._with_user(self.host)]
+
+    def _with_user(self, host: str) -> str:
+        return host if self.user is None else f"{self.user}@{host}"
+
+
+def with_default_port(text: str, port: int | None) -> str:
+    """A destination with this port, unless the destination has a port already. Raises `LocalError`."""
+    destination = Destination.parse(text)
+    return str(destination._replace(port=port)) if port and destination.port is None else text

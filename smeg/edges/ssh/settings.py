@@ -1,0 +1,126 @@
+"""Asks ssh with which user, port and keys it would log in somewhere (`ssh -G`). Only ssh reads its configuration."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from smeg.edges.ssh.accounts import Account
+from smeg.edges.ssh.destinations import Destination
+from smeg.errors import LocalError
+
+KEYS = ("identityfile", "certificatefile", "identitiesonly")
+"""The keywords of ssh_config(5) that choose the user's keys."""
+_LOGIN = ("user", "port", "identityagent", *KEYS)
+_SECONDS = 60.0
+
+
+class Setting(NamedTuple):
+    keyword: str
+    """In lower case, as `ssh -G` prints it."""
+    value: str
+
+
+class MeshNames(NamedTuple):
+    """The names under which a member may have a section in `~/.ssh/config`: `NAME.ZONE` and `NODE.ZONE`."""
+
+    name: str | None
+    """None if the name might mean another machine, too."""
+    node: str
+    zone: str
+    """Such as `home.smeg`."""
+
+
+def as_options(settings: Iterable[Setting]) -> list[str]:
+    """Of several values for a keyword, ssh takes the first. But it tries all key files."""
+    quoted = ((keyword, value.replace("\\", "\\\\").replace('"', '\\"')) for keyword, value in settings)
+    return [f'-o{keyword}="{value}"' for keyword, value in quoted]
+
+
+def key_file(path: str) -> Setting:
+    return Setting("identityfile", path.replace("%", "%%"))
+
+
+def login_settings(account: Account, destination: Destination, options: Sequence[str] = ()) -> list[Setting]:
+    """The user, the port and the keys for a destination, in a form that means the same for another host. Raises
+    `LocalError`."""
+    printed = _printed(account, destination, options)
+    values = dict(printed)
+    tokens = {"%h": values["hostname"], "%n": destination.host, "%p": values["port"], "%r": values["user"]}
+    tokens["%k"] = values.get("hostkeyalias", destination.host)
+
+    def expanded(token: re.Match[str]) -> str:
+        return tokens[token[0]].replace("%", "%%") if token[0] in tokens else token[0]
+
+    return [
+        Setting(keyword, re.sub("%.", expanded, value) if keyword in KEYS else value)
+        for keyword, value in printed
+        if keyword in _LOGIN
+    ]
+
+
+def chosen_keys(account: Account, settings: Sequence[Setting]) -> list[Setting]:
+    """The settings for keys, without the keywords that have their default. Raises `LocalError`."""
+    defaults = login_settings(account, Destination(None, "host.invalid", None), ["-F", "/dev/null"])
+    return [each for each in _differing(settings, defaults) if each.keyword in KEYS]
+
+
+def member_settings(account: Account, names: MeshNames) -> list[Setting]:
+    """The settings that the user has written for a member, or for its mesh. Raises `LocalError`.
+
+    A member chooses its name, and could choose one that fits a pattern for other hosts, such as `Host prod-*`. So a
+    setting counts only if the name does not get it outside the mesh, too. Settings for all hosts are left out, so that
+    they do not override a section for the member's address.
+    """
+
+    def settings_of(host: str) -> list[Setting]:
+        return login_settings(account, Destination(None, host, None), ["-oCanonicalizeHostname=no"])
+
+    common, chosen = settings_of(f"{names.node}.invalid"), settings_of(f"{names.node}.{names.zone}")
+    if names.name is not None:
+        foreign = set(_differing(settings_of(f"{names.name}.invalid"), common))
+        by_name = [each for each in settings_of(f"{names.name}.{names.zone}") if each not in foreign]
+        chosen = by_name + [each for each in chosen if each.keyword not in dict(by_name)]
+    return _differing(chosen, common)
+
+
+def knows_host_key(account: Account, destination: Destination, options: Sequence[str]) -> bool:
+    """Whether a `known_hosts` file has a key for the destination. Raises `LocalError`."""
+    values = dict(_printed(account, destination, options))
+    host = values["hostname"] if values["port"] == "22" else f"[{values['hostname']}]:{values['port']}"
+    # ssh separates the files by spaces, and does not quote them.
+    files = re.split(" (?=[/~])", " ".join(values.get(f"{whose}knownhostsfile", "") for whose in ("user", "global")))
+    paths = (account.user.pw_dir + file[1:] if file.startswith("~/") else file for file in files)
+    host = values.get("hostkeyalias", host)
+    return any(run_client(account, ["ssh-keygen", "-F", host, "-f", path]).returncode == 0 for path in paths)
+
+
+def run_client(account: Account, command: Sequence[str]) -> subprocess.CompletedProcess[str]:
+    """Run a program of OpenSSH that needs no input. Raises `LocalError`."""
+    try:
+        return subprocess.run(
+            command, input="", capture_output=True, text=True, errors="replace", timeout=_SECONDS, check=False,
+            **account.process_options(),
+        )  # fmt: skip
+    except OSError as error:
+        hint = "on Debian: `apt install openssh-client`"
+        raise LocalError("no-ssh", f"cannot run {command[0]}: {error.strerror}", hint) from None
+    except subprocess.TimeoutExpired:
+        raise LocalError("ssh-failed", f"{command[0]} has not ended within {_SECONDS:g} s") from None
+
+
+def _differing(settings: Sequence[Setting], others: Sequence[Setting]) -> list[Setting]:
+    """All values of the keywords for which `settings` have a value that `others` lack."""
+    keywords = {each.keyword for each in settings if each not in others}
+    return [each for each in settings if each.keyword in keywords]
+
+
+def _printed(account: Account, destination: Destination, options: Sequence[str]) -> list[Setting]:
+    done = run_client(account, ["ssh", "-G", "-T", *options, *destination.arguments()])
+    printed = [Setting(*line.partition(" ")[::2]) for line in done.stdout.splitlines()]
+    if done.returncode or not dict(printed).keys() >= {"hostname", "port", "user"}:
+        message = f"ssh, run by {account.user.pw_name}, does not show its settings: {done.stderr.strip()}"
+        raise LocalError("ssh-failed", message, f"check that `ssh -G {destination.host}` works")
+    return printed

@@ -1,0 +1,72 @@
+"""Logs in to the members of a mesh, and decides under which name ssh may look up the settings of each member.
+
+Members choose their names. So a name is used only with the mesh's zone, and only if it means nobody else.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from smeg.commands.members import MemberList, MemberRow
+from smeg.commands.names import LIST_NAMES, NameRow
+from smeg.commands.node import STATUS
+from smeg.dns_labels import is_label
+from smeg.edges.ssh.accounts import ssh_accounts
+from smeg.edges.ssh.connection import Connection
+from smeg.edges.ssh.logins import log_in_to_member
+from smeg.edges.ssh.settings import MeshNames, Setting
+from smeg.errors import LocalError, SmegError
+from smeg.model.naming import Named, Naming
+from smeg.steps.configuring import configured, default_config
+from smeg.steps.remote.members import address_of
+from smeg.steps.remote.own_node import OwnNode
+
+
+class MemberLogins:
+    """`user`, `keys` and `ports` are from the command line. `ports` are by the ids of the members."""
+
+    def __init__(
+        self, own: OwnNode, listed: MemberList, user: str | None, keys: Sequence[Setting], ports: Mapping[str, int]
+    ) -> None:
+        self._accounts = ssh_accounts()
+        self._mesh = listed["mesh"]["id"]
+        self._user = user
+        self._keys = keys
+        self._ports = ports
+        self.zone = _zone_of(own, listed)
+        self._names: Mapping[str, str] = {}
+        # A daemon of release 4 cannot list the given names. Then no name is known to be safe.
+        with suppress(SmegError):
+            self._names = uncontested_names(listed, own.ask(LIST_NAMES({"mesh": self._mesh}))["names"], self.zone)
+
+    def log_in(self, member: MemberRow) -> Connection:
+        """Raises `LocalError`."""
+        node = member["node"]
+        given = [*self._keys, *([Setting("port", str(self._ports[node]))] if node in self._ports else [])]
+        names = MeshNames(self._names.get(node), node, self.zone)
+        return log_in_to_member(self._accounts, node, address_of(self._mesh, member), self._user, given, names)
+
+
+def uncontested_names(listed: MemberList, given: Sequence[NameRow], zone: str) -> dict[str, str]:
+    """The names of members by their ids, without the names that also fit another member, a device or a given name."""
+    rows = listed["members"]
+    naming = Naming([
+        *(Named(row["node"], row["node"], (row["name"], row["alias"])) for row in rows),
+        *(Named("a device", "", (device["name"],)) for device in listed["statics"]),
+        *(Named(row["node"] or "a machine", "", (row["name"].removesuffix(f".{zone}"),)) for row in given),
+    ])  # fmt: skip
+    labelled = ((row["node"], row["name"]) for row in rows if is_label(row["name"]))
+    return {node: name for node, name in labelled if set(naming.meanings(name)) == {node}}
+
+
+def _zone_of(own: OwnNode, listed: MemberList) -> str:
+    """Such as `home.smeg`. As in DNS, a mesh whose name another mesh has too is called by its id."""
+    mesh = listed["mesh"]
+    namesakes = [each for each in own.ask(STATUS({}))["meshes"] if each["name"] == mesh["name"]]
+    try:
+        top = configured(None).dns_zone
+    except LocalError:
+        # An ordinary user may be unable to read the configuration.
+        top = default_config().dns_zone
+    return f"{mesh['name'] if len(namesakes) == 1 else mesh['id']}.{top}"
