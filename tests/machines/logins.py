@@ -19,6 +19,7 @@ from tests.machines.router import Nat
 
 WITH_SSH = ("openssh-server", "sudo")
 BARE_WITH_SSH = (trees.BARE, *WITH_SSH)
+NEW_WITH_SSH = (trees.NEW, *WITH_SSH)
 PASSWORD = "it's $ecret; \\n"
 """The password of bob on the servers."""
 _AGENT = "/home/alice/agent"
@@ -54,14 +55,19 @@ def timed(what: str) -> Iterator[None]:
     print(f"{time.monotonic() - began:.1f} s: {what}")
 
 
-def boot_laptop(bed: Bed, tar: Path | None = None) -> Machine:
-    """A machine behind a home router. It has installed a tar file, by default that of the working tree, and made the
-    mesh `home`."""
-    laptop = bed.add("laptop", packages=BARE_WITH_SSH, nat="home")
+def boot_new_laptop(bed: Bed, packages: Collection[str] = BARE_WITH_SSH) -> Machine:
+    """A machine behind a home router, without smegmesh. alice may use sudo there."""
+    laptop = bed.add("laptop", packages=packages, nat="home")
     switch_on(laptop)
     laptop.run("echo 127.0.1.1 laptop >>/etc/hosts; useradd --create-home alice")
     laptop.write("/etc/sudoers.d/alice", "alice ALL=(ALL) NOPASSWD: ALL\n")
     laptop.run(as_alice(_ALICE))
+    return laptop
+
+
+def boot_laptop(bed: Bed, tar: Path | None = None) -> Machine:
+    """The same after it has installed a tar file, by default that of the working tree, and made the mesh `home`."""
+    laptop = boot_new_laptop(bed)
     tar = tar or packages.tar()
     with timed("unpack, install, and make a mesh"):
         packages.install_tar(laptop, tar)

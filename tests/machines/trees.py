@@ -22,11 +22,15 @@ WITHOUT_NFTABLES = "(without nftables)"
 local folder with nftables."""
 BARE = "(bare)"
 """The same, and the machine has neither Python nor wireguard-go."""
+NEW = "(new)"
+"""Like `BARE`, but the local source also has all that a build of smegmesh installs on x86-64. It has no compiler."""
 OFFERS_RESOLVED = "(offers systemd-resolved)"
 """Among the packages of a machine: the only source of its apt is a local folder with systemd-resolved, and with the
 packages that systemd-resolved recommends."""
 _NFTABLES = "nftables '?installed ?name(libnftables)'"
 _REMOVED = {WITHOUT_NFTABLES: _NFTABLES, BARE: f"'?installed ?name(python3)' {_NFTABLES} wireguard-go"}
+_REMOVED[NEW] = _REMOVED[BARE]
+_OFFERED = {NEW: "nftables make python3 python3-venv wireguard-go"}
 _ALSO = {13: ("passwd",)}
 """Debian's installer always brings this package. On Debian 12 apt depends on it."""
 KEYRING = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
@@ -72,7 +76,7 @@ _REMOVAL = """
 chroot "$root" env -i PATH=/usr/sbin:/usr/bin DEBIAN_FRONTEND=noninteractive \
   apt-get purge -qq --auto-remove {packages}
 apt_of_host clean
-apt_of_host install --download-only --no-install-recommends nftables
+apt_of_host install --download-only --no-install-recommends {offered}
 """
 _DOWNLOAD_RESOLVED = "apt_of_host install --download-only --install-recommends systemd-resolved\n"
 _LOCAL_SOURCE = """\
@@ -108,7 +112,9 @@ def layers(release: int, packages: Iterable[str] = ()) -> str:
     if not names:
         return str(below)
     script = _LAYER + "".join(
-        _REMOVAL.format(packages=_REMOVED[name]) + _LOCAL_SOURCE for name in names if name in _REMOVED
+        _REMOVAL.format(packages=_REMOVED[name], offered=_OFFERED.get(name, "nftables")) + _LOCAL_SOURCE
+        for name in names
+        if name in _REMOVED
     )
     script += _DOWNLOAD_RESOLVED + _LOCAL_SOURCE if OFFERS_RESOLVED in names else ""
     names = [name for name in names if name not in (*_REMOVED, OFFERS_RESOLVED)]
