@@ -1,7 +1,7 @@
 """`smeg-cli add`: makes other machines members, over ssh.
 
 It logs in to the machines one by one, so that prompts do not mix, and checks them. If nothing is missing on any of
-them, it works on them in parallel (`smeg/steps/remote/adding.py`).
+them, it creates a mesh if need be (`first_mesh.py`), and works on them in parallel (`smeg/steps/remote/adding.py`).
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from pathlib import Path
 import click
 
 from smeg.cli import remote
+from smeg.cli.first_mesh import bring_up, needs_up
 from smeg.cli.names_ready import await_names
 from smeg.cli.network_parameters import prefix, tag
 from smeg.cli.parameters import name as name_type
@@ -32,6 +33,7 @@ from smeg.steps.errors import problem_fields
 from smeg.steps.remote.adding import Addition, AddRequest, mesh_to_add_to
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.machine import RemoteMachine
+from smeg.steps.remote.newcomer import Newcomer
 
 _MAX_PARALLEL = 16
 _Results = dict[str, Mapping[str, object]]
@@ -72,6 +74,8 @@ def add(
     USER must be root, or be allowed to use sudo on HOST. Your ssh keys, your agent and ~/.ssh/config apply, also under
     sudo.
 
+    If this machine has no mesh, the command first creates a mesh, as `smeg-cli up --no-invite` does.
+
     You can run the command again at any time. It completes an interrupted run, and otherwise changes nothing.
     """
     if name is not None and len(hosts) > 1:
@@ -80,35 +84,42 @@ def add(
     results: _Results = {host: {} for host in hosts}
     own = remote.own_node(settings)
     with remote.signals_as_interrupts(), closing(Builds(packages)) as builds, ExitStack() as connections:
-        chosen = mesh_to_add_to(own, mesh or only_mesh(own))
-        rights = Admitting(mesh=chosen["id"], tags=list(tags), prefixes=list(prefixes), exit=exit_, ephemeral=ephemeral)
-        if role is not None:
-            rights["role"] = role
-        request = AddRequest(own, builds, chosen, rights, name)
-        additions = {}
+        is_first = needs_up(settings, own, mesh)
+        chosen = None if is_first else mesh_to_add_to(own, mesh or only_mesh(own))
+        newcomers = {}
         for host in results:
             try:
-                additions[host] = _prepare(request, host, destinations[host], keys, connections)
+                newcomers[host] = _prepare(builds, host, destinations[host], keys, connections)
             except SmegError as error:
                 results[host] = _failure(host, error)
-        if len(additions) == len(results):
-            results |= _run_all(additions)
+        if len(newcomers) == len(results):
+            if chosen is None:
+                bring_up(settings, mesh)
+                chosen = mesh_to_add_to(own, mesh or only_mesh(own))
+            rights = Admitting(
+                mesh=chosen["id"], tags=list(tags), prefixes=list(prefixes), exit=exit_, ephemeral=ephemeral
+            )
+            if role is not None:
+                rights["role"] = role
+            request = AddRequest(own, chosen, rights, name)
+            results |= _run_all({host: Addition(request, newcomer) for host, newcomer in newcomers.items()})
             _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
         else:
             report("note", "no machine was changed")
     if settings.machine_format is not None:
         rows = [{"host": host, "changed": False, **fields} for host, fields in results.items()]
-        settings.write({"mesh": chosen, "hosts": rows, "changed": any(row["changed"] for row in rows)})
+        changed = (is_first and chosen is not None) or any(row["changed"] for row in rows)
+        settings.write({"mesh": chosen, "hosts": rows, "changed": changed})
     return FAILED if any("error" in fields for fields in results.values()) else 0
 
 
-def _prepare(request: AddRequest, host: str, destination: str, keys: list[Setting], connections: ExitStack) -> Addition:
+def _prepare(builds: Builds, host: str, destination: str, keys: list[Setting], connections: ExitStack) -> Newcomer:
     remote.report_about(host, "logging in")
     connection = connections.enter_context(closing(log_in(ssh_accounts(), destination, as_options(keys))))
     machine = RemoteMachine(connection)
-    addition = Addition(request, machine, partial(remote.report_about, host))
+    newcomer = Newcomer(machine, builds, partial(remote.report_about, host))
     machine.become_root(remote.ask_password)
-    return addition
+    return newcomer
 
 
 def _run_all(additions: Mapping[str, Addition]) -> _Results:
@@ -125,6 +136,8 @@ def _run_all(additions: Mapping[str, Addition]) -> _Results:
                     results[host] = {**_failure(host, error), "changed": True}
                     continue
                 remote.report_about(host, f"{added['name']} is a member, and answers at {added['address']}", "done")
+                for problem in added["problems"]:
+                    remote.report_about(host, problem, "problem")
                 for note in added["notes"]:
                     remote.report_about(host, note, "note")
         finally:

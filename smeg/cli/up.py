@@ -102,7 +102,7 @@ def up(
     options = {"name": name, "role": role, "publicEndpoint": public_endpoint}
     values = {key: value for key, value in options.items() if value is not None}
     deadline = None if settings.timeout is None else time.monotonic() + settings.timeout
-    service = _start_daemon(settings, values)
+    service = start_daemon(settings, values)
     if code_or_token is None:
         membership = find_or_create_mesh(settings, None if mesh is None else label_or_text(mesh), deadline)
     else:
@@ -137,7 +137,7 @@ def up(
     return UNHEALTHY if silent and not reached else 0
 
 
-def _start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str, Any]:
+def start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str, Any]:
     """Make sure that smeg-node runs and has these values in its configuration."""
     if not daemon_answers(settings):
         check_may_start()

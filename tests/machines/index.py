@@ -18,7 +18,7 @@ _FOLDER = "/run/index"
 
 def serve_index(bed: Bed, downloads: Path | None = None) -> None:
     """Serve the files in `downloads`, by default the locked packages. The listings of folders are a valid index."""
-    for file in (downloads or packages.locked_wheels(bed.release)).iterdir():
+    for file in (downloads or packages.wheels(bed.release)).iterdir():
         parse = parse_wheel_filename if file.suffix == ".whl" else parse_sdist_filename
         project = bed.router.file(f"{_FOLDER}/simple/{parse(file.name)[0]}")
         project.mkdir(parents=True, exist_ok=True)

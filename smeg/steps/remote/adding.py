@@ -18,7 +18,7 @@ from ipaddress import ip_address
 from threading import Event
 from typing import TypedDict
 
-from msgspec import Struct
+from msgspec import Struct, convert
 
 from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.invitations import CANCEL_TOKEN, INVITE, Admitting
@@ -31,14 +31,15 @@ from smeg.edges.underlay.addresses import connect, may_be_overlay
 from smeg.errors import LocalError, SmegError
 from smeg.steps.configuring import configured
 from smeg.steps.polling import poll_for
-from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.machine import Progress, RemoteMachine
+from smeg.steps.remote.findings import Reported, silence_error, with_hints
 from smeg.steps.remote.members import address_of, find_member, why_silent
+from smeg.steps.remote.newcomer import Newcomer
 from smeg.steps.remote.own_node import OwnNode
 
 TOKEN_SECONDS = 600
 _UP_SECONDS = 240.0
-_INTRODUCTION_SECONDS = 20.0
+_FIRST_ANSWER_SECONDS = 25.0
+"""How long ssh stays open for a silent newcomer. Its daemon needs up to 20 s to report a silent tunnel."""
 _ANSWER_SECONDS = 45.0
 """How long a new member has to answer. A member that has failed to dial it tries again within 30 s."""
 _STEADY_SECONDS = 10.0
@@ -53,6 +54,7 @@ class Added(TypedDict):
     node: str
     address: str
     changed: bool
+    problems: list[str]
     notes: list[str]
 
 
@@ -62,7 +64,6 @@ class _Up(Struct):
     changed: bool
     at_boot: bool
     already: bool = False
-    namesake: str = ""
     closed: tuple[str, ...] = ()
 
 
@@ -70,14 +71,9 @@ class _Gossip(Struct):
     port: int
 
 
-class _Mesh(Struct):
-    members: int
-
-
-class _Daemon(Struct):
+class _Daemon(Reported, frozen=True, kw_only=True):
     """The same for `smeg-cli status`."""
 
-    meshes: list[_Mesh]
     node: str
     gossip: _Gossip
 
@@ -113,27 +109,28 @@ class AddRequest:
     """The values that all machines of one command share."""
 
     own: OwnNode
-    builds: Builds
     mesh: MeshName
     rights: Admitting
     name: str | None
 
+    @property
+    def is_for_clients(self) -> bool:
+        """Nobody dials a client, so a client needs no public address and no open ports."""
+        return self.rights.get("role") == "client"
+
 
 class Addition:
-    """The work on one machine. Creating it changes nothing, and raises `LocalError` if something is missing."""
+    """The work on one machine."""
 
-    def __init__(self, request: AddRequest, machine: RemoteMachine, progress: Progress) -> None:
+    def __init__(self, request: AddRequest, newcomer: Newcomer) -> None:
         self._request = request
         self._own = request.own
         self._mesh = request.mesh["id"]
-        self._machine = machine
-        self._progress = progress
+        self._newcomer = newcomer
+        self._machine = newcomer.machine
+        self._progress = newcomer.progress
         self._interrupted = Event()
         self._notes: list[str] = []
-        self._build = None
-        if machine.survey.installed == "no":
-            machine.survey.check_installable()
-            self._build = request.builds.for_processor(machine.survey.processor)
 
     def interrupt(self) -> None:
         """Make `run` cancel its token and fail soon. This is for another thread."""
@@ -142,9 +139,10 @@ class Addition:
 
     def run(self) -> Added:
         """Raises `SmegError`. After a success the ssh connection is closed."""
-        self._install()
+        was_installed = self._newcomer.install()
         up = self._start_as_member() if self._is_member() else self._join()
-        daemon = self._await_introduction()
+        has_answered = self._await_first_answer()
+        daemon = self._status()
         login = read_login(self._machine.connection)
         self._machine.connection.close()
         self._progress("testing the connection without ssh")
@@ -153,20 +151,16 @@ class Addition:
             remember_login(login, member["node"], address_of(self._mesh, member))
         except LocalError as error:
             self._notes.append(f"the login is not remembered for `smeg-cli upgrade`: {error}")
+        # If the first answer came after the status, the test has refuted the symptoms in that status.
+        found = daemon if has_answered else daemon.without_symptoms()
         return Added(
             name=member["name"],
             node=member["node"],
             address=member["address"],
-            changed=up.changed or self._build is not None,
-            notes=[*self._notes, *self._remarks(member, up)],
+            changed=up.changed or was_installed,
+            problems=with_hints(found.problems),
+            notes=[*with_hints(found.notes), *self._notes, *self._remarks(member, up)],
         )
-
-    def _install(self) -> None:
-        if self._build is not None:
-            self._progress(f"copying smegmesh {self._build.manifest.version}")
-            upload = self._machine.upload(self._request.builds.tar_file(self._build))
-            self._progress("installing")
-            self._machine.install(upload, "install")
 
     def _is_member(self) -> bool:
         """Whether both daemons say so."""
@@ -239,20 +233,26 @@ class Addition:
             self._notes.append(f"it is behind NAT, so its publicEndpoint is now {address}")
         return up
 
-    def _await_introduction(self) -> _Daemon:
-        """Wait until the newcomer and this node know each other, which may need the forwarded port. If they do not,
-        the final test reports it."""
-        for _ in poll_for(_INTRODUCTION_SECONDS, _POLL_SECONDS):
-            daemon = self._machine.cli(_Daemon, "status", self._mesh)
-            if any(mesh.members > 1 for mesh in daemon.meshes) and find_member(self._own, self._mesh, daemon.node):
+    def _status(self) -> _Daemon:
+        return self._machine.cli(_Daemon, "status", self._mesh)
+
+    def _await_first_answer(self) -> bool:
+        """Whether the newcomer answers while ssh is open. The two daemons may need the forwarded port to get to know
+        each other, and only through ssh can a silent newcomer say what is wrong."""
+        self._progress("waiting for its first answer")
+        node = self._status().node
+        for _ in poll_for(_FIRST_ANSWER_SECONDS, _POLL_SECONDS):
+            if self._interrupted.is_set():
                 break
-        return daemon
+            if why_silent(self._own, self._mesh, node) is None:
+                return True
+        return False
 
     def _public_endpoint(self) -> str | None:
         """The `publicEndpoint` to set. One that the machine's owner has set stays."""
         connection = self._machine.connection
         address = address_behind_nat(connection.dialled, connection.accepted_at)
-        if address is None or self._request.rights.get("role") == "client" or may_be_overlay(address):
+        if address is None or self._request.is_for_clients or may_be_overlay(address):
             return None
         try:
             return None if "publicEndpoint" in self._machine.cli(_Configuration, "config", "check").set else address
@@ -262,7 +262,7 @@ class Addition:
             raise
 
     def _await_answer(self, daemon: _Daemon, up: _Up) -> MemberRow:
-        dialled = self._machine.connection.dialled
+        dialled = None if self._request.is_for_clients else self._machine.connection.dialled
         refusal = None if dialled is None else _why_closed(Endpoint(dialled.host, daemon.gossip.port))
         needed = 0.0 if dialled is not None and refusal is None else _STEADY_SECONDS
         last_failure, reason = time.monotonic(), "the test was interrupted"
@@ -272,25 +272,27 @@ class Addition:
             if silence := why_silent(self._own, self._mesh, daemon.node):
                 last_failure, reason = time.monotonic(), silence
             elif time.monotonic() >= last_failure + needed and (row := find_member(self._own, self._mesh, daemon.node)):
-                self._notes += [refusal] if refusal and self._request.rights.get("role") != "client" else []
+                self._notes += [refusal] if refusal else []
                 return row
+        seen = f"it has joined, but {reason}" + (f"; {refusal}" if refusal else "")
+        here = convert(self._own.ask(STATUS({"mesh": self._mesh})), Reported)
+        raise silence_error(seen, daemon, here, self._port_advice(daemon, up), refusal is not None)
+
+    def _port_advice(self, daemon: _Daemon, up: _Up) -> list[str]:
+        if self._request.is_for_clients:
+            return []
         member = find_member(self._own, self._mesh, daemon.node)
         udp = f"UDP port {parse_endpoint(member['endpoints'][0]).port}" if member and member["endpoints"] else None
-        hint = (
-            f"its firewall, and that of its cloud or router, must let in TCP port {daemon.gossip.port} and "
-            f"{udp or 'the UDP port of WireGuard, by default 51820'}; then run this command again"
-        )
-        message = f"it has joined, but {reason}" + (f"; {refusal}" if refusal else "")
-        raise LocalError("not-reached", message, "\n".join([hint, *_firewall_advice(up)]))
+        ports = f"TCP port {daemon.gossip.port} and {udp or 'the UDP port of WireGuard, by default 51820'}"
+        return [f"its firewall, and that of its cloud or router, must let in {ports}", *_firewall_advice(up)]
 
     def _remarks(self, member: MemberRow, up: _Up) -> Iterator[str]:
-        yield from _firewall_advice(up)
+        if not self._request.is_for_clients:
+            yield from _firewall_advice(up)
         if member.get("path") == "tcp":
             yield "its tunnel runs over TCP for now, which is slower; `smeg-cli doctor` on that machine tests UDP"
         if not up.at_boot:
             yield "smeg-node will not start at boot there: run `smeg-cli up` on that machine after every boot"
-        if up.namesake:
-            yield f"on that machine: {up.namesake}"
         if up.already and (lacking := _lacking_options(self._request.rights, member)):
             grant = f"smeg-cli grant {self._request.mesh['name']} {member['node'][:ID_SHOWN]} {' '.join(lacking)}"
             yield f"a member keeps its tags and rights; to change them, run `{grant}`"
