@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from tests.machines.bed import Bed
 from tests.machines.installations import DAEMON, check_files, check_only_configuration_and_keys_are_left
+from tests.machines.packages import install_tar
 from tests.machines.router import INTERNET
 from tests.machines.user import form_mesh, install, ping, wait_until_all_reach_each_other
 from tests.machines.watching import files_left, no_ping_lost, traces_in_the_running_system
@@ -40,6 +41,20 @@ def test_an_upgrade_loses_no_ping_a_removal_keeps_the_keys_and_a_purge_leaves_no
     assert traces_in_the_running_system(two) == []
     assert files_left(two, before) == []
     assert two.attempt("grep smeg /etc/passwd /etc/group /etc/shadow /etc/gshadow").stdout == ""
+
+
+def test_the_users_are_made_again_in_the_groups_that_a_purge_has_left(bed: Bed) -> None:
+    (one,) = bed.boot("one")
+    install(one)
+    one.run("useradd --groups smeg-api,smeg-node ada; dpkg --purge smegmesh")
+    groups = "id -gn smeg-node; id -gn smeg-api"
+    install(one)
+    assert one.run(groups).split() == ["smeg-node", "smeg-api"]
+    # An installation without a package leaves this work to smeg-cli.
+    one.run("dpkg --purge smegmesh")
+    install_tar(one)
+    one.run("smeg-cli service install --api")
+    assert one.run(groups).split() == ["smeg-node", "smeg-api"]
 
 
 def test_an_upgrade_from_release_3_loses_no_ping(bed: Bed) -> None:

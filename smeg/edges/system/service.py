@@ -296,7 +296,12 @@ def _make_user(name: str, home: str) -> bool:
     with suppress(KeyError):
         pwd.getpwnam(name)
         return False
-    options = ["--system", "--user-group", "--home-dir", home, "--shell", "/usr/sbin/nologin"]
+    # A group that has other members stays when its user is deleted.
+    try:
+        group = f"--gid={grp.getgrnam(name).gr_gid}"
+    except KeyError:
+        group = "--user-group"
+    options = ["--system", group, "--home-dir", home, "--shell", "/usr/sbin/nologin"]
     if error := run(["useradd", *options, name], timeout=_TIMEOUT).error:
         hint = "create a system user and a group of this name"
         raise LocalError("user-failed", f"cannot create the user {name}: {error}", hint)
