@@ -14,6 +14,7 @@ from tests.helpers.nodes import Node, make_world
 
 @pytest.fixture
 def install(tmp_path, monkeypatch):
+    monkeypatch.setattr(programs, "OWN_FOLDER", str(tmp_path / "own"))
     monkeypatch.setattr(programs, "FOLDERS", (str(tmp_path / "last"),))
     monkeypatch.setenv("PATH", f"{tmp_path / 'first'}:{tmp_path / 'second'}:relative:/usr/bin:/bin")
 
@@ -39,6 +40,14 @@ def test_of_equals_the_first_on_the_path_is_chosen(install):
     first = install("first", "wireguard-go", "echo wireguard-go v0.0.20250522")
     install("second", "wireguard-go", "echo wireguard-go v0.0.20250522")
     assert programs.chosen("wireguard-go") == first
+
+
+def test_the_bundled_program_gives_way_only_to_a_higher_version(install):
+    bundled = install("own", "wireguard-go", "echo wireguard-go v0.0.20250522")
+    install("first", "wireguard-go", "echo wireguard-go v0.0.20250522")
+    assert programs.chosen("wireguard-go") == bundled
+    newer = install("last", "wireguard-go", "echo wireguard-go v0.0.20270101")
+    assert programs.chosen("wireguard-go") == newer
 
 
 def test_the_only_one_is_not_asked_for_its_version_though_a_link_leads_there_too(install, monkeypatch, tmp_path):

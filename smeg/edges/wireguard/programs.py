@@ -18,7 +18,9 @@ STOP_SECONDS = 3.0
 DEFAULT_NAME = "wireguard-go"
 NAMES = (DEFAULT_NAME, "wireguard")
 """The name in packages, and the name that `go install` gives it."""
-FOLDERS = (f"{sys.prefix}/bin", "/usr/lib/smegmesh", "/usr/local/bin", "/usr/local/sbin")
+OWN_FOLDER = f"{sys.prefix}/bin"
+"""The folder of the bundled program. It is searched first, because older builds report the same version."""
+FOLDERS = ("/usr/lib/smegmesh", "/usr/local/bin", "/usr/local/sbin")
 """Folders that are searched after those in PATH, because services often have a short PATH."""
 FAST = (0, 0, 20250522)
 """From this version on, it passes many packets to the kernel at once, which makes it about five times as fast."""
@@ -43,12 +45,12 @@ def chosen(program: str) -> str:
     found = installed()
     if len(found) == 1:
         return found[0]
-    # If two have the same version, `max` takes the first on PATH.
+    # If two have the same version, `max` takes the program that was found first.
     return max(found, key=lambda path: version(path) or (0, 0, 0), default=program)
 
 
 def installed() -> list[str]:
-    path = os.pathsep.join([os.environ.get("PATH", os.defpath), *FOLDERS])
+    path = os.pathsep.join([OWN_FOLDER, os.environ.get("PATH", os.defpath), *FOLDERS])
     found = [
         str(Path(directory, name))
         for directory in path.split(os.pathsep)
