@@ -24,8 +24,9 @@
 # make install         smegmesh for this machine, in /opt/smegmesh; make uninstall removes it
 # make deb             a package for the release of Debian that runs here, in build/
 # make release         tar files, .deb and .rpm with their own Python, in build/release; needs micromamba.
-#                      PROCESSOR=x86_64 or aarch64 builds for one only. KEY=FILE signs them, and makes a source for apt
-# make renew-locks     locks the newest versions of everything that `make release` bundles
+#                      PROCESSOR=x86_64 or aarch64 builds for one only, and TAR=1 only the tar files. KEY=FILE signs them,
+#                      and makes a source for apt
+# make renew-locks     locks the newest versions of everything that `make install` and `make release` include
 # make docs            the manual as a site with search, in build/site; a broken link fails
 # make manual          the manual page, build/smeg-cli.1
 # make image           the container image
@@ -181,7 +182,12 @@ deb:
 # The signing key is within reach of this program, so its environment has only locked packages. A package without
 # a wheel for this Python is compiled by the locked setuptools, because build isolation would fetch the newest.
 release:
+	@[ -d '$(BUILD)/cache' ] || printf '%s\n' \
+	  'The first release fetches its tools. It takes about 2.3 GB of space and over five minutes of processor time.' \
+	  'TAR=1 builds only the tar files, and PROCESSOR=x86_64 or aarch64 builds for one processor; both take less.' \
+	  '`make install` needs no release, and `smeg-cli add` needs one only for a machine that cannot build smegmesh.'
 	@$(need_python)
+	@echo 'Making an environment for the build ...'
 	@$(PYTHON) -m venv --clear '$(BUILD)/releasing'
 	@for lock in build-requirements.txt requirements.txt; do \
 	  '$(BUILD)/releasing/bin/python' -m pip install --quiet --disable-pip-version-check \
@@ -189,7 +195,7 @@ release:
 	done
 	@$(call need,$(if $(KEY),gpg:gpg gpg-agent:gpg-agent apt-ftparchive:apt-utils))
 	@'$(BUILD)/releasing/bin/python' $(releasing) build '$(BUILD)' \
-	  $(addprefix --processor=,$(PROCESSOR)) $(if $(KEY),--key '$(KEY)')
+	  $(addprefix --processor=,$(PROCESSOR)) $(if $(TAR),--tar-only) $(if $(KEY),--key '$(KEY)')
 
 renew-locks: .venv/installed
 	@$(bin)/python $(releasing) renew-locks

@@ -40,20 +40,25 @@ def renew_locks(cache: Path) -> None:
 @click.argument("output", type=_FOLDER)
 @click.option("--processor", "processors", type=click.Choice(list(PROCESSORS)), multiple=True, default=list(PROCESSORS))
 @click.option("--key", type=_FILE, help="A secret OpenPGP key that signs the release.")
+@click.option("--tar-only", is_flag=True, help="Build no .deb and no .rpm.")
 @click.option("--quick", is_flag=True, help="Build only tar files, with light compression.")
 @click.pass_obj
-def build(cache: Path, output: Path, processors: tuple[str, ...], key: Path | None, quick: bool) -> None:
+def build(
+    cache: Path, output: Path, processors: tuple[str, ...], key: Path | None, tar_only: bool, quick: bool
+) -> None:
     """Build the folders in OUTPUT/folders, and the files to publish in OUTPUT/release."""
     if key is not None:
         signing.check_key(key)
+    click.echo("Preparing the tools ...")
     tools = Tools(cache)
     release = _empty_folder(output / "release")
     for name in processors:
-        click.echo(f"building for {name}")
+        click.echo(f"Building for {name} ...")
         folder = _empty_folder(output / "folders" / name) / "smegmesh"
         _build_folder(tools, PROCESSORS[name], folder)
         pack_tar(folder, release, compression=1 if quick else 9)
-        if not quick:
+        if not (quick or tar_only):
+            click.echo(f"Packing the .deb and the .rpm for {name} ...")
             pack_with_nfpm(tools, folder, "deb", release, key)
             pack_with_nfpm(tools, folder, "rpm", release, key)
     for file in sorted(release.iterdir()):
