@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from smeg.edges.system.installation import FROM_SOURCE, SOURCES
 from tests.machines.machine import Machine
 from tests.machines.user import ANYBODY
 from tests.machines.watching import files_left, traces_in_the_running_system
@@ -26,6 +27,7 @@ for file in files:
 def check_files(machine: Machine, folder: str) -> None:
     """Everybody can use the installation, only root can change it, and Python has to compile none of its modules."""
     machine.run(f"{ANYBODY} smeg-cli --version; {ANYBODY} smeg-cli manual dns")
+    machine.run(f"{ANYBODY} tar -tzf {folder}/{SOURCES} {FROM_SOURCE}")
     machine.run(f"{ANYBODY} {folder}/bin/python -c 'import fastapi, uvicorn, smeg.api.app'")
     share = "/usr/share" if folder.startswith("/usr/lib/") else "/usr/local/share"
     machine.run(f"{ANYBODY} cat {share}/man/man1/smeg-cli.1* {share}/bash-completion/completions/smeg-cli >/dev/null")

@@ -104,6 +104,10 @@ class Machine(Shell):
         else:
             self._router.run(f"chroot {self._disk}/root sh -ec {shlex.quote(command)}", stdin=data)
 
+    def file(self, path: str) -> Path:
+        """A file on the disk, as the host sees it."""
+        return self._router.file(f"{self._disk}/root{path}")
+
     def put(self, source: Path, path: str) -> None:
         """Copy a file or a folder of the host to this path on the disk."""
         target = f"{self._disk}/root{path}"

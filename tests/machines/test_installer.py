@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import fcntl
+import subprocess
+
 import pytest
 
 from smeg import __version__
+from smeg.edges.packaging.running import PACKAGING
 from smeg.edges.system.installation import Manifest, installer_text
 from tests.machines import packages
 from tests.machines.bed import Bed
@@ -95,6 +99,17 @@ def test_an_upgrade_is_undone_unless_it_is_confirmed(members: list[Machine]) -> 
     assert running_build(one) == "second"
 
 
+def test_reloading_systemd_does_not_delay_going_back(bed: Bed) -> None:
+    (one,) = bed.boot("one")
+    one.run(another_build(one, hash="first"))
+    one.run(f"{another_build(one, hash='second')} upgrade --confirm-within 3600")
+    deadline = "systemctl show --property=NextElapseUSecMonotonic --value smeg-go-back.timer"
+    for _ in ("this boot", "the next boot"):
+        assert one.run(deadline) == one.run(f"systemctl daemon-reload; {deadline}") != "infinity\n"
+        one.reboot()
+    assert "pending=yes" in check(one)
+
+
 def test_an_upgrade_is_undone_also_after_a_power_cut(members: list[Machine]) -> None:
     one, two = members
     one.run(f"{another_build(one, hash='second')} upgrade --confirm-within 3600")
@@ -172,6 +187,35 @@ def test_what_cannot_work_is_refused_before_anything_changes(bed: Bed) -> None:
     assert one.run("find /opt /mnt -mindepth 1") == ""
     one.run(f"{installer} --optional-nftables")
     assert "another format" in refusal(one, f"{another_build(one, hash='new', state_format='9.9')} upgrade")
+
+
+def test_the_room_for_an_upload_counts_until_the_folder_is_there(bed: Bed) -> None:
+    (one,) = bed.boot("one")
+    one.run("mount -t tmpfs -o size=300m tmpfs /opt")
+    assert "missing=" not in check(one)
+    one.run("mkdir /opt/tmp; mount --bind /opt/tmp /var/tmp")
+    assert "missing=smegmesh needs 400 MB in /opt and /var/tmp, and only 300 MB are free" in check(one)
+    assert "missing=" not in one.run(f"{unpack_tar(one)} check")
+
+
+def test_the_installer_and_make_install_wait_for_apt_and_say_so(bed: Bed) -> None:
+    (one,) = bed.boot("one", packages=[BARE])
+    one.put(packages.TOP / PACKAGING, "/root/packaging")
+    of_make = "sh /root/packaging/needs.sh programs nft:nftables"
+    for lock, command in {
+        "lib/apt/lists/lock": unpack_tar(one),
+        "lib/dpkg/lock-frontend": of_make,
+        "cache/apt/archives/lock": of_make,
+    }.items():
+        with one.file(f"/var/{lock}").open("w") as held:
+            fcntl.lockf(held, fcntl.LOCK_EX)
+            with subprocess.Popen(one.argv(command), stdout=subprocess.PIPE, text=True) as waiting:
+                assert any(line.startswith("Waiting for apt") for line in waiting.stdout)
+                fcntl.lockf(held, fcntl.LOCK_UN)
+                waiting.communicate()
+        assert waiting.returncode == 0
+        one.run("nft --version; dpkg --purge nftables")
+    assert "no-such-package" in refusal(one, of_make.replace("nft:nftables", "nft:no-such-package")).splitlines()[-1]
 
 
 def test_a_package_is_left_to_its_package_manager(bed: Bed) -> None:

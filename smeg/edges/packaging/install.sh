@@ -14,6 +14,7 @@ unset CDPATH
 package_folder=/usr/lib/smegmesh
 timer=smeg-go-back.timer
 timer_file=/etc/systemd/system/$timer
+timer_of_this_boot=/run/systemd/system/$timer.d
 timer_service_file=/etc/systemd/system/smeg-go-back.service
 needed_megabytes=200
 apt_seconds=600
@@ -119,7 +120,9 @@ libc_problem() {
 space_problems() {
   for place; do
     while [ ! -d "$place" ]; do place=$(dirname "$place"); done
-    echo "$(df -Pk "$place" | tail -n 1 | awk '{ print $4, $6 }') $place"
+    # The subvolumes of one disk have different numbers, and all file systems in memory have the same name.
+    df -Pk "$place" | awk -v number="$(stat -Lc %d "$place")" -v place="$place" \
+      'NR == 2 { print $4, ($1 ~ "^/" ? $1 : number), place }'
   done | awk -v each=$needed_megabytes '
     { free[$2] = int($1 / 1024); places[$2] = places[$2] (needed[$2] ? " and " : "") $3; needed[$2] += each }
     END { for (disk in free) if (free[disk] < needed[disk])
@@ -313,8 +316,13 @@ give_state_to_root() {
   if belongs_to_daemon "$state"; then chown -hR 0:0 "$state/"; fi
 }
 
-# The timer is enabled, so it starts again after a reboot.
+# The timer counts from the start of systemd, because each `systemctl daemon-reload` would restart a count from the start
+# of the timer. A file in /run adds the time that has passed in this boot. After a reboot, the whole wait begins again.
 start_timer() {
+  started=$(systemctl show --property=UserspaceTimestampMonotonic --value)
+  passed=$("$versions/$name/bin/python3" -ISc "import time; print(int(time.monotonic() - $started / 1e6) + 1)")
+  mkdir -p "$timer_of_this_boot"
+  printf '%s\n' '[Timer]' OnStartupSec= "OnStartupSec=$((passed + seconds))" >"$timer_of_this_boot/deadline.conf"
   cat >"$timer_service_file" <<END
 [Unit]
 Description=Undo an upgrade of smegmesh that was not confirmed
@@ -330,7 +338,7 @@ END
 Description=Wait for the confirmation of an upgrade of smegmesh
 
 [Timer]
-OnActiveSec=$seconds
+OnStartupSec=$seconds
 AccuracySec=1
 
 [Install]
@@ -349,7 +357,7 @@ remove_timer() {
   fi
   if [ -e "$timer_file" ]; then
     systemctl --quiet disable --now $timer
-    rm -f "$timer_file" "$timer_service_file"
+    rm -rf "$timer_file" "$timer_of_this_boot" "$timer_service_file"
     systemctl daemon-reload
   fi
 }
@@ -408,7 +416,7 @@ check_prefix() {
     "upgrade that package, or remove it first; removing keeps the configuration and the keys"
   case $(readlink "$prefix") in "$versions"/*) ;; *)
     [ ! -e "$prefix" ] || is_installation "$prefix" || [ -z "$(ls -A "$prefix")" ] ||
-      fail "$prefix exists, and is not an installation of smegmesh" "move it away, or choose another prefix"
+      fail "$prefix exists, and is not an installation of smegmesh" "move it away, and try again"
     ;;
   esac
   ! is_pending || fail "the last upgrade is not confirmed yet" \

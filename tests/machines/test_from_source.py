@@ -1,0 +1,63 @@
+"""A machine gets the sources of another installation, checks itself, and builds them."""
+
+from __future__ import annotations
+
+import subprocess
+
+from smeg.edges.system.installation import FROM_SOURCE, SOURCES, Manifest
+from tests.machines import packages
+from tests.machines.bed import Bed
+from tests.machines.index import serve_index, use_index
+from tests.machines.installations import check_files
+from tests.machines.machine import Machine
+from tests.machines.trees import NEW
+from tests.machines.user import ANYBODY
+
+UPLOAD = "/srv/upload"
+SCRIPT = f"sh {UPLOAD}/{FROM_SOURCE}"
+
+
+def of_release(name: str) -> bytes:
+    return subprocess.check_output(["tar", "-xzOf", packages.tar(), f"smegmesh/{name}"])
+
+
+def receive_sources(machine: Machine) -> None:
+    machine.run(f"mkdir -m 777 {UPLOAD}; {ANYBODY} tar -xzm -C {UPLOAD}", stdin=of_release(SOURCES))
+
+
+def test_the_check_says_what_is_missing_and_changes_nothing(bed: Bed) -> None:
+    (one,) = bed.boot("one", packages=[NEW])
+    receive_sources(one)
+    assert one.run(f"{SCRIPT} check").startswith("missing=Python 3.11 or later is not installed")
+
+    # Debian's Python has no pip, and apt's lists are empty on a new machine.
+    one.run("apt-get update; apt-get install -qq --no-install-recommends python3; rm -r /var/lib/apt/lists/*")
+    use_index(one)
+    before = one.changed_files()
+    assert "Connection refused" in one.run(f"{SCRIPT} check | grep ^missing=")
+    serve_index(bed)
+    said = one.run(f"{SCRIPT} check")
+    assert "missing=" not in said
+    assert "compiles=no" in said
+    assert "-venv" in said
+    assert one.changed_files() == before
+
+    one.run("rm -r /srv/debian")
+    assert "apt cannot fetch pip" in one.run(f"{SCRIPT} check | grep ^missing=")
+
+
+def test_a_build_is_the_same_version_and_keeps_the_bundled_wireguard_go(bed: Bed) -> None:
+    (one,) = bed.boot("one", packages=packages.BUILD_PACKAGES)
+    packages.install_tar(one)
+    receive_sources(one)
+    serve_index(bed)
+    use_index(one)
+    installed = one.run("ls -A /opt /opt/smegmesh.versions")
+    one.run(f"umask 077; {SCRIPT} build {UPLOAD}", seconds=packages.MAKE_SECONDS)
+    assert one.run("ls -A /opt /opt/smegmesh.versions") == installed
+
+    one.run(f"sh {UPLOAD}/smegmesh/install upgrade; /opt/smegmesh/install confirm")
+    check_files(one, "/opt/smegmesh")
+    sent, built = Manifest.parse(of_release("manifest").decode()), Manifest.parse(one.run("cat /opt/smegmesh/manifest"))
+    assert (built.source, built.order, built.self_contained) == (sent.source, sent.order, False)
+    one.run("cmp /opt/smegmesh/bin/wireguard-go /opt/smegmesh.versions/previous/bin/wireguard-go")
