@@ -97,6 +97,8 @@ class Since:
     SPARES: Final = 7
     """Older members cannot be the spare peer of a device, and know only its first peer:
     `smeg/local/devices/spares.py`."""
+    SIGHTINGS: Final = 7
+    """Older peers do not publish whether their devices are connected: `smeg/answers/members.py`."""
     EPHEMERAL: Final = 7
     """Older members are not asked for `LONG_DEAD` (`smeg/liveness/hiding.py`). While a member is older, nobody drops
     the documents of ephemeral members: `smeg/membership/past.py`, `smeg/membership/upkeep.py`."""

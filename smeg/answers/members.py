@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from ipaddress import IPv4Address
 from typing import Literal
 
@@ -11,13 +11,14 @@ from smeg.answers.exits import offers_exit
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
 from smeg.answers.shares import ipv6_shares
-from smeg.commands.members import DeviceRow, MemberRow, MemberState, Offers, OtherAddresses, Traffic
+from smeg.commands.members import DeviceRow, MemberRow, MemberState, Offers, OtherAddresses, Presence, Traffic
 from smeg.commands.meshes import MeshRow
 from smeg.commands.values import NodeName
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
+from smeg.gossip_versions import Since
 from smeg.local.admin.granting import grant_as_json
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.devices.sightings import sighting
@@ -27,6 +28,8 @@ from smeg.model.role_reasons import role_reason
 from smeg.model.settings.tags import tags_of_device
 from smeg.model.shares import Share
 from smeg.model.versions import version_of
+
+_PRESENCE: Mapping[MemberState, Presence] = {"alive": "online", "daemon-down": "online", "pruned": "offline"}
 
 
 def mesh_row(view: MeshView, own: NodeKey) -> MeshRow:
@@ -69,6 +72,8 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
             "role_reason": _role_reason(view, member, own),
             "state": state,
             "condition": paths.condition(key) if state == "alive" else state,
+            "presence": _PRESENCE.get(state, "unknown"),
+            "last_seen": view.last_seen(key),
             "dead_since": view.dead_since.get(key) if state == "pruned" else None,
             "version": version_of(member.record),
             "ephemeral": member.is_ephemeral,
@@ -115,7 +120,9 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> li
             "spare": view.display_name(spare) if (spare := spare_of(client, view.table)) else None,
             "disabled": (is_disabled := client.details is not None and client.details.disabled),
             "connected": not is_disabled and _is_connected(view, peer, client.wireguard),
-            "last_connected": _last_connected(view, peer, client, wall),
+            "last_connected": (last_connected := _last_connected(view, peer, client, wall)),
+            "presence": (presence := "disabled" if is_disabled else _device_presence(view, peer, client.wireguard)),
+            "last_seen": None if presence == "online" else _device_last_seen(view, peer, client, last_connected),
             "wireguard": wireguard_text(client.wireguard),
             "expires": client.expires,
             "added_here": (client.first_peer or peer) == own,
@@ -129,6 +136,23 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> li
 
 def _is_connected(view: MeshView, peer: NodeKey, wireguard: bytes) -> bool:
     return peer not in view.pruned and sighting(view.facts.annexes, peer, wireguard).connected
+
+
+def _device_presence(view: MeshView, peer: NodeKey, wireguard: bytes) -> Presence:
+    if peer in view.pruned:
+        return "offline"
+    is_older = peer not in view.table or view.table[peer].record.protocol < Since.SIGHTINGS
+    if is_older or view.state_of(peer) == "unknown":
+        return "unknown"
+    return "online" if _is_connected(view, peer, wireguard) else "offline"
+
+
+def _device_last_seen(view: MeshView, peer: NodeKey, client: StaticClient, last_connected: int | None) -> int | None:
+    """A device that was connected when its peer went offline was last seen together with the peer."""
+    is_peer_silent = view.state_of(peer) in ("pruned", "unknown")
+    if is_peer_silent and sighting(view.facts.annexes, peer, client.wireguard).connected:
+        return view.last_seen(peer)
+    return last_connected
 
 
 def _last_connected(view: MeshView, peer: NodeKey, client: StaticClient, wall: int) -> int | None:

@@ -21,7 +21,7 @@ from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Member, Route
+from smeg.documents.records import PREFIX_BYTES, Member, Route
 from smeg.errors import LocalError
 from smeg.membership.name_conflicts import name_keepers
 from smeg.model.former_members import FormerMembers
@@ -63,6 +63,8 @@ class MeshView(Struct):
     liveness: m.LivenessChanged | None = None
     dead_since: Mapping[NodeKey, int] = field(default_factory=dict)
     """Since when each pruned member is dead, in seconds since 1970."""
+    witnessed_deaths: frozenset[bytes] = frozenset()
+    """See `DeathsDated.witnessed`."""
     snapshot: m.FactsChanged | None = None
     """The message that has brought the facts and `members`."""
     admitted: m.OwnCertificates | None = None
@@ -130,7 +132,7 @@ class MeshView(Struct):
             case m.LivenessChanged():
                 self.liveness = message
             case m.DeathsDated():
-                self.dead_since = message.since
+                self.dead_since, self.witnessed_deaths = message.since, message.witnessed
             case m.FactsChanged():
                 self.snapshot = message
                 self.admin_count = len({admin.key for admin in message.authority.admins})
@@ -239,6 +241,10 @@ class MeshView(Struct):
         if key in self.down:
             return "daemon-down"
         return "alive" if self.has_contact or key == self.own else "unknown"
+
+    def last_seen(self, key: NodeKey) -> int | None:
+        """When a pruned member was last seen alive, in seconds since 1970. None if this node does not know."""
+        return self.dead_since.get(key) if key in self.pruned and key[:PREFIX_BYTES] in self.witnessed_deaths else None
 
     @property
     def alive_count(self) -> int:

@@ -8,6 +8,7 @@ from smeg.limits import LIFETIME, MAX_OVERLAP
 
 MemberState = Literal["alive", "daemon-down", "pruned", "quarantined", "unknown"]
 Condition = Literal[MemberState, "unreachable"]
+Presence = Literal["online", "offline", "disabled", "unknown"]
 RoleName = Literal["peer", "client"]
 PathKind = Literal["self", "direct", "relay", "tcp", "none"]
 
@@ -103,6 +104,12 @@ class MemberRow(NodeName, Card, Traffic, PathFields, Offers, OtherAddresses):
     node has heard from no member since its start."""
     condition: Condition
     """`unreachable` if the member is alive, but packets from this node do not reach it. Otherwise equal to `state`."""
+    presence: Presence
+    """`online` if the member's host answers, even if its daemon does not. `offline` if the state is `pruned`, and
+    `unknown` if the state is `unknown` or `quarantined`. Only devices can be `disabled`."""
+    last_seen: int | None
+    """When an offline member was last seen, in seconds since 1970. It is null if the member is not offline, or if it
+    went offline while this node was off or asleep."""
     dead_since: int | None
     """When this node found the member dead, in seconds since 1970. It is null unless the state is `pruned`."""
     version: str | None
@@ -159,6 +166,11 @@ class DeviceRow(Traffic):
     knows whether the device has connected."""
     condition: Literal[Condition, "never-connected"]
     """`unreachable` if packets from this node do not reach the device's peer. Otherwise equal to `state`."""
+    presence: Presence
+    """`online` if the device is `connected`, `disabled` if it is disabled, and otherwise `offline`. `unknown` if this
+    node has not heard from the device's peer, or if that peer runs release 3 or older."""
+    last_seen: int | None
+    """When a device that is not online was last connected, in seconds since 1970. It is null if that is not known."""
     via: str
     """The name of the peer that serves the device now."""
     peer: str

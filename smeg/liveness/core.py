@@ -82,7 +82,7 @@ class Heartbeat(Scheduled):
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination, lateness, budget)
         self._beats = BeatSchedule(recipients)
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
-        self._reports = LivenessReports(mesh, states)
+        self._reports = LivenessReports(mesh, states, refresh)
         self._inputs: tuple[object, ...] = ()
         """The members and their states at the last update of the recipients."""
         self._updated_at = -UPDATE_EVERY
@@ -120,6 +120,8 @@ class Heartbeat(Scheduled):
             case m.SleptOrMoved():
                 self._reports.excuse(SILENCE_SECONDS, now)
                 self._dissemination.alarm.excuse(now)
+                if message.has_slept:
+                    self._reports.woke_up()
             case m.LinkRefused() if self._fast:
                 return self._detector.connection_refused(message.member, now)
             case m.LinkSilent() if self._fast:

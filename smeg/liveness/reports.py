@@ -11,6 +11,7 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, interned
 from smeg.liveness.member_states import MemberStates
+from smeg.liveness.refresh import Refresh
 from smeg.liveness.watched_member import WatchedMember
 from smeg.schedule import Schedule
 
@@ -29,9 +30,14 @@ class Others(Enum):
 
 
 class LivenessReports:
-    def __init__(self, mesh: str, states: MemberStates) -> None:
+    def __init__(self, mesh: str, states: MemberStates, refresh: Refresh) -> None:
         self._mesh = mesh
         self._states = states
+        self._refresh = refresh
+        self._epoch_at_wakeup = 0
+        self._pruned: frozenset[NodeKey] = frozenset()
+        self._down: frozenset[NodeKey] = frozenset()
+        self._unseen: frozenset[NodeKey] = frozenset()
         self.own_endpoints: tuple[Endpoint, ...] = ()
         self._contact: m.FirstContact | None = None
         self._heard_at = inf
@@ -50,6 +56,9 @@ class LivenessReports:
         """This node could not hear anybody for so long. A silence that was reported already goes on."""
         if not self._hears_nobody:
             self._heard_at = min(now, self._heard_at + seconds)
+
+    def woke_up(self) -> None:
+        self._epoch_at_wakeup, self._down = self._refresh.epoch, frozenset()
 
     def silence(self, others: Others, schedule: Schedule) -> list[Message]:
         """Report when this node stops hearing any member, and when it hears a member again."""
@@ -75,7 +84,13 @@ class LivenessReports:
         pruned = self._states.pruned
         down = interned(self._states.down)
         timed_out = interned(silent_peers - pruned - down)
-        return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden)]
+        if pruned != self._pruned:
+            # The host of a member whose daemon was down has answered until now.
+            new = pruned - self._pruned - self._down
+            unseen = {key for key in new if not self._refresh.answered_after(key, self._epoch_at_wakeup)}
+            self._unseen = interned(self._unseen & pruned | unseen)
+        self._pruned, self._down = pruned, down
+        return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden, self._unseen)]
 
     def detection_times(self, watched: Mapping[NodeKey, WatchedMember], now: float) -> list[Message]:
         """For the metrics: how long each watched member that is pruned now had been silent."""

@@ -2,6 +2,9 @@
 
 A time is that at which this node pruned the member. It is saved in the mesh's files. After a restart all members count
 as alive until they are pruned again, and those get their saved times back.
+
+A death is *witnessed* if this node saw the member alive just before. Only then is the time also that at which the
+member was last seen. Otherwise the member may have died long ago, while this node was off.
 """
 
 from __future__ import annotations
@@ -23,6 +26,7 @@ SAVE_INTERVAL_SECONDS = 1.0
 SAVED_PER_SECOND = 50
 """Entries that are written a second, on average. So a long list is saved less often."""
 MAX_SAVED = 20_000
+MAX_SAVED_WITNESSED = 5_000
 
 
 class DeadSince(Behaviour):
@@ -32,6 +36,7 @@ class DeadSince(Behaviour):
         self._context = context
         self._directory = context.directory
         self._directory.dead_before_start = dict(context.saving.stored.dead_since)
+        self._witnessed = set(context.saving.stored.witnessed_deaths)
         self._pruned: frozenset[NodeKey] = frozenset()
         self._grace_ends_at: float | None = None
         self._save_at: float | None = None
@@ -47,15 +52,23 @@ class DeadSince(Behaviour):
         with directory.dead_since.mutate() as since:
             for node in self._pruned - message.pruned:
                 del since[node]
+                self._witnessed.discard(node[:PREFIX_BYTES])
             for node in message.pruned - self._pruned:
-                since[node] = directory.dead_before_start.pop(node[:PREFIX_BYTES], self._context.wall())
+                since[node] = self._time_of_death(node[:PREFIX_BYTES], node not in message.unseen)
             directory.dead_since = since.finish()
         self._pruned = message.pruned
         self._save_at = max(now, self._no_save_before)
 
+    def _time_of_death(self, prefix: bytes, is_witnessed: bool) -> int:
+        saved = self._directory.dead_before_start.pop(prefix, None)
+        if is_witnessed:
+            self._witnessed.add(prefix)
+        return self._context.wall() if is_witnessed or saved is None else saved
+
     def act(self, schedule: Schedule) -> list[Message]:
         directory = self._directory
         if directory.dead_before_start and schedule.is_due(self._grace_ends_at):
+            self._witnessed -= directory.dead_before_start.keys()
             directory.dead_before_start = {}
             self._save_at = schedule.now
         if not self._context.saving.is_writing_files and schedule.is_due(self._save_at):
@@ -63,7 +76,7 @@ class DeadSince(Behaviour):
         if directory.dead_since is self._announced:
             return []
         self._announced = directory.dead_since
-        return [m.DeathsDated(self._context.mesh, directory.dead_since)]
+        return [m.DeathsDated(self._context.mesh, directory.dead_since, frozenset(self._witnessed))]
 
     def _save(self, now: float) -> None:
         directory, saving = self._directory, self._context.saving
@@ -71,5 +84,6 @@ class DeadSince(Behaviour):
         oldest = tuple(sorted(times.items(), key=lambda entry: entry[::-1])[:MAX_SAVED])
         self._save_at = None
         self._no_save_before = now + max(SAVE_INTERVAL_SECONDS, len(oldest) / SAVED_PER_SECOND)
-        if oldest != saving.stored.dead_since:
-            saving.commit(Change(files=replace(saving.stored, dead_since=oldest)))
+        witnessed = tuple(prefix for prefix, _ in oldest if prefix in self._witnessed)[-MAX_SAVED_WITNESSED:]
+        if (oldest, witnessed) != (saving.stored.dead_since, saving.stored.witnessed_deaths):
+            saving.commit(Change(files=replace(saving.stored, dead_since=oldest, witnessed_deaths=witnessed)))

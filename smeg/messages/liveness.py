@@ -23,6 +23,9 @@ class LivenessChanged(Struct, frozen=True):
     """Only on a client: its own peers that have timed out, although others may still reach them."""
     hidden: frozenset[NodeKey] = frozenset()
     """The pruned members that are ephemeral, and have been pruned for `hideAfter`."""
+    unseen: frozenset[NodeKey] = frozenset()
+    """The pruned members that have not answered since this node started or woke up. They may have been dead for
+    long."""
 
     @property
     def offline(self) -> frozenset[NodeKey]:
@@ -39,6 +42,8 @@ class DeathsDated(Struct, frozen=True):
 
     mesh: str
     since: Mapping[NodeKey, int]
+    witnessed: frozenset[bytes] = frozenset()
+    """The first 8 bytes of the keys of those members that this node saw alive until about that time."""
 
 
 class ReplicasCompared(Struct, frozen=True):

@@ -59,6 +59,8 @@ class StoredMesh:
     """The expiry and the WireGuard key of each device that this node has seen expire as its spare."""
     known_at: tuple[Endpoint, ...] = ()
     """The gossip endpoints that this node had when it last heard a member. Empty if it still has all of them."""
+    witnessed_deaths: tuple[bytes, ...] = ()
+    """The first 8 bytes of the keys of those in `dead_since` that this node saw alive until about that time."""
 
 
 class Ended(Struct, frozen=True):

@@ -47,6 +47,8 @@ TEMPORARY_KEYS = ("planned", "former")
 
 _DEATH = struct.Struct(">8sq")
 """An entry of `StoredMesh.dead_since`."""
+_KEY_PREFIX = struct.Struct("8s")
+"""An entry of `StoredMesh.witnessed_deaths`."""
 _EXPIRY = struct.Struct(">q32s")
 """An entry of `StoredMesh.expired_devices`."""
 _INTERFACE = re.compile(rf"(?!\.{{1,2}}\Z)[A-Za-z0-9_=+.-]{{1,{MAX_INTERFACE_NAME}}}")
@@ -74,6 +76,7 @@ class Description(Struct, frozen=True):
     dead_since: tuple[tuple[bytes, int], ...] = ()
     expired_devices: tuple[tuple[int, bytes], ...] = ()
     known_at: tuple[Endpoint, ...] = ()
+    witnessed_deaths: tuple[bytes, ...] = ()
 
 
 def secrets(mesh: StoredMesh) -> dict[str, Secret]:
@@ -115,6 +118,8 @@ def encode(mesh: StoredMesh) -> bytes:
         body["restored"] = {"at": mesh.restored, "stale": mesh.stale}
     if mesh.dead_since:
         body["deadSince"] = base64(b"".join(_DEATH.pack(*entry) for entry in mesh.dead_since))
+    if mesh.witnessed_deaths:
+        body["witnessedDeaths"] = base64(b"".join(mesh.witnessed_deaths))
     if mesh.expired_devices:
         body["expiredDevices"] = base64(b"".join(_EXPIRY.pack(*entry) for entry in mesh.expired_devices))
     if mesh.known_at:
@@ -179,6 +184,7 @@ def parse(data: bytes, mesh: str) -> Description:
         _packed_list(rest.get("deadSince"), _DEATH, "dead members"),
         _packed_list(rest.get("expiredDevices"), _EXPIRY, "expired devices"),
         _endpoints(rest.get("knownAt", [])),
+        tuple(prefix for (prefix,) in _packed_list(rest.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")),
     )
 
 

@@ -89,6 +89,7 @@ class MeshFolder:
             dead_since=description.dead_since,
             expired_devices=description.expired_devices,
             known_at=description.known_at,
+            witnessed_deaths=description.witnessed_deaths,
         )
 
     def _read_temporary_key(self, stem: str, public: Mapping[str, bytes]) -> Secret | None:

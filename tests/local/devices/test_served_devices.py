@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.keys import wireguard_text
@@ -26,6 +28,10 @@ PHONE = {"name": "phone", "wireguard": wireguard_text(KEY)}
 
 def rows(host: Host) -> Any:
     return host.dashboard.members("demo", wall=host.runtime.wall())["statics"]
+
+
+def presence(host: Host) -> tuple[str, int | None]:
+    return rows(host)[0]["presence"], rows(host)[0]["last_seen"]
 
 
 def annexes(host: Host) -> Any:
@@ -85,9 +91,10 @@ def test_a_device_that_calls_both_peers_all_the_time_causes_few_turns() -> None:
 def test_a_device_that_stays_connected_causes_no_gossip_until_it_is_gone() -> None:
     world = formed_mesh(2)
     member, peer = world.hosts
-    peer.ask("add-static", mesh="demo", **PHONE)
+    peer.ask("add-device", mesh="demo", **PHONE)
     world.run(2.0)
     assert (rows(member)[0]["connected"], rows(member)[0]["last_connected"]) == (False, None)
+    assert presence(member) == presence(peer) == ("offline", None)
     counters = set()
     for _ in range(5):
         last = peer.runtime.wall()
@@ -95,11 +102,30 @@ def test_a_device_that_stays_connected_causes_no_gossip_until_it_is_gone() -> No
         world.run(120.0)
         counters.add(annexes(member)[peer.key][LABEL].counter)
     assert (len(counters), rows(member)[0]["connected"]) == (1, True)
+    assert presence(member) == presence(peer) == ("online", None)
     world.run(GONE_AFTER_SECONDS)
     peer.crash()
     peer.start()
     world.run(20.0)
     assert (rows(member)[0]["connected"], rows(member)[0]["last_connected"]) == (False, last)
+    assert presence(member) == presence(peer) == ("offline", last)
+    peer.ask("disable-device", mesh="demo", name="phone")
+    world.run(2.0)
+    assert presence(member) == presence(peer) == ("disabled", last)
+
+
+def test_a_connected_device_goes_offline_together_with_its_peer() -> None:
+    world = formed_mesh(2)
+    member, peer = world.hosts
+    peer.ask("add-static", mesh="demo", **PHONE)
+    world.run(2.0)
+    shakes_hands(peer)
+    world.run(200.0)
+    peer.crash()
+    crashed_at = member.runtime.wall()
+    world.run(60.0)
+    state, last_seen = presence(member)
+    assert (state, last_seen) == ("offline", pytest.approx(crashed_at, abs=45))
 
 
 def test_wrong_spares_keys_and_proofs_are_refused_and_a_spare_keeps_its_key() -> None:
