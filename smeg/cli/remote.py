@@ -52,14 +52,18 @@ def own_node(settings: CliSettings) -> OwnNode:
     return OwnNode(settings.control_socket, settings.timeout_or(_DAEMON_TIMEOUT_SECONDS))
 
 
-def ask_password(destination: str) -> str | None:
-    """An `AskPassword`."""
+def has_terminal() -> bool:
     try:
-        # Without a terminal, getpass would read standard input.
         os.close(os.open("/dev/tty", os.O_RDWR | os.O_NOCTTY))
     except OSError:
-        return None
-    return getpass.getpass(f"Password for sudo on {destination}: ")
+        return False
+    return True
+
+
+def ask_password(destination: str) -> str | None:
+    """An `AskPassword`."""
+    # Without a terminal, getpass would read standard input.
+    return getpass.getpass(f"Password for sudo on {destination}: ") if has_terminal() else None
 
 
 def report_about(machine: str, text: str, label: str = "step") -> None:

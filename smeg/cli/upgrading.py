@@ -72,6 +72,8 @@ def upgrade(
     if "unreachable" in states:
         report("hint", "a member's sshd, firewall and rules must allow ssh through the mesh")
         report("hint", f"give another login with --user, --port and -i, or in ~/.ssh/config for NAME.{logins.zone}")
+        if not remote.has_terminal():
+            report("hint", "ssh can ask about a new host key, or for a password, only at a terminal")
     if states & {"upgraded", "planned"}:
         report("note", "a running wireguard-go keeps the tunnels up, and is renewed only at the next stop of smeg-node")
     if settings.machine_format is not None:

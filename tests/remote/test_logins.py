@@ -122,7 +122,11 @@ def test_a_member_that_joined_by_code_is_reached_as_under_its_name_but_known_by_
     alice: SshUser, key: Path, port: int, tmp_path: Path
 ) -> None:
     own = f'User bob\nPort {port}\nIdentityFile "{key_file(str(key)).value}"\nHostName 127.0.0.1\nHostKeyAlias db'
-    alice.configure(f"Host web\nUser admin\nHost web.home.smeg\n{own}")
+    sections = f"Host web\nUser admin\nHost web.home.smeg\n{own}"
+    alice.configure(f"{sections}\nHost *\nStrictHostKeyChecking ask")
+    with pytest.raises(LocalError, match="Host key verification failed"):
+        log_in(alice)
+    alice.configure(f"{sections}\nStrictHostKeyChecking accept-new\nHost *\nStrictHostKeyChecking ask")
     assert log_in(alice) == ("bob", f"bob@{NODE}")
     assert alice.known_hosts.read_text() == f"{NODE} {host_key(tmp_path / 'web')}\n"
 

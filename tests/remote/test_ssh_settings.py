@@ -62,6 +62,7 @@ def test_the_port_of_a_host_beats_the_option_which_beats_the_configuration(
 MESH = "Host *.home.smeg\nUser mesh\n"
 OWN = "Host web.home.smeg\nUser admin\nPort 2222\nIdentityFile /keys/%h\n"
 OWN_SETTINGS = {("user", "admin"), ("port", "2222"), ("identityfile", "/keys/web.home.smeg")}
+ACCEPTS_NEW = ("stricthostkeychecking", "accept-new")
 FOREIGN = "User boss\nPort 2200\nIdentityFile /keys/bank\nIdentityAgent /bank\n"
 
 
@@ -76,6 +77,8 @@ FOREIGN = "User boss\nPort 2200\nIdentityFile /keys/bank\nIdentityAgent /bank\n"
         (f"Match host *eb*\n{FOREIGN}", "web", set()),
         (f"{OWN}Host we*\n{FOREIGN}", "web", OWN_SETTINGS),
         (f"Host *\n{FOREIGN}", "web", set()),
+        ("Host *.smeg\nStrictHostKeyChecking no\nHost *\nStrictHostKeyChecking ask", "web", {ACCEPTS_NEW}),
+        ("Host we*\nStrictHostKeyChecking no\nHost *\nStrictHostKeyChecking ask", "web", set()),
         ("Host web.home.smeg\nPort 22\nHost *.smeg\nPort 2222", "web", set()),
         ("Host web.home.smeg\nHostName db\nHostKeyAlias db\nForwardAgent yes\nProxyJump x", "web", set()),
     ],

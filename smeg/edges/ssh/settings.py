@@ -13,7 +13,8 @@ from smeg.errors import LocalError
 
 KEYS = ("identityfile", "certificatefile", "identitiesonly")
 """The keywords of ssh_config(5) that choose the user's keys."""
-_LOGIN = ("user", "port", "identityagent", *KEYS)
+_STRICTNESS = "stricthostkeychecking"
+_LOGIN = ("user", "port", "identityagent", _STRICTNESS, *KEYS)
 _SECONDS = 60.0
 
 
@@ -44,7 +45,7 @@ def key_file(path: str) -> Setting:
 
 
 def login_settings(account: Account, destination: Destination, options: Sequence[str] = ()) -> list[Setting]:
-    """The user, the port and the keys for a destination, in a form that means the same for another host. Raises
+    """The settings for a login at a destination, in a form that means the same for another host. Raises
     `LocalError`."""
     printed = _printed(account, destination, options)
     values = dict(printed)
@@ -83,7 +84,10 @@ def member_settings(account: Account, names: MeshNames) -> list[Setting]:
         foreign = set(_differing(settings_of(f"{names.name}.invalid"), common))
         by_name = [each for each in settings_of(f"{names.name}.{names.zone}") if each not in foreign]
         chosen = by_name + [each for each in chosen if each.keyword not in dict(by_name)]
-    return _differing(chosen, common)
+    own = _differing(chosen, common)
+    # The host key is stored under the id, where it is new at first. A changed host key is never accepted.
+    accepts_new = [Setting(_STRICTNESS, "accept-new")] if dict(own).get(_STRICTNESS) in ("accept-new", "false") else []
+    return [each for each in own if each.keyword != _STRICTNESS] + accepts_new
 
 
 def knows_host_key(account: Account, destination: Destination, options: Sequence[str]) -> bool:
