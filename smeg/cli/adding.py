@@ -117,9 +117,8 @@ def _prepare(builds: Builds, host: str, destination: str, keys: list[Setting], c
     remote.report_about(host, "logging in")
     connection = connections.enter_context(closing(log_in(ssh_accounts(), destination, as_options(keys))))
     machine = RemoteMachine(connection)
-    newcomer = Newcomer(machine, builds, partial(remote.report_about, host))
     machine.become_root(remote.ask_password)
-    return newcomer
+    return Newcomer(machine, builds, partial(remote.report_about, host))
 
 
 def _run_all(additions: Mapping[str, Addition]) -> _Results:

@@ -34,6 +34,8 @@ from smeg.steps.remote.upgrading import GOES_BACK, Outcome, Upgrader
 @remote.port_option
 @remote.mesh_option
 @remote.package_option
+@click.option("--from-source", is_flag=True,
+              help="Build the sources on each member, even if its installation has its own Python.")  # fmt: skip
 @with_settings
 def upgrade(
     settings: CliSettings,
@@ -45,6 +47,7 @@ def upgrade(
     port: int | None,
     mesh: str | None,
     packages: tuple[Path, ...],
+    from_source: bool,
 ) -> int:
     """Bring other members to this machine's version, over ssh.
 
@@ -55,6 +58,8 @@ def upgrade(
     """
     if bool(members) == everybody:
         raise click.UsageError("name the members to upgrade, or give --all")
+    if from_source and packages:
+        raise click.UsageError("give either --from-source or --package")
     own = remote.own_node(settings)
     listed = own.ask(MEMBERS({"mesh": mesh or only_mesh(own)}))
     others = sorted((row for row in listed["members"] if not row["self"]), key=lambda row: row["name"])
@@ -63,7 +68,7 @@ def upgrade(
     ports = {row["node"]: port for row in chosen if port}
     ports |= {members_called(listed["members"], [name])[0]["node"]: own_port for name, own_port in named if own_port}
     logins = MemberLogins(own, listed, user, keys, ports)
-    with remote.signals_as_interrupts(), closing(Builds(packages)) as builds:
+    with remote.signals_as_interrupts(), closing(Builds(packages, only_sources=from_source)) as builds:
         upgrader = Upgrader(own, builds, listed["mesh"]["id"], logins.log_in, remote.ask_password, dry_run)
         rows = list(_upgrade_in_turn(upgrader, chosen))
     states = {row["state"] for row in rows}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
@@ -13,29 +12,18 @@ from tests.machines import packages
 from tests.machines.bed import Bed
 from tests.machines.logins import WITH_SSH, answer_to, as_alice, at_terminal, boot_laptop, boot_server, members
 from tests.machines.machine import Machine
+from tests.machines.newer_version import (
+    CUTS_THE_MESH_OFF,
+    ENDS_AT_ONCE,
+    FAULT,
+    HAS_A_PROBLEM,
+    NEWER,
+    OBEYS_FAULT,
+    running_version,
+)
 from tests.machines.user import mesh_name, wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost
 from tests.released.programs import commit_of
-
-NEWER = "9.0.0"
-# One build serves all kinds of faults: a file on the machine says what the daemon does when it starts.
-FAULT = "/etc/fault.py"
-OBEYS_FAULT = {"actors/daemon.py": f"import os\nif os.path.exists({FAULT!r}):\n    exec(open({FAULT!r}).read())\n"}
-ENDS_AT_ONCE = "raise SystemExit(1)"
-HAS_A_PROBLEM = """
-import actors.hosts, smeg.errors
-actors.hosts.HostsActor.problems = lambda self: [smeg.errors.Problem("hosts-file", "a fault of this version")]
-"""
-# The table belongs to the process of nft, so it lasts as long as this daemon.
-CUTS_THE_MESH_OFF = """
-import subprocess
-nft = subprocess.Popen(["/usr/sbin/nft", "-i"], stdin=subprocess.PIPE, bufsize=0)
-nft.stdin.write(b"add table ip6 cut { flags owner; chain c { type filter hook input priority 0; policy drop; }; }\\n")
-"""
-
-
-def running_version(machine: Machine) -> str | None:
-    return json.loads(machine.attempt("smeg-cli --json status 2>/dev/null").stdout or "{}").get("version")
 
 
 def daemon_process(machine: Machine) -> str:

@@ -7,10 +7,13 @@ import json
 import pytest
 
 from smeg import __version__
+from tests.helpers.nodes import wait_for_value
 from tests.machines import packages
 from tests.machines.bed import Bed
-from tests.machines.logins import answer_to, boot_laptop, members
+from tests.machines.index import serve_index, use_index
+from tests.machines.logins import WITH_SSH, answer_to, boot_laptop, boot_server, members
 from tests.machines.machine import Machine
+from tests.machines.newer_version import CUTS_THE_MESH_OFF, FAULT, NEWER, OBEYS_FAULT, running_version
 from tests.machines.user import wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost
 from tests.released import installation
@@ -43,6 +46,35 @@ def test_an_upgrade_keeps_the_layout_the_user_and_the_accepted_domains(bed: Bed,
     with no_ping_lost(laptop, web):
         web.run(f"{installation.PREFIX}/install go-back")
     assert version_and_user(web) == before
+
+
+@pytest.mark.parametrize("option", ["", "--from-source"], ids=["self-contained", "from-source"])
+def test_a_member_of_release_5_goes_back_by_itself_from_a_broken_version_and_then_loses_no_ping(
+    bed: Bed, option: str
+) -> None:
+    laptop = boot_laptop(bed, packages.tar(commit=commit_of(5)))
+    web = boot_server(bed, laptop, "web", packages=(*packages.BUILD_PACKAGES, *WITH_SSH))
+    serve_index(bed)
+    use_index(web)
+    answer_to(laptop, f"sudo smeg-cli add admin@{web.address}")
+    packages.install_tar(laptop, packages.tar(NEWER, OBEYS_FAULT))
+    upgrade = f"sudo smeg-cli upgrade web {option}"
+    wait_until_all_reach_each_other(laptop, web)
+
+    web.write(FAULT, CUTS_THE_MESH_OFF)
+    (failed,) = answer_to(laptop, upgrade, status=1)["members"]
+    assert "goes back by itself" in failed["detail"]
+    wait_for_value("the version of web", lambda: running_version(web), "1.4.0", 180)
+    wait_until_all_reach_each_other(laptop, web)
+    wait_for_value("the state of web", lambda: members(laptop)["web"]["state"], "alive", 60)
+
+    web.run(f"rm {FAULT}")
+    with no_ping_lost(laptop, web):
+        (upgraded,) = answer_to(laptop, upgrade)["members"]
+    assert (upgraded["state"], running_version(web)) == ("upgraded", NEWER)
+    web.run(f"grep -x self_contained={'no' if option else 'yes'} {installation.PREFIX}/manifest")
+    assert web.run("find /var/tmp /opt -maxdepth 1 -name '*smegmesh[.-]*' ! -name '*.versions'") == ""
+    assert answer_to(laptop, upgrade)["members"][0]["state"] == "current"
 
 
 def test_a_fault_that_release_5_has_overlooked_undoes_no_upgrade_whichever_release_runs_it(bed: Bed) -> None:

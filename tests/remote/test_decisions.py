@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import io
-import tarfile
 from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import closing
@@ -16,7 +14,6 @@ from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import parse_endpoint
 from smeg.edges.ssh.accounts import ssh_accounts
 from smeg.edges.ssh.logins import log_in_to_member
-from smeg.edges.system.installation import Manifest
 from smeg.errors import LocalError
 from smeg.replacing import replace
 from smeg.steps.remote.adding import address_behind_nat
@@ -24,28 +21,13 @@ from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.machine import Survey
 from smeg.steps.remote.members import address_of, members_called
 from smeg.steps.remote.upgrading import plan, why_not_dialled
-
-NEW = Manifest("1.10.0", 20260202000000, "new", "hash", "x86_64", True, "3")
-OLD = replace(NEW, version="1.9.0", source="old")
-
-
-def package(path: Path, manifest: str = NEW.text()) -> Path:
-    entry = tarfile.TarInfo("smegmesh/manifest")
-    entry.size = len(manifest)
-    with tarfile.open(path, "w:gz") as tar:
-        tar.addfile(entry, io.BytesIO(manifest.encode()))
-    return path
+from tests.remote.samples import NEW, OLD, install_here, package, survey
 
 
 @pytest.fixture
 def builds(tmp_path: Path) -> Iterator[Builds]:
     with closing(Builds([package(tmp_path / "new.tar.gz")])) as made:
         yield made
-
-
-def survey(manifest: Manifest = OLD, **lines: str) -> Survey:
-    lines = {"systemd": "yes", "installed": "folder", "pending": "no", **lines}
-    return Survey.parse(manifest.text() + "".join(f"{key}={value}\n" for key, value in lines.items()))
 
 
 def test_an_odd_id_from_the_daemon_names_no_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
@@ -94,9 +76,43 @@ def test_a_file_that_is_no_package_is_refused(tmp_path: Path) -> None:
             Builds([tmp_path / name])
 
 
-def test_an_installation_without_its_own_python_is_not_copied() -> None:
-    with closing(Builds([])) as builds, pytest.raises(LocalError, match=r"--package .*make release"):
+def test_an_installation_by_pip_has_nothing_to_send() -> None:
+    with closing(Builds([])) as builds, pytest.raises(LocalError, match=r"make install.*make release.*--package"):
         builds.for_processor("x86_64")
+
+
+@pytest.mark.parametrize(
+    ("self_contained", "processor", "unfit", "sent"),
+    [
+        (True, "x86_64", [], "own"),
+        (True, "aarch64", [], "arm.tar.gz"),
+        (True, "armv7l", [], "sources.tar.gz"),
+        (True, "x86_64", ["no glibc"], "sources.tar.gz"),
+        (False, "x86_64", [], "sources.tar.gz"),
+        (False, "aarch64", [], "arm.tar.gz"),
+    ],
+)
+def test_the_sources_are_sent_only_where_no_self_contained_build_fits(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, self_contained: bool, processor: str, unfit: list[str], sent: str
+) -> None:
+    (tmp_path / "own").mkdir()
+    install_here(monkeypatch, tmp_path / "own", self_contained=self_contained)
+    with closing(Builds([package(tmp_path / "arm.tar.gz", replace(NEW, processor="aarch64").text())])) as builds:
+        assert builds.for_processor(processor, unfit).path.name == sent
+
+
+def test_sources_replace_a_self_contained_installation_only_when_asked(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    install_here(monkeypatch, tmp_path, self_contained=True)
+    on_arm = replace(OLD, processor="aarch64")
+    with closing(Builds([])) as builds, closing(Builds([], only_sources=True)) as asked:
+        with pytest.raises(LocalError, match=r"its own Python.*--from-source.*make release PROCESSOR=aarch64"):
+            plan(survey(on_arm), builds)
+        assert plan(survey(replace(NEW, processor="aarch64")), builds).state == "current"
+        assert "sources" in plan(survey(replace(on_arm, self_contained=False)), builds).detail
+        assert "sources" not in plan(survey(OLD), builds).detail
+        assert all("sources" in plan(survey(old), asked).detail for old in (OLD, on_arm))
 
 
 @pytest.mark.parametrize(

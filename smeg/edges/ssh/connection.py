@@ -9,9 +9,11 @@ from __future__ import annotations
 import math
 import os
 import re
+import select
 import shlex
 import subprocess
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from ipaddress import ip_address
@@ -130,6 +132,30 @@ class Connection:
         output = self._ssh(["--", "host", _in_shell(f"echo {_MARK}; {script}")], stdin, seconds)
         return self._checked(Output(output.status, output.text.partition(f"{_MARK}\n")[2], output.errors))
 
+    def run_watched(self, script: str, stdin: bytes, seconds: float, watch: Callable[[str], None]) -> Output:
+        """Like `run`, for a short input. `watch` gets each line of the output as soon as the line arrives."""
+        command = self._session(["--", "host", _in_shell(f"echo {_MARK}; {script}")])
+        pipes: dict[str, Any] = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
+        with (
+            TemporaryFile() as errors,
+            subprocess.Popen(command, stderr=errors, **pipes, **self.account.process_options()) as process,
+        ):
+            assert process.stdin is not None and process.stdout is not None
+            lines, has_begun = [], False
+            try:
+                with suppress(BrokenPipeError), process.stdin:
+                    process.stdin.write(stdin)
+                for line in _lines_within(process.stdout, seconds):
+                    if has_begun:
+                        lines.append(line)
+                        watch(line)
+                    has_begun = has_begun or line.endswith(_MARK)
+                status = process.wait()
+            finally:
+                process.kill()
+            errors.seek(0)
+            return self._checked(Output(status, "\n".join(lines), errors.read().decode(errors="replace")))
+
     def run_paced(self, script: str, file: Path) -> Output:
         """Like `run`, with a file as the input of a script that prints nothing before the input ends.
 
@@ -181,8 +207,7 @@ class Connection:
                 command, capture_output=True, timeout=seconds, check=False, **source, **self.account.process_options()
             )
         except subprocess.TimeoutExpired:
-            message = f"a command on that machine has not ended within {seconds:g} s"
-            raise LocalError("ssh-timeout", message) from None
+            raise _timeout(seconds) from None
         return Output(done.returncode, done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace"))
 
     def interrupt(self) -> None:
@@ -211,6 +236,22 @@ def first_accepted(accounts: Sequence[Account], connect: Callable[[Account], Con
             if error.problem.code != "ssh-denied":
                 break
     raise LocalError(problems[0].code, "\n".join(problem.message for problem in problems), problems[0].hint)
+
+
+def _lines_within(pipe: IO[bytes], seconds: float) -> Iterator[str]:
+    """The lines of an unbuffered pipe. Raises `LocalError` if the pipe is still open after this time."""
+    deadline, unfinished = time.monotonic() + seconds, b""
+    while (left := deadline - time.monotonic()) > 0 and select.select([pipe], [], [], left)[0]:
+        block = pipe.read(_BLOCK_BYTES)
+        *lines, unfinished = (unfinished + block).split(b"\n")
+        yield from (line.decode(errors="replace") for line in lines)
+        if not block:
+            return
+    raise _timeout(seconds)
+
+
+def _timeout(seconds: float) -> LocalError:
+    return LocalError("ssh-timeout", f"a command on that machine has not ended within {seconds:g} s")
 
 
 def _in_shell(script: str) -> str:

@@ -1,4 +1,4 @@
-"""Chooses the build of smegmesh to send to a machine: a tar file of `make release`, or this machine's own folder."""
+"""Chooses what to send to a machine: a tar file of `make release`, this machine's own folder, or its sources."""
 
 from __future__ import annotations
 
@@ -11,11 +11,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Lock
 
-from smeg.edges.system.installation import Manifest, own_folder, own_manifest
+from smeg.edges.system.installation import Manifest, own_folder, own_manifest, own_sources
 from smeg.errors import LocalError
 
 TOP_FOLDER = "smegmesh"
 """The only folder at the top of a tar file."""
+_RELEASED_FOR = ("x86_64", "aarch64")
 _MANIFEST_WITHIN = 8
 """The manifest is among this many entries at the start of a tar file."""
 _COMPRESSION = 1
@@ -27,12 +28,16 @@ class Build:
     manifest: Manifest
     path: Path
     """A tar file or a folder."""
+    is_sources: bool = False
+    """Whether the other machine has to build it. Then the manifest's `hash` and `processor` do not apply."""
 
 
 class Builds:
-    """The builds at hand. A tar file is preferred to this machine's folder. Raises `LocalError` (`bad-package`)."""
+    """The builds at hand. A tar file is preferred to this machine's folder, and that folder to its sources. Raises
+    `LocalError` (`bad-package`)."""
 
-    def __init__(self, files: Sequence[Path]) -> None:
+    def __init__(self, files: Sequence[Path], *, only_sources: bool = False) -> None:
+        self.only_sources = only_sources
         self._by_processor: dict[str, Build] = {}
         for file in files:
             manifest = _manifest_in(file)
@@ -40,22 +45,29 @@ class Builds:
             if first.path != file:
                 message = f"{first.path} and {file} are both for {manifest.processor}"
                 raise LocalError("bad-package", message, "give one file for each processor")
-        folder, own = own_folder(), own_manifest()
+        folder, own, sources = own_folder(), own_manifest(), own_sources()
         if folder is not None and own is not None and own.self_contained:
             self._by_processor.setdefault(own.processor, Build(own, folder))
+        self._sources = Build(own, sources, is_sources=True) if own and sources else None
         self._temporary = TemporaryDirectory(prefix="smeg-build-")
         self._packing = Lock()
         self._packed: Path | None = None
 
-    def for_processor(self, processor: str) -> Build:
-        """Raises `LocalError` (`package-needed`)."""
-        if processor in self._by_processor:
+    def for_processor(self, processor: str, unfit_for_release: Sequence[str] = ()) -> Build:
+        """`unfit_for_release` are the reasons why the machine runs no self-contained build. Raises `LocalError`
+        (`package-needed`)."""
+        if processor in self._by_processor and not unfit_for_release and not self.only_sources:
             return self._by_processor[processor]
-        if self._by_processor:
+        if self._sources is not None:
+            return self._sources
+        message = "this machine has no sources to send, because smegmesh was not installed by its installer"
+        if unfit_for_release:
+            message = f"{'; '.join(unfit_for_release)}; {message}"
+        elif self._by_processor and not self.only_sources:
             message = f"its processor is {processor}, and smegmesh here is for {' and '.join(self._by_processor)}"
-        else:
-            message = "the installation on this machine cannot be copied, because it does not have its own Python"
-        hint = f"give --package smegmesh-VERSION-{processor}.tar.gz; `make release` builds it for x86_64 and aarch64"
+        hint = (
+            f"run `sudo make install` in the repository on this machine; {release_advice(processor, unfit_for_release)}"
+        )
         raise LocalError("package-needed", message, hint)
 
     def tar_file(self, build: Build) -> Path:
@@ -76,6 +88,15 @@ class Builds:
 
     def close(self) -> None:
         self._temporary.cleanup()
+
+
+def release_advice(processor: str, unfit_for_release: Sequence[str]) -> str:
+    """Says how a machine gets a build that needs neither its Python nor its package index, or why it cannot."""
+    if processor not in _RELEASED_FOR:
+        return f"`make release` is no alternative, because it builds only for {' and '.join(_RELEASED_FOR)}"
+    if unfit_for_release:
+        return f"`make release` is no alternative: {'; '.join(unfit_for_release)}"
+    return f"or build a tar file with `make release PROCESSOR={processor}`, and give that file with --package"
 
 
 def _manifest_in(file: Path) -> Manifest:

@@ -13,7 +13,7 @@ import msgspec
 from msgspec import Struct
 
 from smeg.edges.ssh.connection import COMMAND_SECONDS, Connection, Output
-from smeg.edges.system.installation import Manifest, installer_text
+from smeg.edges.system.installation import FROM_SOURCE, Manifest, installer_text
 from smeg.errors import LocalError, Problem
 from smeg.steps.remote.builds import TOP_FOLDER
 
@@ -24,16 +24,27 @@ Progress = Callable[[str], None]
 
 _UPLOAD_SECONDS = 3600.0
 _INSTALL_SECONDS = 900.0
+_CHECK_SOURCES_SECONDS = 300.0
+_TIMED_OUT = 124
+"""The exit status of the program `timeout` at its deadline."""
 _PASSWORD_ATTEMPTS = 3
 _SYSTEM_PATH = "PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"
 _MARK = "smegmesh-input-begins"
 _SKIP_TO_MARK = f'until read -r line || exit; [ "$line" = {_MARK} ]; do :; done'
 """PAM may let the user in without reading the password. The password must not reach the command then."""
+_RUN = f'{_SKIP_TO_MARK}; {_SYSTEM_PATH}; umask 022; "$@"'
 # /tmp is often in memory, and small.
 _UNPACK = (
     'folder=$(mktemp -d /var/tmp/smegmesh.XXXXXXXX) || exit; trap "" HUP PIPE; '
     'tar -xzmof - -C "$folder" && echo "$folder" || { rm -rf "$folder"; exit 1; }'
 )
+# `echo` fails if the connection is lost, and then nobody would install or delete the upload.
+_BUILD = (
+    f'trap : HUP PIPE; timeout "$2" sh "$1/{FROM_SOURCE}" build "$1" && echo || '
+    '{ status=$?; rm -rf "$1"; exit $status; }'
+)
+_STEP_ENDING = " ..."
+"""smegmesh's scripts end a line with this when a step begins."""
 _T = TypeVar("_T")
 
 
@@ -52,13 +63,13 @@ class Survey(Struct, frozen=True):
     """Whether an upgrade waits for its confirmation."""
     missing: tuple[str, ...]
     """The reasons why a build cannot be installed."""
+    unfit_for_release: tuple[str, ...] = ()
+    """The further reasons why a self-contained build cannot run."""
 
     @classmethod
     def parse(cls, text: str) -> Survey:
         """Raises `ValueError`."""
-        lines: defaultdict[str, list[str]] = defaultdict(list)
-        for key, _, value in (line.partition("=") for line in text.splitlines()):
-            lines[key].append(value)
+        lines = _values_by_key(text)
         first = defaultdict(str, {key: values[0] for key, values in lines.items()})
         if not first["processor"] or not first["installed"]:
             raise ValueError("its answer is incomplete")
@@ -71,12 +82,22 @@ class Survey(Struct, frozen=True):
             manifest=Manifest.parse(text) if first["installed"] == "folder" else None,
             is_pending=first["pending"] == "yes",
             missing=tuple(lines["missing"]),
+            unfit_for_release=tuple(lines["unfit_for_release"]),
         )
 
     def check_installable(self) -> None:
         if self.missing:
             message = f"smegmesh cannot be installed: {'; '.join(self.missing)}"
             raise LocalError("machine-unfit", message, "`smeg-cli manual installing` says what a machine needs")
+
+
+class SourcesSurvey(Struct, frozen=True):
+    """The result of `from-source.sh check` on one machine."""
+
+    compiles: bool
+    """Whether some Python packages have no wheel for that machine."""
+    missing: tuple[str, ...]
+    """The reasons why smegmesh cannot be built."""
 
 
 class RemoteMesh(Struct, frozen=True):
@@ -142,23 +163,31 @@ class RemoteMachine:
                 break
             self._sudo, self._password_line = ["sudo", "-k", "-S", "-p", ""], f"{password}\n".encode()
             # After a wrong password, sudo would take the mark for a second wrong password.
-            output = self._shell("true")
+            output = self.connection.run(self._as_root("true"), self._password_line)
         if output.status:
             raise LocalError("needs-root", f"sudo refuses: {output.reason}", hint)
 
     def _run(self, command: Sequence[str], stdin: bytes = b"", seconds: float = COMMAND_SECONDS) -> Output:
-        script = f'{_SKIP_TO_MARK}; {_SYSTEM_PATH}; umask 022; "$@"'
-        return self._shell(script, command, f"{_MARK}\n".encode() + stdin, seconds)
+        return self.connection.run(self._as_root(_RUN, command), self._input() + stdin, seconds)
 
-    def _shell(
-        self, script: str, arguments: Sequence[str] = (), stdin: bytes = b"", seconds: float = COMMAND_SECONDS
-    ) -> Output:
+    def _run_steps(self, command: Sequence[str], seconds: float, progress: Progress) -> Output:
+        """Run one of smegmesh's scripts, and pass on its steps, such as a wait for apt."""
+
+        def pass_on(line: str) -> None:
+            if line.endswith(_STEP_ENDING):
+                progress(line[0].lower() + line[1:].removesuffix(_STEP_ENDING))
+
+        return self.connection.run_watched(self._as_root(_RUN, command), self._input(), seconds, pass_on)
+
+    def _as_root(self, script: str, arguments: Sequence[str] = ()) -> str:
         # sudo always gets `sh`, so that the same line of sudoers applies to every command.
-        command = shlex.join([*self._sudo, "sh", "-c", script, "sh", *arguments])
-        return self.connection.run(command, self._password_line + stdin, seconds)
+        return shlex.join([*self._sudo, "sh", "-c", script, "sh", *arguments])
+
+    def _input(self) -> bytes:
+        return self._password_line + f"{_MARK}\n".encode()
 
     def upload(self, tar_file: Path, paced: bool = False) -> str:
-        """Unpack a build in a new private folder, for `install`. Returns the folder."""
+        """Unpack a build or the sources in a new private folder. Returns the folder."""
         if paced:
             output = self.connection.run_paced(_UNPACK, tar_file)
         else:
@@ -168,24 +197,40 @@ class RemoteMachine:
             raise LocalError("remote-failed", f"cannot unpack smegmesh in /var/tmp: {output.reason}")
         return output.text.strip()
 
-    def install(self, upload: str, command: str) -> None:
+    def delete(self, upload: str) -> None:
+        if (output := self._run(["rm", "-rf", upload])).status:
+            raise LocalError("remote-failed", f"cannot delete {upload}: {output.reason}")
+
+    def check_sources(self, upload: str) -> SourcesSurvey:
+        """Find out whether the uploaded sources can be built. This changes nothing."""
+        output = self._run(["sh", f"{upload}/{FROM_SOURCE}", "check"], seconds=_CHECK_SOURCES_SECONDS)
+        if output.status:
+            raise _script_error("remote-failed", "cannot check whether smegmesh can be built there", output)
+        lines = _values_by_key(output.text)
+        return SourcesSurvey(lines["compiles"] == ["yes"], tuple(lines["missing"]))
+
+    def build(self, upload: str, minutes: int, progress: Progress) -> None:
+        """Turn uploaded sources into a build for `install`. After a failure the upload is deleted."""
+        # The deadline runs on that machine, so the compiler ends too.
+        seconds = minutes * 60
+        output = self._run_steps(["sh", "-c", _BUILD, "sh", upload, str(seconds)], seconds + COMMAND_SECONDS, progress)
+        if output.status == _TIMED_OUT:
+            raise LocalError("build-failed", f"building smegmesh has not ended within {minutes} minutes")
+        if output.status:
+            raise _script_error("build-failed", "building smegmesh has failed", output)
+
+    def install(self, upload: str, command: str, progress: Progress) -> None:
         """Run the installer of an upload. The upload is deleted afterwards, also if the connection is lost."""
         script = f'sh "$1/{TOP_FOLDER}/install" "$2"; status=$?; rm -rf "$1"; exit $status'
-        self._installer(["-c", script, "sh", upload, command])
+        self._after_installer(self._run_steps(["sh", "-c", script, "sh", upload, command], _INSTALL_SECONDS, progress))
 
     def run_installer(self, command: str) -> None:
         """Run the installer that is part of the installation."""
-        self._installer([f"{self.survey.prefix}/install", command])
+        self._after_installer(self._run(["sh", f"{self.survey.prefix}/install", command], seconds=_INSTALL_SECONDS))
 
-    def _installer(self, arguments: Sequence[str]) -> None:
-        output = self._run(["sh", *arguments], seconds=_INSTALL_SECONDS)
+    def _after_installer(self, output: Output) -> None:
         if output.status:
-            lines = output.reason.splitlines()
-            hint = "; ".join(dict.fromkeys(line.removeprefix("hint: ") for line in lines if line.startswith("hint: ")))
-            reason = "\n".join(
-                line.removeprefix("error: ") for line in lines if not line.startswith(("hint: ", "done: "))
-            )
-            raise LocalError("install-failed", f"the installer has failed: {reason}", _on_that_machine(hint))
+            raise _script_error("install-failed", "the installer has failed", output)
         self.survey_again()
 
     def cli(self, answer: type[_T], *arguments: str, stdin: str = "", seconds: float = COMMAND_SECONDS) -> _T:
@@ -202,6 +247,22 @@ class RemoteMachine:
 
     def status(self) -> RemoteStatus:
         return self.cli(RemoteStatus, "status")
+
+
+def _values_by_key(text: str) -> defaultdict[str, list[str]]:
+    """Reads lines of the form `key=value`. A key may be repeated."""
+    values: defaultdict[str, list[str]] = defaultdict(list)
+    for key, _, value in (line.partition("=") for line in text.splitlines()):
+        values[key].append(value)
+    return values
+
+
+def _script_error(code: str, summary: str, output: Output) -> LocalError:
+    """The failure of one of smegmesh's scripts, with the script's own reason and hints."""
+    lines = output.reason.splitlines()
+    hint = "; ".join(dict.fromkeys(line.removeprefix("hint: ") for line in lines if line.startswith("hint: ")))
+    reason = "\n".join(line.removeprefix("error: ") for line in lines if not line.startswith(("hint: ", "done: ")))
+    return LocalError(code, f"{summary}: {reason}", _on_that_machine(hint))
 
 
 def _on_that_machine(hint: str) -> str:

@@ -3,27 +3,24 @@
 from __future__ import annotations
 
 from smeg.steps.remote.builds import Builds
+from smeg.steps.remote.delivery import Delivery
 from smeg.steps.remote.machine import Progress, RemoteMachine
 
 
 class Newcomer:
-    """Creating it changes nothing, and raises `LocalError` if something is missing."""
+    """Creating it changes nothing, and raises `LocalError` if something is missing. The machine has to run commands as
+    root."""
 
     def __init__(self, machine: RemoteMachine, builds: Builds, progress: Progress) -> None:
         self.machine = machine
         self.progress = progress
-        self._builds = builds
-        self._build = None
-        if machine.survey.installed == "no":
-            machine.survey.check_installable()
-            self._build = builds.for_processor(machine.survey.processor)
+        self._delivery = Delivery(machine, builds, progress) if machine.survey.installed == "no" else None
 
     def install(self) -> bool:
         """Install smegmesh if the machine lacks it. Returns whether that was necessary."""
-        if self._build is None:
+        if self._delivery is None:
             return False
-        self.progress(f"copying smegmesh {self._build.manifest.version}")
-        upload = self.machine.upload(self._builds.tar_file(self._build))
+        upload = self._delivery.deliver()
         self.progress("installing")
-        self.machine.install(upload, "install")
+        self.machine.install(upload, "install", self.progress)
         return True

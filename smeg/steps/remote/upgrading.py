@@ -1,9 +1,10 @@
 """Upgrades one member over ssh, at its address in the mesh.
 
-The installer on the member starts a timer before it switches to the new version. This side confirms the upgrade when
-the member has answered for some seconds, and neither daemon has a new problem. Without a confirmation the timer puts
-the former version back, so a member that the new version has cut off returns by itself. A problem that the
-former version did not look for is not new (`smeg/steps/overlooked.py`).
+The new version is first copied to the member or built there (`delivery.py`). Then the installer starts a timer, and
+switches to the new version. This side confirms the upgrade when the member has answered for some seconds, and neither
+daemon has a new problem. Without a confirmation the timer puts the former version back, so a member that the new
+version has cut off returns by itself. A problem that the former version did not look for is not new
+(`smeg/steps/overlooked.py`).
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ from smeg.edges.ssh.connection import Connection
 from smeg.edges.system.installation import Manifest
 from smeg.errors import LocalError, Problem, SmegError
 from smeg.steps.polling import poll_for
-from smeg.steps.remote.builds import Build, Builds
+from smeg.steps.remote.builds import Builds, release_advice
+from smeg.steps.remote.delivery import Delivery
 from smeg.steps.remote.machine import AskPassword, Progress, RemoteMachine, RemoteStatus, Survey
 from smeg.steps.remote.members import why_silent
 from smeg.steps.remote.own_node import OwnNode
@@ -59,7 +61,8 @@ def plan(survey: Survey, builds: Builds) -> Outcome:
         return Outcome("skipped", f"it {reason}")
     if survey.is_pending:
         raise LocalError("upgrade-pending", "an earlier upgrade is not confirmed", f"try again later: {GOES_BACK}")
-    new = builds.for_processor(survey.processor).manifest
+    build = builds.for_processor(survey.processor, survey.unfit_for_release)
+    new = build.manifest
     if old.source == new.source:
         return Outcome("current", f"it has {old.full_version}")
     if old.order > new.order:
@@ -69,8 +72,14 @@ def plan(survey: Survey, builds: Builds) -> Outcome:
     if old.state_format != new.state_format:
         message = f"{new.full_version} has another format of the state than {old.full_version}, so it could not go back"
         raise LocalError("other-state-format", message, "make a backup on that machine, and run the installer there")
+    if build.is_sources and old.self_contained and not builds.only_sources:
+        message = "its installation has its own Python, and this machine has no such build for it"
+        advice = release_advice(survey.processor, survey.unfit_for_release)
+        hint = f"give --from-source to build smegmesh there, with the Python of that system; {advice}"
+        raise LocalError("package-needed", message, hint)
     survey.check_installable()
-    return Outcome("planned", f"from {old.full_version} to {new.full_version}")
+    way = ", built from the sources" if build.is_sources else ""
+    return Outcome("planned", f"from {old.full_version} to {new.full_version}{way}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,31 +104,47 @@ class Upgrader:
                 return Outcome("unreachable", error.problem.message)
             raise
         with closing(connection):
-            machine = RemoteMachine(connection)
-            outcome = plan(machine.survey, self.builds)
-            if outcome.state != "planned" or self.dry_run:
-                return outcome
-            machine.become_root(self.ask_password)
-            overlooked = self._switch(machine, node, self.builds.for_processor(machine.survey.processor), progress)
-        remarks = (f"; it reports a problem that its former version did not look for: {each}" for each in overlooked)
-        return Outcome("upgraded", outcome.detail + "".join(remarks))
+            return self.upgrade_machine(RemoteMachine(connection), node, progress)
 
-    def _switch(self, machine: RemoteMachine, node: str, build: Build, progress: Progress) -> list[Problem]:
-        """Returns the problems that the former version has overlooked."""
-        old, status = machine.survey.manifest, machine.status()
+    def upgrade_machine(self, machine: RemoteMachine, node: str, progress: Progress) -> Outcome:
+        """The part of `upgrade` that follows the login."""
+        survey = machine.survey
+        outcome = plan(survey, self.builds)
+        if outcome.state != "planned":
+            return outcome
+        # Only root can check whether sources can be built. A dry run needs no password for other builds.
+        if self.dry_run and not self.builds.for_processor(survey.processor, survey.unfit_for_release).is_sources:
+            return outcome
+        machine.become_root(self.ask_password)
+        old, status = survey.manifest, machine.status()
         assert old is not None
         if status.node != node:
             message = f"the smeg-node of the machine that ssh has reached is another node, {status.node}"
             raise LocalError("other-node", message, "upgrade this member by hand")
-        known_problems = self._problems(status).keys()
-        progress(f"copying smegmesh {build.manifest.full_version}")
         # The wireguard-go of Debian 12 has a small socket buffer. A copy at full speed overflows it, and the member
         # loses packets of all its tunnels. A self-contained installation brings a newer wireguard-go.
         may_overflow = not old.self_contained and any(mesh.backend == "userspace" for mesh in status.meshes)
-        upload = machine.upload(self.builds.tar_file(build), paced=may_overflow)
+        delivery = Delivery(machine, self.builds, progress, paced=may_overflow)
+        if self.dry_run:
+            return outcome
+        overlooked = self._switch(machine, node, delivery, progress)
+        remarks = (f"; it reports a problem that its former version did not look for: {each}" for each in overlooked)
+        return Outcome("upgraded", outcome.detail + "".join(remarks))
+
+    def _switch(self, machine: RemoteMachine, node: str, delivery: Delivery, progress: Progress) -> list[Problem]:
+        """Returns the problems that the former version has overlooked."""
+        old = machine.survey.manifest
+        assert old is not None
+        upload = delivery.deliver()
+        try:
+            # A problem that has appeared during a long build is not a fault of the new version.
+            known_problems = self._problems(machine.status()).keys()
+        except SmegError:
+            delivery.withdraw(upload)
+            raise
         try:
             progress("installing")
-            machine.install(upload, "upgrade")
+            machine.install(upload, "upgrade", progress)
             progress("testing")
             steady = self._await_steady(machine, node, known_problems)
             machine.run_installer("confirm")

@@ -1,0 +1,66 @@
+"""Brings a build of smegmesh to another machine: copies a self-contained build, or builds the sources there.
+
+A delivery never touches the installation or the service of that machine. So an upgrade can build for an hour before
+its timer starts.
+"""
+
+from __future__ import annotations
+
+from smeg.errors import LocalError
+from smeg.steps.remote.builds import Builds, release_advice
+from smeg.steps.remote.machine import Progress, RemoteMachine, SourcesSurvey
+
+_BUILD_MINUTES = 30
+"""This includes ten minutes of waiting for apt."""
+_COMPILE_HOURS = 3
+
+
+class Delivery:
+    """Creating it changes nothing, and raises `LocalError` if something is missing. The machine has to run commands as
+    root, because root's settings of pip count. With `paced`, files are sent as by `Connection.run_paced`."""
+
+    def __init__(self, machine: RemoteMachine, builds: Builds, progress: Progress, *, paced: bool = False) -> None:
+        self._machine = machine
+        self._builds = builds
+        self._progress = progress
+        self._paced = paced
+        machine.survey.check_installable()
+        self._build = builds.for_processor(machine.survey.processor, machine.survey.unfit_for_release)
+        self._compiles = self._build.is_sources and self._check_sources().compiles
+
+    def _check_sources(self) -> SourcesSurvey:
+        self._progress("checking its Python and its package index")
+        upload = self._upload()
+        try:
+            found = self._machine.check_sources(upload)
+        finally:
+            self.withdraw(upload)
+        if found.missing:
+            survey = self._machine.survey
+            message = f"smegmesh cannot be built from its sources there: {'; '.join(found.missing)}"
+            advice = release_advice(survey.processor, survey.unfit_for_release)
+            raise LocalError("machine-unfit", message, f"correct that on the machine; {advice}")
+        return found
+
+    def deliver(self) -> str:
+        """Returns the upload for `RemoteMachine.install`. Raises `LocalError`."""
+        what = "the sources of smegmesh" if self._build.is_sources else "smegmesh"
+        self._progress(f"copying {what} {self._build.manifest.full_version}")
+        upload = self._upload()
+        if self._compiles:
+            self._progress(
+                f"some Python packages have to be compiled there, which may take up to {_COMPILE_HOURS} hours"
+            )
+        if self._build.is_sources:
+            self._machine.build(upload, _COMPILE_HOURS * 60 if self._compiles else _BUILD_MINUTES, self._progress)
+        return upload
+
+    def withdraw(self, upload: str) -> None:
+        """Delete an upload that will not be installed. A failure is only reported, so it hides no earlier error."""
+        try:
+            self._machine.delete(upload)
+        except LocalError as error:
+            self._progress(f"{upload} may be left on that machine: {error.problem.message}")
+
+    def _upload(self) -> str:
+        return self._machine.upload(self._builds.tar_file(self._build), self._paced)

@@ -1,0 +1,97 @@
+"""Sending the sources. `ssh` is a script that runs its command on this machine, and each test writes the sources."""
+
+from __future__ import annotations
+
+import os
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+
+from smeg.edges.ssh.accounts import ssh_accounts
+from smeg.edges.ssh.connection import Connection
+from smeg.errors import LocalError
+from smeg.replacing import replace
+from smeg.steps.remote import delivery
+from smeg.steps.remote.builds import Builds
+from smeg.steps.remote.machine import RemoteMachine
+from tests.remote.samples import OLD, install_here, survey
+
+_SSH = '#!/bin/sh\nfor command; do :; done\necho "Welcome ..."\nexec sh -c "$command"\n'
+
+
+@pytest.fixture
+def connection(monkeypatch, tmp_path):
+    (tmp_path / "ssh").write_text(_SSH)
+    (tmp_path / "ssh").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.setenv("FOLDER", str(tmp_path))
+    with closing(Connection(ssh_accounts()[-1], "host")) as made:
+        yield made
+
+
+@pytest.fixture
+def prepare(connection, monkeypatch, tmp_path):
+    """Makes a delivery of sources that run these commands. At the end no upload may be left."""
+    with ExitStack() as resources:
+
+        def make(check=":", build=":", progress=lambda step: None, processor="x86_64"):
+            script = f'echo "${{0%/sources/*}}" >>"$FOLDER/uploads"; if [ $1 = check ]; then {check}; else {build}; fi'
+            install_here(monkeypatch, tmp_path, self_contained=False, script=script)
+            machine = RemoteMachine(connection)
+            machine.survey = survey(replace(OLD, processor=processor))
+            return delivery.Delivery(machine, resources.enter_context(closing(Builds([]))), progress)
+
+        yield make
+    assert [each for each in (tmp_path / "uploads").read_text().split() if Path(each).exists()] == []
+
+
+@pytest.mark.parametrize(
+    ("processor", "advice"),
+    [("aarch64", "`make release PROCESSOR=aarch64`"), ("armv7l", "`make release` is no alternative")],
+)
+def test_a_refusal_has_the_reasons_of_the_machine_and_says_whether_a_release_helps(prepare, processor, advice):
+    with pytest.raises(LocalError, match="no Python; the index is silent") as raised:
+        prepare(check="echo missing=no Python; echo missing=the index is silent", processor=processor)
+    assert advice in raised.value.problem.hint
+
+
+def test_a_check_that_breaks_is_no_permission_to_build(prepare):
+    with pytest.raises(LocalError, match=r"cannot check .*: no space"):
+        prepare(check="echo no space >&2; exit 1")
+
+
+def test_a_failed_build_has_the_reason_and_the_hint_of_the_machine(prepare):
+    with pytest.raises(LocalError, match="building smegmesh has failed: no such wheel") as raised:
+        prepare(build="echo 'error: no such wheel' >&2; echo 'hint: get it' >&2; exit 1").deliver()
+    assert raised.value.problem.hint == "on that machine: get it"
+
+
+def test_compiling_is_announced_and_each_step_is_shown_while_it_lasts(prepare, tmp_path):
+    steps = []
+
+    def progress(step):
+        steps.append(step)
+        if step == "waiting for apt":
+            (tmp_path / "seen").touch()
+
+    until_seen = """timeout 20 sh -c 'until [ -e "$FOLDER/seen" ]; do sleep 0.01; done'"""
+    made = prepare("echo compiles=yes", f"echo chatter; echo 'Waiting for apt ...'; {until_seen}", progress)
+    made.withdraw(made.deliver())
+    assert "compiled there, which may take up to 3 hours" in steps[-2]
+    assert steps[-1] == "waiting for apt"
+
+
+def test_only_compiling_gets_the_long_deadline_and_a_build_ends_at_its_deadline(prepare, monkeypatch):
+    monkeypatch.setattr(delivery, "_BUILD_MINUTES", 0.003)
+    with pytest.raises(LocalError, match=r"has not ended within 0\.003 minutes"):
+        prepare(build="sleep 20").deliver()
+    monkeypatch.setattr(delivery, "_BUILD_MINUTES", 0.00001)
+    compiling = prepare(check="echo compiles=yes", build="sleep 0.05")
+    compiling.withdraw(compiling.deliver())
+
+
+@pytest.mark.parametrize("script", ["exec sleep 20", "exec timeout 20 yes"], ids=["silent", "talking"])
+def test_a_watched_command_ends_at_its_deadline(connection, script):
+    with pytest.raises(LocalError, match=r"has not ended within 0\.1 s"):
+        connection.run_watched(script, b"", 0.1, lambda line: None)
