@@ -66,7 +66,7 @@ def reach_each_other(machines: Machines, *names: str) -> None:
 @pytest.mark.long
 def test_behind_a_home_router_that_forwards_its_ports(world: World) -> None:
     machines = Machines(world)
-    first, second = recipes("README.md")["Start"][:2]
+    _, first, second = recipes("README.md")["Start"]
     home = behind(world, machines, "one", 1, HOME_ROUTER)
     behind(world, machines, "two", 2)
     command = typed(second, machines.paste("one", first), home.outside)
@@ -82,7 +82,7 @@ def test_behind_a_home_router_that_forwards_its_ports(world: World) -> None:
 
 def test_in_clouds_that_translate_addresses_and_with_a_laptop_at_home(world: World) -> None:
     machines = Machines(world)
-    first, second = recipes("README.md")["Start"][:2]
+    _, first, second = recipes("README.md")["Start"]
     cloud = behind(world, machines, "one", 1, CLOUD)
     behind(world, machines, "two", 2, CLOUD)
     behind(world, machines, "laptop", 3)
@@ -108,7 +108,7 @@ def test_in_clouds_that_translate_addresses_and_with_a_laptop_at_home(world: Wor
 @pytest.mark.long
 def test_behind_a_router_that_opens_ports_everything_is_pasted(world: World) -> None:
     machines = Machines(world)
-    first, second = recipes("README.md")["Start"][:2]
+    _, first, second = recipes("README.md")["Start"]
     home = behind(world, machines, "one", 1)
     home.add_host(machines["beside"])
     router = OpeningRouter(home, "NAT-PMP")

@@ -103,7 +103,7 @@ def members(machines: Machines, mesh: str = "home") -> dict[str, dict]:
 
 def test_three_machines_reach_each_other_by_name_after_the_readme(world: World) -> None:
     machines = Machines(world)
-    first, second = recipes("README.md")["Start"][:2]
+    _, first, second = recipes("README.md")["Start"]
     # A new user may run the first command on both machines.
     machines.paste("two", first)
     output = machines.paste("one", first)

@@ -55,13 +55,18 @@ def timed(what: str) -> Iterator[None]:
     print(f"{time.monotonic() - began:.1f} s: {what}")
 
 
+def add_alice(machine: Machine) -> None:
+    """alice may use sudo, and has a key for ssh."""
+    machine.run(f"echo 127.0.1.1 {machine.name} >>/etc/hosts; useradd --create-home alice")
+    machine.write("/etc/sudoers.d/alice", "alice ALL=(ALL) NOPASSWD: ALL\n")
+    machine.run(as_alice(_ALICE))
+
+
 def boot_new_laptop(bed: Bed, packages: Collection[str] = BARE_WITH_SSH) -> Machine:
-    """A machine behind a home router, without smegmesh. alice may use sudo there."""
+    """alice's machine behind a home router, without smegmesh."""
     laptop = bed.add("laptop", packages=packages, nat="home")
     switch_on(laptop)
-    laptop.run("echo 127.0.1.1 laptop >>/etc/hosts; useradd --create-home alice")
-    laptop.write("/etc/sudoers.d/alice", "alice ALL=(ALL) NOPASSWD: ALL\n")
-    laptop.run(as_alice(_ALICE))
+    add_alice(laptop)
     return laptop
 
 
