@@ -470,8 +470,9 @@ install_folder() {
   echo "smegmesh $name is installed in $prefix."
   daemon_runs_this_version || cat <<'END'
 What to run next:
-  on your first machine:   sudo smeg-cli up
-  on every other machine:  the command that this prints on the first one
+  to make a mesh with a server that ssh reaches:  sudo smeg-cli add root@HOST
+  to make a mesh without ssh:                     sudo smeg-cli up
+  to join a mesh:                                 the command that `sudo smeg-cli up` prints on its first machine
 END
 }
 
