@@ -14,6 +14,7 @@ from typing import NoReturn
 import click
 
 from smeg import __version__
+from smeg.edges.system.down_marker import down_error, is_daemon_of_machine, is_down
 from smeg.edges.system.late_imports import refuse_replaced_files
 from smeg.edges.system.standard_streams import Program, plain_errors
 from smeg.errors import LocalError, Problem
@@ -41,6 +42,8 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool)
     loses no packets. `smeg-cli up` starts it as a service.
     """
     faulthandler.enable()
+    if not (check or clean_up) and os.geteuid() == 0 and is_daemon_of_machine(path, state_dir) and is_down():
+        _stay_down()
     environ = dict(os.environ)
     # Whatever is imported before the root helper is forked takes memory in that process, too.
     with _without_collection():
@@ -84,6 +87,16 @@ def _without_collection() -> Iterator[None]:
     finally:
         gc.freeze()
         gc.enable()
+
+
+def _stay_down() -> NoReturn:
+    """End without a failure, so that systemd neither reports one nor starts the daemon again."""
+    from smeg.edges.system.service_notice import READY, notify
+
+    problem = down_error().problem
+    click.echo(f"note: {problem.message}\nhint: {problem.hint}", err=True)
+    notify(READY)
+    sys.exit(0)
 
 
 def _fail(problem: Problem) -> NoReturn:

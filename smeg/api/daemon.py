@@ -31,6 +31,7 @@ _STATUS: Mapping[str, int] = {
     "graphviz-failed": 502,
     "control-failed": 503,
     "daemon-not-running": 503,
+    "down": 503,
     "daemon-stopped": 503,
     "daemon-stopping": 503,
     "no-permission": 503,

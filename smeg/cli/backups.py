@@ -118,7 +118,7 @@ def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[t
             settings.socket = configured(config_file).control_socket
         answer = settings.ask(BACKUP({}))
     except LocalError as error:
-        if error.problem.code != "daemon-not-running":
+        if error.problem.code not in ("daemon-not-running", "down"):
             raise
     else:
         # The daemon could name any file of this host, so the file is opened with the daemon's own rights.

@@ -12,8 +12,11 @@ from smeg.cli.program import report
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_switch import read_switch, write_switch
 from smeg.edges.disk.links import refuse_links
+from smeg.edges.host_setup.block import LIFTED_FILE
 from smeg.edges.host_setup.keeper import is_blocked, stop_keeping_in
+from smeg.edges.host_setup.settings import remove_file
 from smeg.edges.system.daemon_user import as_owner
+from smeg.edges.system.down_marker import is_down
 from smeg.errors import LocalError
 from smeg.model.exits import WHICHEVER, ExitSwitch
 from smeg.replacing import replace
@@ -23,7 +26,8 @@ from smeg.steps.configuring import configured
 def warn_if_blocked() -> None:
     if is_blocked():
         report("note", "without smeg-node, traffic to the internet may be blocked, because this host uses an exit")
-        report("hint", "to let it leave directly, run `smeg-cli exit off`")
+        command = "`smeg-cli down --direct`" if is_down() else "`smeg-cli exit off`"
+        report("hint", f"to let it leave directly, run {command}")
 
 
 def stop_using_exit(config_file: Path | None) -> bool:
@@ -41,6 +45,7 @@ def _turn_off(config: Config) -> bool:
     refuse_links(state_folder)
     before = read_switch(state_folder)
     write_switch(state_folder, after := ExitSwitch(use=False, offer=before.offer, turned_off=WHICHEVER))
+    remove_file(state_folder / LIFTED_FILE)
     stop_keeping_in(state_folder)
     return replace(config, exit=after).exit_in_force != replace(config, exit=before).exit_in_force
 

@@ -83,7 +83,7 @@ def off(settings: CliSettings, seconds: int | None, file: Path | None) -> None:
     try:
         result = settings.ask(EXIT_USE({"use": False}))
     except LocalError as error:
-        if error.problem.code not in DAEMON_ABSENT:
+        if error.problem.code not in (*DAEMON_ABSENT, "down"):
             raise
         # This module loads pyroute2, which takes longer than everything else in this command.
         from smeg.cli.exit_without_daemon import stop_using_exit

@@ -16,6 +16,7 @@ from smeg.cli.program import Program, shared_options
 COMMANDS = {
     "Get started": (
         Listed("up", "up", "Start smeg-node, create or join a mesh, and test it."),
+        Listed("down", "down", "Disconnect this machine from its meshes until `up`."),
         Listed("add", "adding", "Install smegmesh on other machines over ssh, and join them."),
         Listed("invite", "inviting", "Create a token or short code for another node to join."),
         Listed("service", "service", "Start, restart or stop smeg-node as a system service."),

@@ -53,7 +53,7 @@ _SYNONYMS = {
     "watch": "log logs events",
     "service install --api": "web page ui dashboard",
     "service allow": "allow",
-    "service remove": "stop down disconnect",
+    "down": "stop disconnect",
     "service restart": "restart",
     "--help": "help",
     "--version": "version",

@@ -13,6 +13,7 @@ from smeg.cli.daemon_process import NOT_AT_BOOT, daemon_answers, ensure_running,
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.edges.serving.control_group import VIEWERS, is_listed
+from smeg.edges.system.down_marker import is_down
 from smeg.edges.system.service import add_to_group, api_service, make_api_user
 from smeg.errors import LocalError
 
@@ -39,10 +40,13 @@ def install(settings: CliSettings, api: bool) -> None:
 def restart(settings: CliSettings) -> None:
     """Restart smeg-node, for example after an upgrade. No packet is lost."""
     require_root("restart this machine's smeg-node")
-    restart_daemon(settings)
+    restarts = not is_down()
+    if restarts:
+        restart_daemon(settings)
     if (api := api_service()) and api.runs:
         api.restart()
-    show_done(settings, {"restarted": True, "changed": True}, "smeg-node was restarted")
+    done = "smeg-node was restarted" if restarts else "this machine stays down until `smeg-cli up`"
+    show_done(settings, {"restarted": restarts, "changed": restarts}, done)
 
 
 @click.command()
@@ -56,7 +60,7 @@ def allow(settings: CliSettings, user: str) -> None:
     """
     require_root("add a user to a group")
     changed = not is_listed(user, VIEWERS)
-    if add_to_group(user, VIEWERS) and daemon_answers(settings):
+    if add_to_group(user, VIEWERS) and not is_down() and daemon_answers(settings):
         # The daemon looks up the group only when it starts.
         restart_daemon(settings)
     done = f"{user} can run `smeg-cli status` and `smeg-cli members` after the next login"

@@ -37,7 +37,7 @@ def status(settings: CliSettings, mesh: str | None) -> int:
     try:
         result = settings.ask(STATUS({"mesh": mesh}))
     except LocalError as error:
-        if error.problem.code in DAEMON_ABSENT:
+        if error.problem.code in (*DAEMON_ABSENT, "down"):
             # This module loads pyroute2, which takes longer than everything else in this command.
             from smeg.cli.exit_without_daemon import warn_if_blocked
 

@@ -19,7 +19,7 @@ _NEED_ROOT = {
     "timedatectl", "ufw",
 }  # fmt: skip
 """Programs that need root privileges for what the messages of smegmesh propose."""
-_ROOT_ONLY_COMMANDS = ("smeg-cli up", "smeg-cli service")
+_ROOT_ONLY_COMMANDS = ("smeg-cli up", "smeg-cli down", "smeg-cli service")
 """Commands that only root can run. Other commands of smeg-cli get `sudo` if the running one had it."""
 
 

@@ -38,6 +38,7 @@ from smeg.commands.values import ID_SHOWN
 from smeg.config.values import public_endpoint as read_endpoint
 from smeg.dns_labels import label_or_text
 from smeg.edges.serving.control_group import VIEWERS, is_listed
+from smeg.edges.system.down_marker import SOCKET, is_down
 from smeg.edges.underlay.addresses import local_addresses
 from smeg.errors import LocalError
 from smeg.public_addresses import is_public
@@ -95,6 +96,7 @@ def up(
     tokenFile or SMEG_TOKEN. With --timeout, it keeps trying for that long while no member answers.
 
     You can run the command again at any time: it starts what is not running, and reports whether other members answer.
+    After `down`, it connects the machine again.
     """
     if invitation is not None and mesh is not None:
         raise click.UsageError("--mesh creates a new mesh, and cannot be used with an invitation to an existing one")
@@ -102,6 +104,12 @@ def up(
     options = {"name": name, "role": role, "publicEndpoint": public_endpoint}
     values = {key: value for key, value in options.items() if value is not None}
     deadline = None if settings.timeout is None else time.monotonic() + settings.timeout
+    if settings.control_socket == SOCKET and is_down():
+        # This module loads pyroute2, which is slow to import.
+        from smeg.cli.down import end_down
+
+        end_down()
+        no_invite = True
     service = start_daemon(settings, values)
     if code_or_token is None:
         membership = find_or_create_mesh(settings, None if mesh is None else label_or_text(mesh), deadline)

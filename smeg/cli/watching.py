@@ -20,7 +20,7 @@ from smeg.commands.node import EVENTS, EventRow, Watching
 from smeg.edges.system.argument_types import Whole, seconds
 from smeg.errors import LocalError
 
-_DAEMON_GONE = ("daemon-not-running", "daemon-stopped", "daemon-stopping")
+_DAEMON_GONE = ("daemon-not-running", "daemon-stopped", "daemon-stopping", "down")
 _COLOURS = {
     "joined": "green", "back": "green", "solved": "green", "mesh-works": "green", "pruned": "red", "evicted": "red",
     "problem": "red", "daemon-down": "yellow", "quarantined": "yellow", "left": "yellow", "leader": "blue",

@@ -34,7 +34,7 @@ OTHER_NAMES = {
 """The id of the operation for each command, where it differs."""
 TERMINAL = {
     "up", "service install", "service restart", "service remove", "service allow", "backup", "restore", "root export",
-    "root use", "completion", "manual", "report", "add", "upgrade",
+    "root use", "completion", "manual", "report", "add", "upgrade", "down",
 }  # fmt: skip
 """The commands without an operation. docs/reference/api.md says why."""
 CHANGE_NOTHING = {"check_configuration", "check_rules", "ping"}

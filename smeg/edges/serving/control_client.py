@@ -15,6 +15,7 @@ import zmq
 
 from smeg.commands.declaration import Call, R
 from smeg.edges.serving.control_group import SOCKET_MODE
+from smeg.edges.system.down_marker import SOCKET, down_error, is_down
 from smeg.errors import LocalError, Problem
 from smeg.folders import control_socket, default_folders
 from smeg.requests import (
@@ -48,7 +49,7 @@ def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float)
 
     Raises `LocalError`:
 
-    - `daemon-not-running` and `no-permission`, both at once
+    - `daemon-not-running`, `down` and `no-permission`, all at once
     - `daemon-stopped` and `timeout`
     - the errors of `encode_request`
     - every problem that the daemon answers, with its own code
@@ -95,7 +96,7 @@ def default_socket() -> Path:
         return control_socket(Path(named))
     own = control_socket(default_folders(os.geteuid() == 0, os.environ)[1])
     of_root = control_socket(default_folders(True, {})[1])
-    return of_root if not own.exists() and of_root.parent.exists() else own
+    return of_root if not own.exists() and (of_root.parent.exists() or is_down()) else own
 
 
 def _milliseconds(left: float) -> int:
@@ -116,7 +117,7 @@ def _check_listening(path: Path) -> None:
     try:
         status = path.stat()
         if not stat.S_ISSOCK(status.st_mode):
-            raise _not_running(f"{path} is not a socket")
+            raise _not_running(path, "is not a socket")
         if os.geteuid() not in (0, status.st_uid) and status.st_uid != 0 and not _is_open_to_own_group(status):
             raise _no_permission(path)
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
@@ -128,20 +129,24 @@ def _check_listening(path: Path) -> None:
     except PermissionError:
         raise _no_permission(path) from None
     except (FileNotFoundError, NotADirectoryError):
-        raise _not_running(f"{path} does not exist") from None
+        raise _not_running(path, "does not exist") from None
     except ConnectionRefusedError:
-        raise _not_running(f"{path} is left over from a process that died") from None
+        raise _not_running(path, "is left over from a process that died") from None
     except OSError as error:
         message = f"cannot reach {path}: {error.strerror}"
         raise LocalError("control-failed", message, "check the path") from error
 
 
-def _not_running(why: str) -> LocalError:
+def _not_running(path: Path, why: str) -> LocalError:
+    if path == SOCKET and is_down():
+        return down_error()
     hint = "start it with `smeg-cli up`, or give the socket of a running one with --socket"
-    return LocalError("daemon-not-running", f"smeg-node is not running: {why}", hint)
+    return LocalError("daemon-not-running", f"smeg-node is not running: {path} {why}", hint)
 
 
 def _no_permission(path: Path) -> LocalError:
+    if path == SOCKET and is_down():
+        return down_error()
     hint = (
         "run this as root, for example with sudo; `smeg-cli service allow USER` lets a user see status and members "
         "without sudo"

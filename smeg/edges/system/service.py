@@ -115,6 +115,11 @@ class Systemd:
                 raise LocalError(why.code, why.message, why.hint) from None
             raise
 
+    def stop(self) -> None:
+        """Stop the program until the next boot."""
+        if self.installed:
+            _systemctl("stop", self._unit)
+
     def remove(self) -> bool:
         """Stop the program, and do not start it any more. Returns False if it was not installed."""
         if not self.installed:
@@ -228,6 +233,9 @@ class Background:
         """SIGUSR1 ends the daemon, and leaves the tunnels and everything else for the next one."""
         self._stop(signal.SIGUSR1)
         self.start()
+
+    def stop(self) -> None:
+        self._stop(signal.SIGINT)
 
     def remove(self) -> bool:
         """Shut the daemon down. Returns whether it was running."""

@@ -1,0 +1,34 @@
+"""The file that keeps this machine down, from `smeg-cli down` until `smeg-cli up`.
+
+While the file exists, the machine's smeg-node ends right after its start, whoever has started it. The file is beside
+the configuration and not in the state folder, so that every user can see why no daemon answers.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from smeg.errors import LocalError
+from smeg.folders import config_files, control_socket, default_folders
+
+CONFIG_FILES = config_files(True, {})
+SOCKET = control_socket(default_folders(True, {})[1])
+MARKERS = tuple(file.with_name("down") for file in CONFIG_FILES)
+"""The second file is for machines with a read-only `/etc`."""
+DOWN = "down"
+"""The code of the error."""
+
+
+def is_down() -> bool:
+    return any(map(os.path.lexists, MARKERS))
+
+
+def is_daemon_of_machine(config_file: Path | None, state_dir: Path | None) -> bool:
+    """Whether root's daemon with these options is the daemon that `smeg-cli up` starts."""
+    return config_file in (None, *CONFIG_FILES) and state_dir is None
+
+
+def down_error() -> LocalError:
+    message = "this machine is down: it was disconnected from its meshes with the command `down`"
+    return LocalError(DOWN, message, "to connect it again, run `smeg-cli up`")

@@ -1,0 +1,56 @@
+"""Reads from /proc how other processes were started: the login behind this process, and the options of the daemon."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address
+from itertools import pairwise
+from pathlib import Path
+from typing import NamedTuple
+
+from smeg.edges.system.sockets import parse_address
+from smeg.edges.system.sysctls import read_kernel_file
+
+_MAX_ANCESTORS = 64
+
+
+class SshLogin(NamedTuple):
+    client: IPv4Address | IPv6Address
+    server: IPv4Address | IPv6Address
+
+
+def ssh_login() -> SshLogin | None:
+    """The ssh connection by which this process was started, if there is one.
+
+    sudo and su remove the variable of sshd from the environment, so the ancestors of this process are searched, too.
+    """
+    pid = os.getpid()
+    for _ in range(_MAX_ANCESTORS):
+        for variable in _words(pid, "environ"):
+            if found := re.fullmatch(r"SSH_CONNECTION=(\S+) \d+ (\S+) \d+", variable):
+                client, server = map(parse_address, found.groups())
+                return SshLogin(client, server) if client and server else None
+        parent = re.search(r"^PPid:\s*([1-9]\d*)", read_kernel_file(f"/proc/{pid}/status"), re.MULTILINE)
+        if parent is None:
+            break
+        pid = int(parent[1])
+    return None
+
+
+def arguments_of(pid: int) -> list[str]:
+    """The command line of a process. Empty if it cannot be read."""
+    return _words(pid, "cmdline")
+
+
+def path_option(arguments: list[str], option: str) -> Path | None:
+    """The value of an option in a command line."""
+    pairs = (*pairwise(arguments), *(word.partition("=")[::2] for word in arguments))
+    return next((Path(value) for name, value in pairs if name == option and value), None)
+
+
+def _words(pid: int, file: str) -> list[str]:
+    with suppress(OSError):
+        return os.fsdecode(Path(f"/proc/{pid}/{file}").read_bytes()).split("\0")
+    return []

@@ -1,0 +1,39 @@
+"""Finds out who would notice if this node went away, other than by missing the node itself."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from smeg.commands.members import MemberList
+
+_MAX_NAMED = 5
+
+
+def dependents(listed: MemberList) -> Iterator[str]:
+    """A sentence for each way in which the members and devices of one mesh depend on this node."""
+    mesh = listed["mesh"]["name"]
+    own = next((row for row in listed["members"] if row["self"]), None)
+    if own is None:
+        return
+    others = [row for row in listed["members"] if not row["self"] and row["state"] != "pruned"]
+    if clients := [row["name"] for row in others if own["node"] in (peer["node"] for peer in row["via"][:1])]:
+        has_other_peer = any(row["role"] == "peer" and row["state"] == "alive" for row in others)
+        outlook = "they have to move to another peer" if has_other_peer else "no other peer is online"
+        yield f"clients in {mesh} use this machine as their relay, and {outlook}: {_listed(clients)}"
+    devices = [row for row in listed["statics"] if row["peer"] == own["node"] and not row["disabled"]]
+    if alone := [row["name"] for row in devices if not row["spare"]]:
+        yield f"devices reach {mesh} only through this machine: {_listed(alone)}"
+    if with_spare := [row["name"] for row in devices if row["spare"]]:
+        yield f"devices in {mesh} have to switch to their other file: {_listed(with_spare)}"
+    shared_by_others = {network for row in others for network in row["shares"]}
+    if networks := set(own["shares"]) - shared_by_others:
+        yield f"{mesh} reaches networks only through this machine: {_listed(networks)}"
+    if own["exit"]:
+        users = "members that have chosen it" if any(row["exit"] for row in others) else "its users"
+        yield f"this machine is an exit of {mesh}, and {users} lose the internet unless they have set --or-direct"
+
+
+def _listed(names: Iterable[str]) -> str:
+    ordered = sorted(names)
+    more = len(ordered) - _MAX_NAMED
+    return ", ".join(ordered[:_MAX_NAMED]) + (f" and {more} more" if more > 0 else "")
