@@ -1,5 +1,6 @@
 // The details of one node: its names and keys, the path to it, its traffic and its events. Also the list of all events.
 
+import { copyText } from "./clipboard.js";
 import { readable } from "./names.js";
 import { glyph, kindOf, meaningOf } from "./signs.js";
 import { age, bytes, clock, h, lastConnected, neverExpires, path } from "./words.js";
@@ -111,7 +112,7 @@ function copyButton(text) {
       type: "button",
       title: "Copy",
       "aria-label": `Copy ${text}`,
-      onclick: () => navigator.clipboard?.writeText(text),
+      onclick: () => copyText(text),
     },
     h("span", { class: "copies" }),
   );

@@ -1,5 +1,6 @@
 // The dialog of the page, which shows one form at a time, and parts that several forms share.
 
+import { copyText } from "./clipboard.js";
 import { byId, commands, h } from "./words.js";
 
 export const dialogElement = () => byId("dialog");
@@ -134,8 +135,7 @@ export function secret(title, name, value, qr, explanation, more = [], buttons =
   text.value = value;
   const copy = h("button", { class: "main", type: "button" }, "Copy");
   copy.addEventListener("click", async () => {
-    await navigator.clipboard.writeText(value);
-    copy.textContent = "Copied";
+    copy.textContent = (await copyText(value)) ? "Copied" : "Not copied";
   });
   const picture =
     qr && h("img", { class: "qr", alt: `${name} as a QR code`, src: `data:image/svg+xml,${encodeURIComponent(qr)}` });
