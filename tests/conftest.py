@@ -71,14 +71,22 @@ def tmp_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    sync_api = pytest.importorskip("playwright.sync_api", reason="playwright is not installed (the extra `page`)")
+def chromium() -> str:
+    """The path of the browser. Skips the test if the browser or its driver is missing."""
+    pytest.importorskip("playwright.sync_api", reason="playwright is not installed (the extra `page`)")
     if CHROMIUM is None:
         pytest.skip("there is no Chromium on this host")
-    with sync_api.sync_playwright() as playwright:
+    return CHROMIUM
+
+
+@pytest.fixture(scope="module")
+def browser(chromium: str) -> Iterator[Browser]:
+    from playwright.sync_api import sync_playwright
+
+    with sync_playwright() as playwright:
         # Chromium's sandbox needs rights that root in a container lacks. The browser only opens the page that is
         # tested.
-        made = playwright.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
+        made = playwright.chromium.launch(executable_path=chromium, args=["--no-sandbox"])
         yield made
         made.close()
 

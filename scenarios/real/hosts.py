@@ -91,6 +91,10 @@ class Host:
     def address(self, family: Literal[4, 6]) -> IPv4Address | IPv6Address:
         return address(self.number, family)
 
+    def command_line(self, argv: Sequence[str]) -> list[str]:
+        """The command that runs `argv` on this host, for a caller that starts the program itself."""
+        return self._holder.enter(argv, HOME)
+
     def run(
         self,
         argv: Sequence[str],

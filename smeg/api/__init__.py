@@ -10,4 +10,7 @@ A script asks for `GET /api/v2/meshes/home/members`:
 
 The files of the topics have only the operations that do more than send one command. The web page in `page/` uses
 the same operations.
+
+`smeg-cli web` opens the page to a mesh: `web.py` makes a link, `mesh_listeners.py` listens at the node's address there,
+`sign_ins.py` keeps the links and the tokens that they were exchanged for, and `mesh_access.py` checks each use.
 """

@@ -25,19 +25,21 @@ from smeg.api import (
     rules,
     shares,
     status,
+    web,
 )
 from smeg.api.daemon import Daemon
+from smeg.api.mesh_access import MeshAccess
 from smeg.api.operations import declared_operations
 from smeg.api.responses import PREDECESSOR_PREFIX, install_error_handlers, known_parameters
 from smeg.api.schemas import answer_model
 from smeg.commands.values import ProblemRow
 
 PAGE = Path(__file__).parent / "page"
-_TOPICS = (status, meshes, members, invitations, admins, profile, devices, routes, exits, shares, rules, events)
+_TOPICS = (status, meshes, members, invitations, admins, profile, devices, routes, exits, shares, rules, events, web)
 _ERROR_STATUSES = {
     400: "An argument is invalid.",
     401: "No token, or a wrong one.",
-    403: "The request comes from another site, or names another host.",
+    403: "The request comes from another site or names another host, or its link or token does not allow this.",
     404: "There is no such mesh, node, service or path.",
     408: "The body did not come in time.",
     409: "The present state does not allow this.",
@@ -56,7 +58,7 @@ class Failure(TypedDict):
     error: ProblemRow
 
 
-def make_app(daemon: Daemon) -> FastAPI:
+def make_app(daemon: Daemon, mesh_access: MeshAccess | None = None) -> FastAPI:
     app = FastAPI(
         title="smegmesh",
         version=__version__,
@@ -68,9 +70,10 @@ def make_app(daemon: Daemon) -> FastAPI:
         generate_unique_id_function=_operation_id,
     )
     app.state.daemon = daemon
+    app.state.mesh_access = mesh_access
     errors = _error_responses()
     # `Guard` checks the token. This only adds it to the description of the API.
-    token = Security(HTTPBearer(auto_error=False, description="The line in smeg-api's token file."))
+    token = Security(HTTPBearer(auto_error=False, description="The API token, or the token of a sign-in."))
     dependencies = [token, Depends(known_parameters)]
     for router in (*(topic.router for topic in _TOPICS), declared_operations()):
         app.include_router(router, prefix="/api/v2", responses=errors, dependencies=dependencies)

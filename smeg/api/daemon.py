@@ -23,6 +23,8 @@ _STATUS: Mapping[str, int] = {
     "bad-query": 400,
     "bad-request": 400,
     "bad-rules": 400,
+    "link-invalid": 403,
+    "not-from-mesh": 403,
     "request-too-big": 413,
     "no-graphviz": 501,
     "no-ping": 501,

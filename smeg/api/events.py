@@ -7,13 +7,14 @@ misses no events.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from functools import partial
 from threading import BoundedSemaphore
 from typing import Annotated, Any
 
 import anyio
 import orjson
-from fastapi import APIRouter, Header, Query, Response
+from fastapi import APIRouter, Depends, Header, Query, Request, Response
 from fastapi.responses import StreamingResponse
 from starlette.exceptions import HTTPException
 
@@ -37,6 +38,13 @@ KEEPALIVE_INTERVAL = 10.0
 _PERMITS = BoundedSemaphore(MAX_STREAMS)
 
 Last = Annotated[int, Query(ge=0, le=MAX_EVENTS, description="The number of past events to begin with.")]
+_Check = Callable[[], Awaitable[bool]]
+
+
+def _check_of(request: Request) -> _Check | None:
+    """A function that tells whether the sign-in of a request is still valid."""
+    access = request.app.state.mesh_access
+    return None if access is None else partial(access.still_allows, request.scope)
 
 
 @router.get("/events", response_model=answer_model(Events))
@@ -63,6 +71,7 @@ async def stream(
     mesh: OneMesh = None,
     last: Last = 0,
     last_event_id: Annotated[str | None, Header(max_length=128)] = None,
+    is_allowed: Annotated[_Check | None, Depends(_check_of)] = None,
 ) -> Response:
     """Events as they happen. The event `away` means that the daemon has stopped, and `there` that it runs."""
     if not _PERMITS.acquire(blocking=False):
@@ -76,16 +85,19 @@ async def stream(
         raise
     # nginx would otherwise collect events before it passes them on.
     headers = {"X-Accel-Buffering": "no"}
-    return StreamingResponse(_event_stream(daemon, mesh, answer), media_type="text/event-stream", headers=headers)
+    content = _event_stream(daemon, mesh, answer, is_allowed)
+    return StreamingResponse(content, media_type="text/event-stream", headers=headers)
 
 
-async def _event_stream(daemon: Daemon, mesh: str | None, answer: Events) -> AsyncIterator[bytes]:
-    """The events in `answer`, and all later ones. Releases the permit of the stream when the client has gone."""
+async def _event_stream(
+    daemon: Daemon, mesh: str | None, answer: Events, is_allowed: _Check | None
+) -> AsyncIterator[bytes]:
+    """The events in `answer`, and all later ones while the request is allowed. Releases the permit at the end."""
     try:
         quiet_seconds = 0.0
         daemon_gone = False
         yield _message("there", {"run": answer.get("run"), "next": answer.get("next")})
-        while True:
+        while is_allowed is None or await is_allowed():
             for event in answer.get("events") or []:
                 yield _message(str(event.get("kind")), event, f"{answer.get('run')}:{event.get('number')}")
                 quiet_seconds = 0.0

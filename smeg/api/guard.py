@@ -4,6 +4,8 @@ A page of another site in a browser on this host can send requests to loopback a
 even read the answers. So a request must name a host that belongs to this service, must not come from another site, and
 must have the token, which no browser adds by itself. CORS is not enabled. Source: Fetch Metadata, and RFC 6750 for the
 token.
+
+The token is the API token, or the token of a browser that has signed in with a link (`mesh_access.py`).
 """
 
 from __future__ import annotations
@@ -14,29 +16,39 @@ import re
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from smeg.allowance import TokenBucket
+from smeg.api.daemon import status_of
+from smeg.api.mesh_access import SIGN_IN, MeshAccess
 from smeg.api.responses import error_response
 from smeg.documents.keys import Secret
-from smeg.errors import Problem
+from smeg.errors import Problem, SmegError
+from smeg.replacing import replace
 
 MAX_BODY = 512 * 1024
 """The most bytes of a body. A request to the daemon has room for them."""
 BODY_TIMEOUT = 10.0
 """Seconds to wait for the whole body."""
 RATE = 50.0
-"""Accepted requests per second."""
+"""Accepted requests per second from one address."""
 BURST = 200
 REJECTED_RATE = 5.0
 """Rejected requests per second. They have their own limit, so that guessing the token does not slow down its owner."""
 REJECTED_BURST = 20
+MAX_SENDERS = 256
+"""The number of addresses whose rates are remembered."""
 GUARDED = "/api/"
 """Paths that begin with this need the token, except those in `OPEN`."""
 OPEN = frozenset({"/api/openapi.json"})
+SIGNING_IN = "/api/v2/sign-in"
+"""A POST to this path needs no token, because its body has the secret of a link."""
 
+_API_TOKEN_ONLY = re.compile(r"\w+ /api/v2/(web(/.*)?|meshes/[^/]*/web-links)|POST /api/v2/meshes/[^/]*/admins", re.S)
+"""With these operations, a sign-in could outlast its own end, or end other sign-ins."""
 _PORT = re.compile(r":[0-9]{1,5}$")
 _PAGE_CSP = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
@@ -100,11 +112,16 @@ def check_body(method: str, headers: Headers, size: int) -> Refused | None:
 
 
 def _has_token(token: Secret, headers: Headers) -> bool:
+    sent = _sent_token(headers)
+    return sent is not None and hmac.compare_digest(sent.encode(), token.reveal())
+
+
+def _sent_token(headers: Headers) -> str | None:
     values = headers.getlist("authorization")
     if len(values) != 1:
-        return False
+        return None
     scheme, _, sent = values[0].partition(" ")
-    return scheme.lower() == "bearer" and hmac.compare_digest(sent.strip().encode(), token.reveal())
+    return sent.strip() if scheme.lower() == "bearer" else None
 
 
 def _refused(status: int, code: str, message: str, hint: str = "", headers: Mapping[str, str] | None = None) -> Refused:
@@ -114,11 +131,13 @@ def _refused(status: int, code: str, message: str, hint: str = "", headers: Mapp
 class Guard:
     """Wraps an ASGI application, and passes on only the requests that pass all checks."""
 
-    def __init__(self, app: ASGIApp, policy: AccessPolicy) -> None:
+    def __init__(self, app: ASGIApp, policy: AccessPolicy, mesh_access: MeshAccess | None = None) -> None:
         self._app = app
         self._policy = policy
-        self._accepted = TokenBucket(RATE, BURST)
-        self._rejected = TokenBucket(REJECTED_RATE, REJECTED_BURST)
+        self._mesh_access = mesh_access
+        # Each address has its own limits, so that no member can use up those of another.
+        self._accepted = lru_cache(MAX_SENDERS)(lambda address: TokenBucket(RATE, BURST))
+        self._rejected = lru_cache(MAX_SENDERS)(lambda address: TokenBucket(REJECTED_RATE, REJECTED_BURST))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -128,8 +147,9 @@ class Guard:
         headers = Headers(scope=scope)
         send = _hardened(send, path)
         declared = _content_length(headers)
-        refused = check_request(self._policy, path, headers) or check_body(method, headers, declared)
-        allowance = self._accepted if refused is None else self._rejected
+        refused = await self._check_sender(scope, headers) or check_body(method, headers, declared)
+        address = scope["client"][0] if scope.get("client") else None
+        allowance = self._accepted(address) if refused is None else self._rejected(address)
         if not allowance.take(time.monotonic()):
             retry_after = {"retry-after": str(max(1, round(allowance.seconds_until_token())))}
             refused = _refused(429, "too-many-requests", "too many requests at once", "wait a second", retry_after)
@@ -146,6 +166,29 @@ class Guard:
             await answer(scope, receive, send)
             return
         await self._app(scope, _replayed(body, receive), send)
+
+    async def _check_sender(self, scope: Scope, headers: Headers) -> Refused | None:
+        """Like `check_request`, but also allows requests through a mesh. Adds their sign-in to `scope`."""
+        policy, access, path = self._policy, self._mesh_access, scope["path"]
+        if access is not None and access.listeners.mesh_at(scope) is not None:
+            policy = replace(policy, hosts=policy.hosts | {access.listeners.host(scope["server"][0])})
+        refused = check_request(policy, path, headers)
+        if access is None or refused is None or refused.problem.code != "no-token":
+            return refused
+        if (scope["method"], path) == ("POST", SIGNING_IN):
+            return None
+        try:
+            token = _sent_token(headers)
+            sign_in = None if token is None else await access.sign_in_of(token, scope)
+        except SmegError as error:
+            return Refused(status_of(error.problem), error.problem, {})
+        if sign_in is None:
+            return refused
+        if _API_TOKEN_ONLY.fullmatch(f"{scope['method']} {path}".rstrip("\n")):
+            message = "a browser that has signed in with a link may not do this"
+            return _refused(403, "needs-api-token", message, "use smeg-cli on the machine that serves this page")
+        scope[SIGN_IN] = sign_in
+        return None
 
 
 def _content_length(headers: Headers) -> int:

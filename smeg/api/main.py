@@ -4,23 +4,27 @@ from __future__ import annotations
 
 import os
 import sys
-from ipaddress import ip_address
+import time
+from contextlib import suppress
+from ipaddress import IPv4Address, ip_address
 from pathlib import Path
 
 import click
 
 from smeg import __version__
+from smeg.commands.web import API_PORT
 from smeg.config.values import private_address
 from smeg.documents.keys import Secret
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.serving.control_client import default_socket
 from smeg.edges.system.argument_types import Whole, seconds
 from smeg.edges.system.daemon_user import as_owner
+from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
 from smeg.edges.system.standard_streams import Program
-from smeg.errors import LocalError, SmegError
+from smeg.errors import LocalError, Problem, SmegError
 from smeg.folders import default_folders
 
-PORT = 51880
+PORT = API_PORT
 
 
 @click.command(cls=Program, context_settings={"help_option_names": ["-h", "--help"]})
@@ -41,14 +45,17 @@ def main(
     """Serve a web page and a REST API for smeg-node.
 
     Run it as the same user as smeg-node, or as a member of the controlGroup in its configuration. It needs no other
-    privileges, and runs until it gets SIGTERM. `smeg-cli service install --api` runs it as a service.
+    privileges, and runs until it gets SIGTERM. `smeg-cli web` runs it as a service, and opens the page to a mesh.
     """
     try:
         # These need the optional dependencies of the API, which may not be installed.
         from smeg.api.app import make_app
         from smeg.api.daemon import Daemon
         from smeg.api.guard import AccessPolicy, Guard
+        from smeg.api.mesh_access import MeshAccess
+        from smeg.api.mesh_listeners import MeshListeners
         from smeg.api.serving import listen, make_server
+        from smeg.api.sign_ins import SignIns
         from smeg.api.token_file import read_or_make_token
     except ModuleNotFoundError as error:
         _report("error", f"the package {error.name} is not installed")
@@ -58,13 +65,22 @@ def main(
         host = _address(address)
         file = token_file or state_folder(default_folders(os.geteuid() == 0, os.environ)[0]) / "api.token"
         token = Secret(as_owner(file, lambda: read_or_make_token(file).reveal(), bytes))
+        sign_ins = SignIns(file.with_name(f"{file.name}.sign-ins"), token, time.time)
+        try:
+            sign_ins.load()
+        except LocalError as error:
+            _warn(error.problem)
         with listen(host, port) as listening:
+            _report("warning", _risk_of(host))
             bound = int(listening.getsockname()[1])
             policy = AccessPolicy(known_hosts(host, bound, names), token, local_names(host))
-            app = Guard(make_app(Daemon(socket or default_socket(), timeout)), policy)
+            daemon = Daemon(socket or default_socket(), timeout)
+            access = MeshAccess(daemon, sign_ins, MeshListeners(bound), _warn)
+            server = make_server(Guard(make_app(daemon, access), policy, access))
+            access.attach(server)
             shown = f"[{host}]" if ":" in host else host
             _report("serving", f"http://{shown}:{bound}/ with the token in {file}")
-            make_server(app).run([listening])
+            server.run([listening])
     except SmegError as error:
         _report("error", error.problem.message)
         _report("hint", error.problem.hint)
@@ -74,6 +90,10 @@ def main(
 def _report(label: str, text: str) -> None:
     if text:
         click.echo(f"{label}: {text}", err=True)
+
+
+def _warn(problem: Problem) -> None:
+    _report("warning", problem.message)
 
 
 def known_hosts(address: str, port: int, names: tuple[str, ...]) -> frozenset[str]:
@@ -90,7 +110,27 @@ def local_names(address: str) -> frozenset[str]:
     return frozenset(("localhost", "127.0.0.1", "[::1]") if ip_address(address).is_loopback else ())
 
 
+def _is_in_mesh(address: str) -> bool:
+    """Whether an interface of a mesh has this address."""
+    own = ipv6_addresses() if ":" in address else ipv4_addresses()
+    return any(each.in_mesh and each.address == ip_address(address) for each in own)
+
+
+def _risk_of(address: str) -> str:
+    """A warning about listening at this address; empty if there is no risk."""
+    if ip_address(address).is_loopback:
+        return ""
+    if not _is_in_mesh(address):
+        return f"{address} is in no mesh of this machine, so the API token may cross a network unencrypted"
+    if ip_address(address).version == 4:
+        return f"another member can take the address {address}, and would then get the API token; IPv6 is safer"
+    return ""
+
+
 def _address(text: str) -> str:
+    with suppress(ValueError):
+        if _is_in_mesh(ipv4 := str(IPv4Address(text.strip()))):
+            return ipv4
     try:
         return str(private_address(text))
     except ValueError:

@@ -17,7 +17,7 @@ from smeg.notation import short_repr
 from smeg.steps.errors import problem_fields
 
 PREDECESSOR_PREFIX = "/api/v1"
-_SECRETS = ("token", "bootstrap")
+_SECRETS = ("token", "bootstrap", "secret")
 """The fields whose values no message repeats."""
 _MAX_MISTAKES = 5
 """The most mistakes of one request that are reported."""

@@ -1,13 +1,16 @@
-"""The server: uvicorn on one socket, with limits for connections."""
+"""The server: uvicorn on one socket and on further sockets that come and go, with limits for connections."""
 
 from __future__ import annotations
 
 import asyncio
 import socket
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
 
 import uvicorn
 from starlette.types import ASGIApp
 from uvicorn.protocols.http.h11_impl import H11Protocol
+from uvicorn.server import ServerState
 
 from smeg.edges.system.service_notice import READY, notify
 from smeg.errors import LocalError
@@ -65,8 +68,38 @@ class Connection(H11Protocol):
         super().connection_lost(exc)
 
 
+@dataclass(frozen=True, slots=True)
+class ExtraSocket:
+    """A further socket of a `Server`. It has its own limit of connections, so it cannot crowd out the other sockets."""
+
+    acceptor: asyncio.Server
+    state: ServerState
+
+    def close(self) -> None:
+        """Stop listening. Unfinished responses get `SHUTDOWN_TIMEOUT`."""
+        self.acceptor.close()
+        for connection in list(self.state.connections):
+            connection.shutdown()
+            asyncio.get_running_loop().call_later(SHUTDOWN_TIMEOUT, connection.transport.abort)
+
+
 class Server(uvicorn.Server):
     """A server that tells systemd when it answers. `systemctl start` waits for that."""
+
+    background: Callable[[], Coroutine[None, None, None]] | None = None
+    """Runs as long as the server does. If it fails, the server ends with its exception."""
+
+    async def main_loop(self) -> None:
+        async with asyncio.TaskGroup() as group:
+            task = group.create_task(self.background()) if self.background else None
+            await super().main_loop()
+            if task is not None:
+                task.cancel()
+
+    async def serve_also(self, listening: socket.socket) -> ExtraSocket:
+        state = ServerState()
+        loop = asyncio.get_running_loop()
+        return ExtraSocket(await loop.create_server(lambda: Connection(self.config, state, {}), sock=listening), state)
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await super().startup(sockets)
@@ -74,12 +107,15 @@ class Server(uvicorn.Server):
             notify(READY)
 
 
-def listen(address: str, port: int) -> socket.socket:
-    """Open a listening socket. Raises `LocalError` (`cannot-listen`)."""
+def listen(address: str, port: int, interface: str | None = None) -> socket.socket:
+    """Open a listening socket. With `interface`, it accepts only connections that come through that interface. Raises
+    `LocalError` (`cannot-listen`)."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     listening = socket.socket(family, socket.SOCK_STREAM)
     try:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if interface is not None:
+            listening.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
         listening.bind((address, port))
         listening.listen(MAX_CONNECTIONS)
     except OSError as error:
@@ -89,7 +125,7 @@ def listen(address: str, port: int) -> socket.socket:
     return listening
 
 
-def make_server(app: ASGIApp) -> uvicorn.Server:
+def make_server(app: ASGIApp) -> Server:
     """A server for an application. Its method `run` serves until SIGTERM or SIGINT."""
     config = uvicorn.Config(
         app,

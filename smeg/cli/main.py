@@ -19,6 +19,7 @@ COMMANDS = {
         Listed("down", "down", "Disconnect this machine from its meshes until `up`."),
         Listed("add", "adding", "Install smegmesh on other machines over ssh, and join them."),
         Listed("invite", "inviting", "Create a token or short code for another node to join."),
+        Listed("web", "web", "Print a link that opens the web page on any member or device."),
         Listed("service", "service", "Start, restart or stop smeg-node as a system service."),
     ),
     "Meshes": (

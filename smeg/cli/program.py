@@ -51,7 +51,7 @@ _SYNONYMS = {
     "members": "list ls peers nodes show address",
     "status": "info",
     "watch": "log logs events",
-    "service install --api": "web page ui dashboard",
+    "web": "page ui dashboard",
     "service allow": "allow",
     "down": "stop disconnect",
     "service restart": "restart",

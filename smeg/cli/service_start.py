@@ -14,7 +14,7 @@ from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.edges.serving.control_group import VIEWERS, is_listed
 from smeg.edges.system.down_marker import is_down
-from smeg.edges.system.service import add_to_group, api_service, make_api_user
+from smeg.edges.system.service import API_TOKEN_FILE, add_to_group, api_service, make_api_user
 from smeg.errors import LocalError
 
 _INSTALL_COMMAND = f"{sys.executable} -m pip install fastapi uvicorn"
@@ -31,7 +31,7 @@ def install(settings: CliSettings, api: bool) -> None:
     result = ensure_running(settings)
     if api:
         result["changed"] |= not ((running := api_service()) and running.runs)
-        result["api"] = _serve_api(settings)
+        result["api"] = serve_api(settings)
     settings.show(result, _show_installed)
 
 
@@ -67,7 +67,7 @@ def allow(settings: CliSettings, user: str) -> None:
     show_done(settings, {"user": user, "changed": changed}, done)
 
 
-def _serve_api(settings: CliSettings) -> dict[str, str]:
+def serve_api(settings: CliSettings) -> dict[str, str]:
     """Run smeg-api as its own user, now and at every boot. Raises `LocalError`."""
     require_root("install a service")
     if find_spec("fastapi") is None or find_spec("uvicorn") is None:
@@ -81,7 +81,7 @@ def _serve_api(settings: CliSettings) -> dict[str, str]:
         # The daemon looks up the group of smeg-api only when it starts.
         restart_daemon(settings)
     manager.start()
-    return {"page": "http://localhost:51880/", "token_file": "/var/lib/smeg-api/token"}
+    return {"page": "http://localhost:51880/", "token_file": str(API_TOKEN_FILE)}
 
 
 def _show_installed(result: Mapping[str, Any]) -> None:

@@ -29,7 +29,7 @@ OTHER_NAMES = {
     "rules remove": "remove_rules", "rules show": "rules", "rules status": "rules", "rules undo": "undo_rules",
     "watch": "events", "why": "allowed", "name add": "add_name", "name forward": "forward_domain",
     "name remove": "remove_name", "name list": "list_names", "name accept": "accept_domain",
-    "name decline": "decline_domain",
+    "name decline": "decline_domain", "web list": "web_list", "web remove": "web_remove", "web off": "web_off",
 }  # fmt: skip
 """The id of the operation for each command, where it differs."""
 TERMINAL = {
@@ -44,6 +44,10 @@ ELSEWHERE = {
     "--format": "the API always answers JSON",
     "--socket": "an option of smeg-api",
     "--timeout": "an option of smeg-api",
+    "--token-file": "an option of smeg-api",
+    "web list --port": "an option of smeg-api",
+    "web off --port": "an option of smeg-api",
+    "web remove --port": "an option of smeg-api",
     "--output": "the client saves the answer",
     "history --export": "the client saves the answer",
     "evict --wait": "the client asks again",

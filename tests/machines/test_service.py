@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import shlex
 from collections.abc import Iterator
 
 import pytest
@@ -42,6 +44,27 @@ def test_the_api_answers_as_soon_as_it_is_said_to_run(one: Machine) -> None:
     assert "home" in said
     assert "home" in one.run(f"smeg-cli service restart; {ASK_API}")
     one.reboot()
+    assert "home" in one.run(ASK_API)
+
+
+def test_a_link_signs_in_another_member_across_a_reboot(one: Machine, pair: list[Machine]) -> None:
+    two = pair[1]
+    page, _, secret = json.loads(one.run("smeg-cli --json web 2>/dev/null"))["link"].partition("#link=")
+
+    def ask(path: str, headers: dict[str, str], body: bytes | None = None) -> str:
+        request = f"Request({page + path!r}, {body!r}, {headers!r})"
+        return shlex.join(
+            ["python3", "-c", f"from urllib.request import *; print(urlopen({request}, timeout=30).read().decode())"]
+        )
+
+    two.eventually(ask("", {}))
+    sign_in = ask("api/v2/sign-in", {"Content-Type": "application/json"}, json.dumps({"secret": secret}).encode())
+    meshes = ask("api/v2/meshes", {"Authorization": f"Bearer {json.loads(two.run(sign_in))['token']}"})
+    one.reboot()
+    two.eventually(meshes)
+    assert "two" in one.run("smeg-cli web list")
+    one.run("smeg-cli web off")
+    assert "Connection refused" in two.attempt(meshes).stdout
     assert "home" in one.run(ASK_API)
 
 

@@ -12,7 +12,7 @@
 
 import { nextView, PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
-import { Client, storeToken, storedToken } from "./client.js";
+import { Client, SIGNED_OUT, signIn, storeToken } from "./client.js";
 import { showDetail, showEvents } from "./detail.js";
 import { showDevices } from "./device_table.js";
 import { addDevice } from "./devices.js";
@@ -65,7 +65,7 @@ async function refresh() {
     if (view.mesh && !meshes.some((mesh) => mesh.id === view.mesh)) view.mesh = null;
     show();
   } catch (error) {
-    if (error.status === 401) return signOut("This token is wrong.");
+    if (error.status === 401) return signOut(SIGNED_OUT);
     frame.showLive(false, error.message);
   }
   timer = setTimeout(refresh, refreshInterval());
@@ -285,7 +285,7 @@ function showMenu() {
       "smeg-node reads its file again, and keeps all tunnels.",
       () => toastOnError(reload()),
     ],
-    ["Sign out", "This page forgets its token.", () => signOut()],
+    ["Sign out", "This page forgets its token.", () => client.signOut().then(signOut)],
   ]);
 }
 
@@ -376,6 +376,4 @@ byId("dialog").addEventListener("cancel", (event) => {
 });
 restoreTheme();
 showSidePanel();
-const token = storedToken();
-if (token) begin(token).catch((error) => signOut(error.status === 401 ? "This token is wrong." : error.message));
-else signOut();
+signIn(begin, (message) => dialogs.askToken(begin, message));

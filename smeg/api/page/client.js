@@ -1,5 +1,8 @@
-// The client of the API: requests, and the stream of events. The token is kept for this browser tab only. All addresses
-// are relative, so the page also works below a path of a reverse proxy.
+// The client of the API: requests, and the stream of events. All addresses are relative, so the page also works below a
+// path of a reverse proxy.
+//
+// The API token is kept for this browser tab only. The token that a link was exchanged for is kept until it ends,
+// because it works only from this machine's address in the mesh.
 
 export class ApiError extends Error {
   constructor(status, problem) {
@@ -12,24 +15,58 @@ export class ApiError extends Error {
 
 const KEY = "smegmesh-token";
 
-// A link may contain the token after its #, which browsers never send. It is removed from the address bar.
-export function storedToken() {
-  const fromLink = new URLSearchParams(location.hash.slice(1)).get("token");
-  if (fromLink) {
-    sessionStorage.setItem(KEY, fromLink);
-    history.replaceState(null, "", location.pathname);
+export const SIGNED_OUT = "This token is wrong, or this browser's sign-in has ended.";
+
+// Calls `begin` with the token that the address or the browser has. Otherwise, or if that fails, calls `ask` with the
+// reason.
+export async function signIn(begin, ask) {
+  // A browser does not load the page again if only the part after # changes.
+  addEventListener("hashchange", () => hasSecret() && location.reload());
+  const linkProblem = await takeSecret().catch((error) => error);
+  const token = sessionStorage.getItem(KEY) ?? localStorage.getItem(KEY);
+  if (!token) return ask(linkProblem && sentence(linkProblem));
+  try {
+    await begin(token);
+  } catch (error) {
+    // After any other error the token may still be valid.
+    if (error.status === 401) storeToken("");
+    ask(error.status === 401 && !linkProblem ? SIGNED_OUT : sentence(linkProblem ?? error));
   }
-  return sessionStorage.getItem(KEY) ?? "";
 }
 
+const hasSecret = () => /^#(.*&)?(link|token)=/.test(location.hash);
+const sentence = (error) => (error.hint ? `${error.message}; ${error.hint}` : error.message);
+
+// A link has its secret or the API token after the #, which browsers never send. It is removed from the address bar.
+async function takeSecret() {
+  if (!hasSecret()) return;
+  const fields = new URLSearchParams(location.hash.slice(1));
+  history.replaceState(null, "", location.pathname);
+  if (fields.get("token")) sessionStorage.setItem(KEY, fields.get("token"));
+  if (!fields.has("link")) return;
+  const { token } = await new Client("").request("POST", "/sign-in", { secret: fields.get("link") });
+  sessionStorage.removeItem(KEY);
+  localStorage.setItem(KEY, token);
+}
+
+// Keeps a token that has worked. With "", forgets the token that this tab uses.
 export function storeToken(token) {
-  if (token) sessionStorage.setItem(KEY, token);
-  else sessionStorage.removeItem(KEY);
+  if (!token) (sessionStorage.getItem(KEY) ? sessionStorage : localStorage).removeItem(KEY);
+  else if (token !== localStorage.getItem(KEY)) sessionStorage.setItem(KEY, token);
 }
 
 export class Client {
   constructor(token) {
-    this.headers = { Authorization: `Bearer ${token}` };
+    this.headers = token ? { Authorization: `Bearer ${token}` } : {};
+  }
+
+  // Ends the sign-in at smeg-api too, if the token came from a link. Resolves to a message if that fails.
+  async signOut() {
+    try {
+      if (localStorage.getItem(KEY)) await this.request("DELETE", "/sign-in");
+    } catch (error) {
+      return `This browser has forgotten its token, but the token may still be valid: ${error.message}`;
+    }
   }
 
   get(path) {

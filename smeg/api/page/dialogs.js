@@ -108,7 +108,8 @@ export function askToken(done, message) {
   open(
     "smegmesh",
     [
-      h("p", {}, "This page shows and changes the meshes of this machine. To open it, enter the token of smeg-api."),
+      h("p", {}, "This page shows and changes the meshes of the machine that serves it."),
+      h("p", {}, "For a link that signs you in, run ", h("code", {}, "sudo smeg-cli web"), " there. Or enter its API token."),
       message ? h("p", { class: "wrong" }, message) : null,
       field(
         "Token",

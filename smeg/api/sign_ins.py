@@ -1,0 +1,136 @@
+"""The links that are not used yet, the browsers that have signed in with a link, and the meshes that may open the page.
+
+Only digests of the secrets are kept. Links are in memory, so a restart ends them. The rest is in a file, which is valid
+only with the API token that it was written with. So a new API token ends all sign-ins.
+"""
+
+from __future__ import annotations
+
+import hmac
+import secrets
+from collections.abc import Callable, Collection
+from pathlib import Path
+
+import msgspec
+from msgspec import Struct
+
+from smeg.documents.keys import Secret
+from smeg.edges.disk.keyfiles import write_file
+from smeg.edges.system.user_files import PRIVATE
+from smeg.errors import LocalError
+from smeg.replacing import replace
+
+LINK_SECONDS = 600
+SIGN_IN_SECONDS = 30 * 86400
+MAX_LINKS = 16
+"""A further link ends the oldest link."""
+MAX_SIGN_INS = 64
+
+
+class SignIn(Struct, frozen=True):
+    digest: str
+    mesh: str
+    """The id of the mesh."""
+    address: str
+    name: str
+    created: int
+    expires: int
+
+    @property
+    def id(self) -> str:
+        return self.digest[:8]
+
+
+class _Link(Struct, frozen=True):
+    mesh: str
+    created: float
+
+
+class _Saved(Struct, frozen=True):
+    api_token_digest: str
+    meshes: frozenset[str] = frozenset()
+    sign_ins: tuple[SignIn, ...] = ()
+
+
+class SignIns:
+    """The methods that change something raise `LocalError` (`store-failed`). A right is given only after it has been
+    saved, and is taken away even if saving fails."""
+
+    def __init__(self, file: Path, api_token: Secret, clock: Callable[[], float]) -> None:
+        """`clock` returns seconds since 1970."""
+        self._file = file
+        self._api_token = api_token
+        self._clock = clock
+        self._links: dict[str, _Link] = {}
+        self._state = self._on_disk = _Saved(self._digest(""))
+
+    def load(self) -> None:
+        """Raises `LocalError` (`sign-ins-unreadable`). Nobody is signed in then."""
+        try:
+            saved = msgspec.json.decode(self._file.read_bytes(), type=_Saved)
+        except FileNotFoundError:
+            return
+        except (OSError, ValueError, msgspec.DecodeError) as error:
+            message = f"cannot read {self._file}, so no browser is signed in: {error}"
+            raise LocalError("sign-ins-unreadable", message, "run `smeg-cli web` for a new link") from None
+        self._on_disk = saved
+        if saved.api_token_digest == self._state.api_token_digest:
+            self._state = saved
+
+    @property
+    def meshes(self) -> frozenset[str]:
+        """The ids of the meshes in which the page is served."""
+        return self._state.meshes
+
+    def current(self) -> tuple[SignIn, ...]:
+        return tuple(each for each in self._state.sign_ins if self._clock() < each.expires)
+
+    def find(self, token: str) -> SignIn | None:
+        digest = self._digest(token)
+        return next((each for each in self.current() if hmac.compare_digest(each.digest, digest)), None)
+
+    def new_link(self, mesh: str) -> str:
+        """Serve the page in this mesh from now on. Returns the secret of a new link."""
+        self._save(replace(self._state, meshes=self.meshes | {mesh}))
+        secret = secrets.token_urlsafe(16)
+        self._links[self._digest(secret)] = _Link(mesh, self._clock())
+        if len(self._links) > MAX_LINKS:
+            del self._links[next(iter(self._links))]
+        return secret
+
+    def check_link(self, secret: str, mesh: str) -> None:
+        """Raises `LocalError` (`link-invalid`)."""
+        link = self._links.get(self._digest(secret))
+        if link is None or link.mesh != mesh or not 0 <= self._clock() - link.created < LINK_SECONDS:
+            message = "this link has been used, has expired, or is incomplete"
+            raise LocalError("link-invalid", message, "run `smeg-cli web` for a new link")
+
+    def redeem(self, secret: str, mesh: str, address: str, name: str) -> tuple[str, SignIn]:
+        """Use up a link. Returns the new token and its sign-in. Raises `LocalError`."""
+        self.check_link(secret, mesh)
+        if len(self.current()) >= MAX_SIGN_INS:
+            message = f"{MAX_SIGN_INS} browsers are signed in already"
+            raise LocalError("too-many-sign-ins", message, "end a sign-in with `smeg-cli web remove`")
+        token, now = secrets.token_urlsafe(32), int(self._clock())
+        sign_in = SignIn(self._digest(token), mesh, address, name, now, now + SIGN_IN_SECONDS)
+        self._save(replace(self._state, sign_ins=(*self.current(), sign_in)))
+        del self._links[self._digest(secret)]
+        return token, sign_in
+
+    def end(self, ended: Collection[SignIn]) -> None:
+        self._state = replace(self._state, sign_ins=tuple(each for each in self.current() if each not in ended))
+        self._save(self._state)
+
+    def end_all(self) -> None:
+        """End all links and sign-ins, and serve the page in no mesh."""
+        self._links.clear()
+        self._state = _Saved(self._state.api_token_digest)
+        self._save(self._state)
+
+    def _save(self, state: _Saved) -> None:
+        if state != self._on_disk:
+            write_file(self._file, msgspec.json.encode(state), PRIVATE)
+        self._state = self._on_disk = state
+
+    def _digest(self, secret: str) -> str:
+        return hmac.digest(self._api_token.reveal(), secret.encode(errors="replace"), "sha256").hex()

@@ -1,0 +1,132 @@
+"""The operations of `smeg-cli web`, and those with which a browser signs in and out."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Annotated
+
+import anyio
+from fastapi import APIRouter, Depends, Path, Request, Response
+from pydantic import Field
+
+from smeg.api.daemon import Daemon, DaemonParam
+from smeg.api.mesh_access import SIGN_IN, MeshAccess
+from smeg.api.mesh_listeners import host_has
+from smeg.api.notations import MeshInPath
+from smeg.api.responses import json
+from smeg.api.schemas import Body, answer_model
+from smeg.api.sign_ins import LINK_SECONDS, SignIn
+from smeg.commands.members import MEMBERS, MemberList
+from smeg.commands.rules import ALLOWED, RULES
+from smeg.commands.web import EndedSignIns, NewSignIn, SignInRow, WebLink, WebState
+from smeg.errors import LocalError, SmegError
+
+router = APIRouter()
+
+MAX_CHECKED = 50
+"""The most members and devices for which the rules are checked when a link is made."""
+
+
+def _access_of(request: Request) -> MeshAccess:
+    access = request.app.state.mesh_access
+    if not isinstance(access, MeshAccess):
+        raise LocalError("no-links", "this application was made without links", "run the program smeg-api")
+    return access
+
+
+AccessParam = Annotated[MeshAccess, Depends(_access_of)]
+
+
+@router.post("/meshes/{mesh}/web-links", status_code=201, response_model=answer_model(WebLink))
+async def web(daemon: DaemonParam, access: AccessParam, mesh: MeshInPath) -> Response:
+    """Serve the page at this node's address in a mesh, and create a link that signs in one browser."""
+    members = await anyio.to_thread.run_sync(daemon.ask, MEMBERS({"mesh": mesh}))
+    mesh_id, name = members["mesh"]["id"], members["mesh"]["name"]
+    address = next((row["address"] for row in members["members"] if row["self"]), None)
+    if address is None or not host_has(address):
+        message = f"this machine has no interface with its address in {name}"
+        raise LocalError("no-mesh-address", message, "see `smeg-cli status`")
+    closed_for, unchecked = await anyio.to_thread.run_sync(_closed_for, daemon, members, address, access.listeners.port)
+    secret = access.sign_ins.new_link(mesh_id)
+    await access.listen_at({address: mesh_id})
+    link = f"http://{access.listeners.host(address)}/#link={secret}"
+    answer = WebLink(
+        mesh=members["mesh"], link=link, seconds=LINK_SECONDS, closed_for=closed_for, unchecked=unchecked, changed=True
+    )
+    return json(answer, 201)
+
+
+def _closed_for(daemon: Daemon, members: MemberList, address: str, port: int) -> tuple[list[str], int]:
+    """The names of the machines for which the rules close the port, and the number of unchecked machines."""
+    mesh = members["mesh"]["id"]
+    if daemon.ask(RULES({"mesh": mesh}))["text"] is None:
+        return [], 0
+    others = [(row["name"], row["address"]) for row in members["statics"] if not row["disabled"]]
+    others += [(row["name"], row["address"]) for row in members["members"] if not row["self"]]
+    closed = [
+        name
+        for name, source in others[:MAX_CHECKED]
+        if not daemon.ask(ALLOWED({"source": source, "destination": address, "port": str(port)}))["allowed"]
+    ]
+    return closed, len(others[MAX_CHECKED:])
+
+
+@router.get("/web", response_model=answer_model(WebState))
+async def web_list(access: AccessParam) -> Response:
+    """Where the page is served in meshes, and the browsers that have signed in with a link."""
+    # Without the daemon no sign-in works, and its owner may still want to look and to remove.
+    with suppress(SmegError):
+        await access.sweep()
+    pages = sorted(f"http://{access.listeners.host(address)}/" for address in access.listeners.addresses)
+    return json(WebState(pages=pages, sign_ins=_rows(access.sign_ins.current())))
+
+
+@router.delete("/web", response_model=answer_model(EndedSignIns))
+async def web_off(access: AccessParam) -> Response:
+    """Stop serving the page in meshes, and end all links and sign-ins."""
+    ended, changed = access.sign_ins.current(), bool(access.sign_ins.meshes)
+    try:
+        access.sign_ins.end_all()
+    finally:
+        await access.listen_at({})
+    return json(EndedSignIns(ended=_rows(ended), changed=changed))
+
+
+@router.delete("/web/sign-ins/{name}", response_model=answer_model(EndedSignIns))
+async def web_remove(
+    access: AccessParam,
+    name: Annotated[str, Path(max_length=128, description="The id of a sign-in, or the name of its machine.")],
+) -> Response:
+    """End a sign-in, or all sign-ins of a member or device."""
+    ended = [each for each in access.sign_ins.current() if name.lower() in (each.id, each.name.lower())]
+    if not ended:
+        raise LocalError("unknown-sign-in", f"no sign-in has the id or name {name!r}", "see `smeg-cli web list`")
+    access.sign_ins.end(ended)
+    return json(EndedSignIns(ended=_rows(ended), changed=True))
+
+
+class SigningInBody(Body):
+    secret: Annotated[str, Field(max_length=128, description="The part of the link after `#link=`.")]
+
+
+@router.post("/sign-in", status_code=201, response_model=answer_model(NewSignIn))
+async def sign_in(access: AccessParam, request: Request, body: SigningInBody) -> Response:
+    """Exchange the secret of a link for a token that works only from the sender's address. Needs no token."""
+    token, made = await access.redeem(body.secret, request.scope)
+    return json(NewSignIn(token=token, expires=made.expires, changed=True), 201)
+
+
+@router.delete("/sign-in", response_model=answer_model(EndedSignIns))
+async def sign_out(access: AccessParam, request: Request) -> Response:
+    """End the sign-in whose token this request has. With the API token, nothing changes."""
+    ended = [own] if (own := request.scope.get(SIGN_IN)) else []
+    access.sign_ins.end(ended)
+    return json(EndedSignIns(ended=_rows(ended), changed=bool(ended)))
+
+
+def _rows(sign_ins: Iterable[SignIn]) -> list[SignInRow]:
+    return [
+        SignInRow(id=each.id, name=each.name, address=each.address, created=each.created, expires=each.expires)
+        for each in sign_ins
+    ]

@@ -1,0 +1,48 @@
+"""The answers of the operations behind `smeg-cli web`. `smeg-api` carries these out itself, without the daemon."""
+
+from typing import TypedDict
+
+from smeg.commands.values import Changed, MeshName
+
+API_PORT = 51880
+
+
+class WebLink(Changed):
+    mesh: MeshName
+    link: str
+    """A secret, which signs in one browser."""
+    seconds: int
+    """How long the link works."""
+    closed_for: list[str]
+    """The members and devices for which the rules close the page's port."""
+    unchecked: int
+    """The number of members and devices for which the rules were not checked, because the mesh is large."""
+
+
+class SignInRow(TypedDict):
+    id: str
+    name: str
+    """The name that the member or device had when its browser signed in."""
+    address: str
+    """The only address from which the sign-in works."""
+    created: int
+    """When the browser signed in, in seconds since 1970."""
+    expires: int
+    """When the sign-in ends, in seconds since 1970."""
+
+
+class WebState(TypedDict):
+    pages: list[str]
+    """The URLs at which the page is served in meshes now."""
+    sign_ins: list[SignInRow]
+
+
+class NewSignIn(Changed):
+    token: str
+    """A secret for the header `Authorization: Bearer`."""
+    expires: int
+    """When the token ends, in seconds since 1970."""
+
+
+class EndedSignIns(Changed):
+    ended: list[SignInRow]

@@ -1,0 +1,232 @@
+"""A phone with real `wg-quick` opens the page of its peer with a link of `smeg-cli web`. The tests share the mesh."""
+
+import json
+import shlex
+import signal
+from contextlib import contextmanager
+
+import pytest
+
+from tests.daemons.fresh import fresh
+from tests.daemons.phones import Phone
+from tests.helpers.nodes import GENEROUS, Node, wait_for, wait_for_value
+
+pytestmark = pytest.mark.slow
+CLOSED = 0
+"""The status that curl gives if nothing answers."""
+
+
+def request(host, url, token="", method="GET", body=None, options=(), seconds=GENEROUS):
+    """The status and the text of the answer."""
+    argv = ["curl", "-gs", "--noproxy", "*", "-m", f"{seconds:g}", "-X", method, "-w", "\n%{http_code}", *options]
+    argv += ["-H", f"Authorization: Bearer {token}"] if token else []
+    argv += ["-H", "Content-Type: application/json", "-d", json.dumps(body)] if body is not None else []
+    text, _, status = host.run([*argv, url], check=False, timeout=2 * GENEROUS).stdout.rpartition("\n")
+    return int(status), text
+
+
+class Home:
+    def __init__(self, world):
+        self.server = Node(fresh(world, "server"), world.wireguard())
+        self.phone = Phone(world)
+        self.server.start()
+        self.server.call("new-mesh", name="home")
+        self.device = self.phone.scan(self.server, "home", "--endpoint", f"{self.server.host.address(4)}:51820")
+        self.start_api()
+        self.api_token = self.server.host.run(["cat", "/var/lib/smegmesh/api.token"]).stdout.strip()
+
+    def start_api(self):
+        self.api = self.server.host.start(["smeg-api", "--timeout", f"{GENEROUS:g}"])
+        wait_for("smeg-api answers", lambda: request(self.server.host, "http://localhost:51880/")[0] == 200, 30)
+
+    @property
+    def page(self):
+        return f"http://[{self.server.address('home')}]:51880/"
+
+    def as_owner(self, method, path):
+        """Like `smeg-cli web`, without the cost of starting it."""
+        status, text = request(self.server.host, f"http://localhost:51880/api/v2{path}", self.api_token, method)
+        assert status in (200, 201), text
+        return json.loads(text)
+
+    def link(self):
+        link = self.as_owner("POST", "/meshes/home/web-links")["link"]
+        self.wait_for_page()
+        return link
+
+    def wait_for_page(self):
+        wait_for_value("the page opens", lambda: request(self.phone.host, self.page, seconds=3)[0], 200, 30)
+
+    def sign_in(self):
+        body = {"secret": self.link().partition("#link=")[2]}
+        status, text = request(self.phone.host, f"{self.page}api/v2/sign-in", method="POST", body=body)
+        assert status == 201, text
+        return json.loads(text)["token"]
+
+    def status(self, token, method="GET", path="/meshes", **more):
+        return request(self.phone.host, f"{self.page}api/v2{path}", token, method, **more)[0]
+
+    def stream(self, token):
+        """A running curl that has got the first event."""
+        log = self.phone.host.folder / f"{token[:8]}.stream"
+        argv = ["curl", "-gsN", "--noproxy", "*", "-H", f"Authorization: Bearer {token}"]
+        curl = self.phone.host.start([*argv, f"{self.page}api/v2/events/stream"], log=log)
+        wait_for("the stream begins", lambda: "event: there" in log.read_text(), 10)
+        return curl
+
+
+@pytest.fixture(scope="module")
+def home(world):
+    return Home(world)
+
+
+@contextmanager
+def browser_on(host, chromium, folder):
+    from playwright.sync_api import sync_playwright
+
+    launcher = folder / "chromium"
+    launcher.write_text(f'#!/bin/sh\nexec {shlex.join(host.command_line([chromium]))} "$@"\n')
+    launcher.chmod(0o700)
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=launcher, args=["--no-sandbox", "--no-proxy-server"])
+        yield browser
+        browser.close()
+
+
+def open_in(context, url):
+    context.set_default_timeout(1000 * GENEROUS)
+    page = context.new_page()
+    page.goto(url)
+    return page
+
+
+def test_a_browser_signs_in_once_with_a_link_and_stays_until_it_is_removed(home, chromium, tmp_path):
+    done = home.server.cli("web")
+    link = done.stdout.strip()
+    assert link.startswith(f"{home.page}#link=")
+    assert "peer and spare" in done.stderr
+    assert "rules" not in done.stderr
+    home.wait_for_page()
+    with browser_on(home.phone.host, chromium, tmp_path) as browser:
+        own, other = (browser.new_context(reduced_motion="reduce") for _ in range(2))
+        page = open_in(own, link)
+        page.wait_for_selector("#live.good", state="attached")
+        assert "link=" not in page.url
+        page.close()
+        open_in(other, link).get_by_text("this link has been used").wait_for()
+
+        page = open_in(own, home.page)
+        page.wait_for_selector("#live.good", state="attached")
+        assert page.evaluate("navigator.clipboard === undefined")
+        page.evaluate("import('./dialog.js').then((dialog) => dialog.secret('Title', 'Secret', 'amber-fox'))")
+        page.get_by_role("button", name="Copy", exact=True).click()
+        page.get_by_role("button", name="Copied").wait_for()
+
+        assert home.device["address"] in home.server.cli("web", "list").stdout
+        assert "signed out: phone" in home.server.cli("web", "remove", "phone").stderr
+        page.get_by_text("sign-in has ended").wait_for()
+        page.get_by_label("Token").press("Control+v")
+        assert page.get_by_label("Token").input_value() == "amber-fox"
+
+        page.goto(home.link())
+        page.wait_for_selector("dialog[open]", state="detached")
+        page.wait_for_selector("#live.good", state="attached")
+        assert len(home.as_owner("GET", "/web")["sign_ins"]) == 1
+
+
+def test_a_token_works_only_from_its_address_and_without_a_proxy(home):
+    token, server = home.sign_in(), home.server.host
+    assert home.status(token) == home.status(home.api_token) == 200
+    assert home.status("") == home.status(token, options=["-H", "X-Forwarded-For: fd00::1"]) == 401
+    forwarded = ["-H", f"X-Forwarded-For: {home.device['address']}"]
+    for url in (home.page, "http://localhost:51880/"):
+        assert request(server, f"{url}api/v2/meshes", token)[0] == 401
+        assert request(server, f"{url}api/v2/meshes", token, options=forwarded)[0] == 401
+    assert home.status(token, options=["-H", "Host: server.home.smeg:51880"]) == 403
+    body = {"secret": home.link().partition("#link=")[2]}
+    assert "not-from-mesh" in request(server, "http://localhost:51880/api/v2/sign-in", method="POST", body=body)[1]
+
+
+def test_the_page_is_closed_to_other_interfaces_even_without_a_firewall(home, world):
+    home.link()
+    neighbour, address, page = world.host("neighbour"), home.server.address("home"), home.page
+    neighbour.run(["ip", "route", "add", address, "via", str(home.server.host.address(6))])
+    # A running daemon would load its tables again.
+    home.server.daemon.stall()
+    try:
+        home.server.host.run(["nft", "flush", "ruleset"])
+        neighbour.run(["ping", "-c1", f"-w{GENEROUS:.0f}", address], timeout=2 * GENEROUS)
+        assert request(neighbour, page)[0] == CLOSED
+    finally:
+        home.server.daemon.resume()
+
+
+def test_a_sign_in_can_end_itself_but_not_make_itself_last(home):
+    token = home.sign_in()
+    for operation in ("POST /meshes/home/web-links", "POST /meshes/home/admins", "GET /web", "DELETE /web/sign-ins/a"):
+        assert home.status(token, *operation.split()) == 403, operation
+    assert home.status(token, "POST", "/meshes/home/web%2dlinks%0a") in (403, 405)
+    assert home.status(token, "POST", "/sign-in", body={"secret": token}) == 403
+    curl = home.stream(token)
+    assert home.status(token, "DELETE", "/sign-in") == 200
+    assert home.status(token) == 401
+    wait_for("the stream ends", lambda: not curl.running, 10)
+
+
+def test_the_link_names_those_for_whom_the_rules_close_the_port(home):
+    for ports, closed in (("22", ["phone"]), ("51880", [])):
+        text = f"allow: [{{from: phone, to: server, ports: [{ports}]}}]"
+        home.server.call("rules-apply", mesh="home", text=text, replace=True)
+        wait_for_value("the rules", lambda: home.as_owner("POST", "/meshes/home/web-links")["closed_for"], closed, 10)
+    home.server.call("rules-remove", mesh="home")
+
+
+def test_a_token_waits_for_the_daemon_and_survives_a_start_without_the_address(home):
+    token = home.sign_in()
+    url, curl = f"{home.page}api/v2/configuration", home.stream(token)
+    home.server.stop(signal.SIGTERM)
+    wait_for("the stream ends", lambda: not curl.running, 10)
+    assert request(home.phone.host, url, token)[0] == 503
+    home.server.start()
+    home.server.stop()
+    home.api.terminate()
+    home.api.wait(GENEROUS)
+    home.start_api()
+    home.server.start()
+    home.phone.up(home.device["configuration"])
+    wait_for_value("the token works", lambda: request(home.phone.host, url, token, seconds=3)[0], 200, 30)
+
+
+def test_a_token_ends_when_its_device_is_disabled_and_does_not_come_back(home):
+    token = home.sign_in()
+    home.server.cli_in_process("device", "disable", "phone")
+    wait_for_value("the sign-ins", lambda: home.as_owner("GET", "/web")["sign_ins"], [], 10)
+    home.server.cli_in_process("device", "enable", "phone")
+    home.phone.up(home.device["configuration"])
+    home.wait_for_page()
+    assert home.status(token) == 401
+
+
+def test_listening_at_an_ipv4_address_of_the_mesh_or_outside_any_mesh_gets_a_warning(home):
+    host = home.server.host
+    for address, words in ((home.server.members("home")["server"]["ipv4"], "can take"), (host.address(6), "no mesh")):
+        log = host.folder / f"{words}.log"
+        api = host.start(["smeg-api", "--listen", str(address), "--port", "0", "--token-file", "other"], log=log)
+        wait_for("smeg-api serves", lambda log=log: "serving: " in log.read_text(), 30)
+        api.kill9()
+        assert words in log.read_text()
+
+
+def test_the_service_follows_a_new_key_until_it_is_switched_off(home):
+    host, former = home.server.host, home.page
+    home.sign_in()
+    home.server.cli_in_process("device", "remove", "phone")
+    wait_for_value("the sign-ins", lambda: home.as_owner("GET", "/web")["sign_ins"], [], 10)
+    home.server.call("rotate-key", mesh="home")
+    wait_for("the address changes", lambda: home.page != former, 30)
+    wait_for_value("the pages", lambda: set(home.as_owner("GET", "/web")["pages"]), {former, home.page}, 30)
+    body = {"secret": home.as_owner("POST", "/meshes/home/web-links")["link"].partition("#link=")[2]}
+    assert request(host, f"{home.page}api/v2/sign-in", method="POST", body=body)[0] == 201
+    assert "signed out: server" in home.server.cli("web", "off").stderr
+    assert request(host, home.page)[0] == request(host, former)[0] == CLOSED
+    assert home.as_owner("GET", "/web") == {"pages": [], "sign_ins": []}
