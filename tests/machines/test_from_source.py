@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import subprocess
+from pathlib import Path
 
+from smeg.edges.packaging.running import PACKAGING
 from smeg.edges.system.installation import FROM_SOURCE, SOURCES, Manifest
 from tests.machines import packages
 from tests.machines.bed import Bed
@@ -21,16 +23,17 @@ def of_release(name: str) -> bytes:
     return subprocess.check_output(["tar", "-xzOf", packages.tar(), f"smegmesh/{name}"])
 
 
-def receive_sources(machine: Machine) -> None:
-    machine.run(f"mkdir -m 777 {UPLOAD}; {ANYBODY} tar -xzm -C {UPLOAD}", stdin=of_release(SOURCES))
+def receive_sources(machine: Machine, sources: bytes) -> None:
+    machine.run(f"mkdir -m 777 {UPLOAD}; {ANYBODY} tar -xzm -C {UPLOAD}", stdin=sources)
 
 
-def test_the_check_says_what_is_missing_and_changes_nothing(bed: Bed) -> None:
+def test_the_check_says_what_is_missing_and_changes_nothing(bed: Bed, tmp_path: Path) -> None:
     (one,) = bed.boot("one", packages=[NEW])
-    receive_sources(one)
+    subprocess.run(["sh", PACKAGING / "sources.sh", "pack", tmp_path / SOURCES], cwd=packages.TOP, check=True)
+    receive_sources(one, (tmp_path / SOURCES).read_bytes())
     assert one.run(f"{SCRIPT} check").startswith("missing=Python 3.11 or later is not installed")
 
-    # Debian's Python has no pip, and apt's lists are empty on a new machine.
+    # Debian's Python has neither pip nor certificates, and apt's lists are empty on a new machine.
     one.run("apt-get update; apt-get install -qq --no-install-recommends python3; rm -r /var/lib/apt/lists/*")
     use_index(one)
     before = one.changed_files()
@@ -49,7 +52,7 @@ def test_the_check_says_what_is_missing_and_changes_nothing(bed: Bed) -> None:
 def test_a_build_is_the_same_version_and_keeps_the_bundled_wireguard_go(bed: Bed) -> None:
     (one,) = bed.boot("one", packages=packages.BUILD_PACKAGES)
     packages.install_tar(one)
-    receive_sources(one)
+    receive_sources(one, of_release(SOURCES))
     serve_index(bed)
     use_index(one)
     installed = one.run("ls -A /opt /opt/smegmesh.versions")

@@ -107,7 +107,7 @@ has_built_folder() {
 unpack_packages() (
   packages=$*
   cd "$work" && mkdir -p lists/partial || exit
-  set -- timeout 60 apt-get -qq -o Dir::Cache="$work" -o APT::Sandbox::User="$(id -un)"
+  set -- timeout --verbose 120 apt-get -qq -o Dir::Cache="$work" -o APT::Sandbox::User="$(id -un)"
   # shellcheck disable=SC2086
   "$@" download $packages 2>/dev/null || {
     # The commands that apt runs after an update would change files of the machine.
@@ -147,9 +147,9 @@ check_index() {
     return
   fi
   status=0
-  PYTHONPATH=$pip_path timeout 60 "$python" -BPs -m pip download --quiet --no-cache-dir --retries 1 --timeout 20 \
+  PYTHONPATH=$pip_path timeout 180 "$python" -BPs -m pip download --quiet --no-cache-dir --retries 1 --timeout 20 \
     --dest "$work" --require-hashes -r "$scripts/locks/build-requirements.txt" >"$work/errors" 2>&1 || status=$?
-  [ $status != 124 ] || echo "pip has not finished within a minute" >>"$work/errors"
+  [ $status != 124 ] || echo "pip has not finished within three minutes" >>"$work/errors"
   [ $status = 0 ] || echo "missing=pip cannot fetch a package from the machine's package index: $(errors)"
 }
 

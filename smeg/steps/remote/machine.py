@@ -24,7 +24,7 @@ Progress = Callable[[str], None]
 
 _UPLOAD_SECONDS = 3600.0
 _INSTALL_SECONDS = 900.0
-_CHECK_SOURCES_SECONDS = 300.0
+_CHECK_SOURCES_SECONDS = 600.0
 _TIMED_OUT = 124
 """The exit status of the program `timeout` at its deadline."""
 _PASSWORD_ATTEMPTS = 3
