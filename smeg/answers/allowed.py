@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from smeg.commands.rules import Judgement
 from smeg.config.yaml_causes import BREAK
@@ -25,13 +25,17 @@ class Question:
         self._mesh = meshes[mesh]
         self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
 
-    def answer(self, source: str, destination: str, port: str) -> Judgement:
-        """Raises `LocalError`."""
+    def answer(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> Judgement:
+        """`resolve` replaces a given name by its target. The words of the rules come before given names. Raises
+        `LocalError`."""
         try:
             services = read_service(port) if port else EVERYTHING
         except ValueError as error:
             raise LocalError("bad-argument", f"the port {error}", "give one such as 443, 53/udp or ssh") from error
-        names = self._canonical(source), self._canonical(destination)
+        words = {ALL, INTERNET, *self._access.groups}
+        names = [
+            self._canonical(text if _canonical(text) in words else resolve(text)) for text in (source, destination)
+        ]
         judge = Judge(self._access, names)
         one, other = self._find(judge, names[0], is_source=True), self._find(judge, names[1], is_source=False)
         verdict = judge.verdict(one, other, services)

@@ -13,10 +13,12 @@ from smeg import __version__
 from smeg import messages as m
 from smeg.answers.absent_members import absent_members
 from smeg.answers.cut_off import cut_off, with_dialled_endpoints
+from smeg.answers.exits import exit_status
 from smeg.answers.forecast import forecast
 from smeg.answers.given_names import NamesReport, Services
 from smeg.answers.journal import MAX_EVENTS, Event, Journal
-from smeg.answers.members import member_rows, mesh_row, static_client_rows
+from smeg.answers.lookup import Lookup
+from smeg.answers.members import member_rows, mesh_row, own_offers, static_client_rows
 from smeg.answers.mesh_view import MeshView, find_memberships, find_mesh
 from smeg.answers.metrics import EventCounters, Process, Queue, Readings, metrics_page
 from smeg.answers.notes import all_notes, by_tcp, unreached_members
@@ -199,7 +201,11 @@ class Dashboard:
 
     def why(self, destination: str, wall: int, now: float = 0.0) -> Trace:
         """The steps by which a packet gets to an address or a member. Raises `LocalError`."""
-        return Tracer(self.route_reports(wall), now).why(destination)
+        return Tracer(self.route_reports(wall), now).why(self.lookup(wall).without_given_name(destination))
+
+    def lookup(self, wall: int, mesh: str = "") -> Lookup:
+        """Finds names in one mesh, or in all meshes. Raises `LocalError`."""
+        return Lookup({view.id: view for view in self.matching(mesh)}, self._outside, self.zone, wall)
 
     def route_reports(self, wall: int) -> RouteReports:
         expected = forecast(self.node, self._effective_policy(), self.meshes, (), wall)
@@ -257,6 +263,8 @@ class Dashboard:
             ],
             "gossip": _gossip_status(self._gossip_port, self._gossip_counters),
             "long_names": only_long,
+            "exit": exit_status(self.meshes.values(), self.node, self.policy),
+            "offers": own_offers(self.meshes.values(), self.node, self.policy),
         }
         if self._dns is not None:
             status["names"] = _dns_status(self._dns)

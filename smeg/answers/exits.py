@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.withheld import withheld_in
 from smeg.commands.exits import ExitList, ExitRow, WithheldExit
+from smeg.commands.node import ExitStatus
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
@@ -28,9 +29,21 @@ def exits(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> Exi
         "or_direct": policy.or_direct,
         "local_names": policy.local_names,
         "offers": policy.is_exit,
-        "exits": [row for view in views for row in _exits(view, chains[view.id], own)],
+        "exits": [row for view in views for row in _exits(view, chains[view.id], own, _routed_to(view, policy))],
         "withheld": [row for view in views for row in _withheld(view, chains[view.id], own)],
         "meshes": [{**view.reference, "may_offer": own in view.table and _may_be_exit(view, own)} for view in views],
+    }
+
+
+def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> ExitStatus | None:
+    """None if this node is not set to use an exit."""
+    if not policy.uses_exit and not policy.paused_until:
+        return None
+    used = {view.display_name(each) for view in views for each in _routed_to(view, policy)}
+    return {
+        "chosen": sorted({name for view in views for name in names_of_used_exits(view, own, policy)}),
+        "used": sorted(used),
+        "paused_until": policy.paused_until or None,
     }
 
 
@@ -49,8 +62,12 @@ def _chains(view: MeshView) -> Chains:
     return {key: chain_of(annexes[key]) for key in sorted(keys)}
 
 
-def _exits(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow]:
-    used = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}
+def _routed_to(view: MeshView, policy: RoutePolicy) -> set[NodeKey]:
+    """The exits that get the default route, or a part of it."""
+    return {route.via for route in view.chosen_routes if route.prefix.prefixlen <= policy.shard_bits}
+
+
+def _exits(view: MeshView, chains: Chains, own: NodeKey, used: Collection[NodeKey]) -> Iterator[ExitRow]:
     for key in chains:
         if key != own and offers_exit(view, key):
             has_ipv4 = ipv4.LABEL in view.facts.annexes[key]

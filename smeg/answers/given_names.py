@@ -69,7 +69,7 @@ class NamesReport:
         undecided = {label for report in self._services.values() if report is not None for label in report.undecided}
         return {
             "mesh": view.reference,
-            "names": [self._row(name) for name in self._given.by_key.values()],
+            "names": [self.row(name) for name in self._given.by_key.values()],
             "accepted": self._accepted(),
             "applied": self._is_applied,
             "undecided": sorted(f"{label}.{self._zone}" for label in undecided & self._given.labels.keys()),
@@ -119,7 +119,7 @@ class NamesReport:
             seen, remedy = _FAILURES[result]
             yield NAMES_NOT_FOUND.problem(f"this host does not find {' or '.join(subjects)}: {seen}", remedy)
 
-    def _row(self, name: GivenName) -> NameRow:
+    def row(self, name: GivenName) -> NameRow:
         target = name.target
         return {
             "name": full_name(name.key, self._zone),

@@ -14,7 +14,7 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from smeg.commands.members import MemberRow
+from smeg.commands.members import DeviceRow, MemberRow
 from smeg.commands.routes import RouteRow
 from smeg.commands.values import MeshName
 
@@ -29,6 +29,7 @@ class Kind(StrEnum):
     """A mesh that this node is not in."""
     PEER = "peer"
     CLIENT = "client"
+    DEVICE = "device"
     BEHIND = "behind"
     """A prefix behind a member, or the default route."""
     SERVICE = "service"
@@ -39,7 +40,7 @@ class Link(StrEnum):
 
     MEMBER = "member"
     RELAYED = "carried"
-    """From a client to the peer that is its relay."""
+    """From a client to the peer that is its relay, or from a device to its peer."""
     BRIDGE = "bridge"
     """From a mesh to a bridge out of it, or from a bridge to the mesh that it leads to."""
     ADVERTISEMENTS = "offers"
@@ -51,7 +52,7 @@ class Node(Struct, frozen=True):
     kind: Kind
     label: str
     state: str = ""
-    """For members: `alive`, `daemon-down`, `pruned`, `quarantined` or `unknown`."""
+    """For members: `alive`, `daemon-down`, `pruned`, `quarantined` or `unknown`. For devices: their `presence`."""
     marks: tuple[str, ...] = ()
     """For members: some of `self`, `leader`, `bridge` and `exit`."""
 
@@ -89,7 +90,10 @@ class Graph(Struct):
 
 
 def graph_of(
-    meshes: Iterable[MeshName], members: Mapping[str, Sequence[MemberRow]], routes: Iterable[RouteRow]
+    meshes: Iterable[MeshName],
+    members: Mapping[str, Sequence[MemberRow]],
+    routes: Iterable[RouteRow],
+    devices: Iterable[DeviceRow] = (),
 ) -> Graph:
     """`members` is by mesh id. `routes` has the rows of all meshes. Missing values are left out, because the daemon may
     be older."""
@@ -105,6 +109,11 @@ def graph_of(
     for key, found in meshes_of.items():
         if len(found) > 1:
             graph.mark(key, "bridge")
+    for device in devices:
+        node = Node(f"device {device.get('address')}", Kind.DEVICE, device.get("name", ""), device.get("presence", ""))
+        key, peer = graph.add(node), f"node {device.get('peer')}"
+        if peer in graph.nodes:
+            graph.join(key, peer, Link.RELAYED)
     for route in routes:
         if route.get("state") in ("chosen", "standby") and route.get("node"):
             _route(graph, route, ids)

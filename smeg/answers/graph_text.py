@@ -17,12 +17,14 @@ MAX_LABEL = 100
 _GREEN, _ORANGE, _RED, _GREY, _BLUE, _SKY = "#009E73", "#E69F00", "#D55E00", "#999999", "#0072B2", "#56B4E9"
 _BY_STATE: Mapping[str, str] = {
     "alive": _GREEN, "daemon-down": _ORANGE, "pruned": _RED, "quarantined": _GREY, "unknown": _GREY,
+    "online": _GREEN,
 }  # fmt: skip
 _BY_KIND: Mapping[Kind, str] = {
     Kind.MESH: _BLUE,
     Kind.DISTANT: _SKY,
     Kind.PEER: _GREY,
     Kind.CLIENT: _GREY,
+    Kind.DEVICE: _GREY,
     Kind.BEHIND: _GREY,
     Kind.SERVICE: _GREY,
 }
@@ -31,6 +33,7 @@ _DOT_SHAPES: Mapping[Kind, str] = {
     Kind.DISTANT: "circle",
     Kind.PEER: "box",
     Kind.CLIENT: "ellipse",
+    Kind.DEVICE: "hexagon",
     Kind.BEHIND: "note",
     Kind.SERVICE: "component",
 }
@@ -45,6 +48,7 @@ _MERMAID_SHAPES: Mapping[Kind, tuple[str, str]] = {
     Kind.DISTANT: ("((", "))"),
     Kind.PEER: ("[", "]"),
     Kind.CLIENT: ("([", "])"),
+    Kind.DEVICE: ("(", ")"),
     Kind.BEHIND: ("[/", "/]"),
     Kind.SERVICE: ("{{", "}}"),
 }
@@ -96,7 +100,7 @@ def _names(graph: Graph) -> dict[str, str]:
 
 def _lines(node: Node) -> list[str]:
     """The lines of text in a node: its name, then its marks and its state."""
-    details = [*node.marks, *([node.state] if node.state not in ("", "alive") else [])]
+    details = [*node.marks, *([node.state] if node.state not in ("", "alive", "online") else [])]
     return [node.label, *([f"({', '.join(details)})"] if details else [])]
 
 
@@ -105,7 +109,7 @@ def _colour(node: Node) -> str:
 
 
 def _dot_style(node: Node) -> str:
-    if node.state in ("pruned", "quarantined") or node.kind is Kind.DISTANT:
+    if node.state in ("pruned", "quarantined", "offline", "disabled") or node.kind is Kind.DISTANT:
         return "dashed"
     return "bold" if "self" in node.marks else ""
 

@@ -13,6 +13,7 @@ from smeg.answers.path_reports import PathReport
 from smeg.answers.shares import ipv6_shares
 from smeg.commands.members import DeviceRow, MemberRow, MemberState, Offers, OtherAddresses, Presence, Traffic
 from smeg.commands.meshes import MeshRow
+from smeg.commands.node import OwnOffer
 from smeg.commands.values import NodeName
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import Role
@@ -24,7 +25,9 @@ from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.devices.sightings import sighting
 from smeg.model.devices.static_clients import StaticClient, spare_of
 from smeg.model.interface import PeerStats
+from smeg.model.load_sharing import DEFAULT
 from smeg.model.role_reasons import role_reason
+from smeg.model.route_policy import RoutePolicy
 from smeg.model.settings.tags import tags_of_device
 from smeg.model.shares import Share
 from smeg.model.versions import version_of
@@ -35,6 +38,8 @@ _PRESENCE: Mapping[MemberState, Presence] = {"alive": "online", "daemon-down": "
 def mesh_row(view: MeshView, own: NodeKey) -> MeshRow:
     """A mesh, and this node's part in it."""
     member, leader = view.table.get(own), view.leader
+    ipv4 = view.facts.shown_ipv4(own) if member is not None else None
+    devices = view.facts.devices.values()
     return {
         **view.reference,
         "interface": view.interface,
@@ -42,11 +47,15 @@ def mesh_row(view: MeshView, own: NodeKey) -> MeshRow:
         "wireguard_version": view.wireguard_version or None,
         "port": view.listen_port,
         "address": view.address,
+        "ipv4": str(ipv4) if ipv4 is not None else None,
         "role": member.role.value if member is not None else "",
         "role_reason": _role_reason(view, member, own) if member is not None else "",
         "via": _relays(view, member)[0] if member is not None else [],
         "members": len(view.table),
         "alive": view.alive_count,
+        "online": view.alive_count + len(view.down),
+        "devices": len(devices),
+        "devices_online": sum(_device_presence(view, peer, client) == "online" for peer, client in devices),
         "leader": node_id(leader) if leader is not None else None,
         "leader_name": view.display_name(leader) if leader is not None else "",
         "epoch": view.epoch,
@@ -55,8 +64,21 @@ def mesh_row(view: MeshView, own: NodeKey) -> MeshRow:
     }
 
 
-def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: float, wall: int) -> list[MemberRow]:
-    """The members in one of these states."""
+def own_offers(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[OwnOffer]:
+    """The networks that this node is set to share, and its offer to be an exit."""
+    if not policy.offers:
+        return []
+    published = [_offers(view, own, view.facts.shares.get(own, ())) for view in views]
+    active = {network for each in published for network in each["shares"]}
+    active |= {str(DEFAULT) for each in published if each["exit"]}
+    networks = [*sorted(str(share.network) for share in policy.shares), *map(str, sorted(policy.behind))]
+    return [{"network": network, "active": network in active} for network in dict.fromkeys(networks)]
+
+
+def member_rows(
+    view: MeshView, own: NodeKey, states: Collection[str], now: float, wall: int, only: NodeKey | None = None
+) -> list[MemberRow]:
+    """The members in one of these states. `only` limits the list to one member."""
     paths = PathReport(view, own, now, wall)
     facts = view.facts
 
@@ -94,7 +116,8 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
             **_other_addresses(view, member, facts.shown_ipv4(key), wall),
         }
 
-    return [row(member, state) for member, state in view.member_states() if state in states]
+    listed = (each for each in view.member_states() if only is None or each[0].key == only)
+    return [row(member, state) for member, state in listed if state in states]
 
 
 def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> list[DeviceRow]:
@@ -121,7 +144,7 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> li
             "disabled": (is_disabled := client.details is not None and client.details.disabled),
             "connected": not is_disabled and _is_connected(view, peer, client.wireguard),
             "last_connected": (last_connected := _last_connected(view, peer, client, wall)),
-            "presence": (presence := "disabled" if is_disabled else _device_presence(view, peer, client.wireguard)),
+            "presence": (presence := _device_presence(view, peer, client)),
             "last_seen": None if presence == "online" else _device_last_seen(view, peer, client, last_connected),
             "wireguard": wireguard_text(client.wireguard),
             "expires": client.expires,
@@ -138,13 +161,15 @@ def _is_connected(view: MeshView, peer: NodeKey, wireguard: bytes) -> bool:
     return peer not in view.pruned and sighting(view.facts.annexes, peer, wireguard).connected
 
 
-def _device_presence(view: MeshView, peer: NodeKey, wireguard: bytes) -> Presence:
+def _device_presence(view: MeshView, peer: NodeKey, client: StaticClient) -> Presence:
+    if client.details is not None and client.details.disabled:
+        return "disabled"
     if peer in view.pruned:
         return "offline"
     is_older = peer not in view.table or view.table[peer].record.protocol < Since.SIGHTINGS
     if is_older or view.state_of(peer) == "unknown":
         return "unknown"
-    return "online" if _is_connected(view, peer, wireguard) else "offline"
+    return "online" if _is_connected(view, peer, client.wireguard) else "offline"
 
 
 def _device_last_seen(view: MeshView, peer: NodeKey, client: StaticClient, last_connected: int | None) -> int | None:

@@ -12,12 +12,14 @@ from msgspec import Struct
 
 from smeg.answers.convergence import convergence
 from smeg.answers.dashboard import Dashboard
+from smeg.answers.details import details
 from smeg.answers.device_files import DeviceFiles
 from smeg.answers.exits import exits as exits_answer
 from smeg.answers.members import static_client_rows
 from smeg.answers.shares import shares_answer
 from smeg.commands import devices, exits, members, meshes, names, node, routes, rules, shares
 from smeg.commands.declaration import A, Command, R
+from smeg.commands.details import SHOW, Details, Showing
 from smeg.commands.values import InAnyMesh, InMesh, Nothing
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
@@ -84,6 +86,11 @@ def _members(query: Query, arguments: members.ChoosingMembers) -> members.Member
     return query.board.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
 
 
+@answers(SHOW)
+def _show(query: Query, arguments: Showing) -> Details:
+    return details(query.board, arguments.get("name"), arguments.get("mesh"), query.now, query.wall)
+
+
 @answers(devices.LIST_DEVICES)
 def _list_devices(query: Query, arguments: InMesh) -> devices.DeviceList:
     board, view = query.board, query.board.find(arguments["mesh"])
@@ -144,12 +151,13 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     board = query.board
     source = arguments.get("source") or node_id(board.node)
     reports = [board.rules(view.id, query.wall) for view in sorted(board.meshes.values(), key=lambda view: view.name)]
+    resolve = board.lookup(query.wall).without_given_name
     failures = [LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")]
 
     def verdicts(source: str) -> Iterator[rules.Allowed]:
         for report in reports:
             try:
-                yield report.why(source, arguments["destination"], arguments.get("port") or "")
+                yield report.why(source, arguments["destination"], arguments.get("port") or "", resolve)
             except LocalError as error:
                 failures.append(error)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cached_property, reduce
 from operator import or_
 
@@ -140,12 +140,13 @@ class RulesReport:
             "unable": [row for row in map(self._enforcement_row, self._view.table) if row["state"] == "cannot"],
         }
 
-    def why(self, source: str, destination: str, port: str) -> Allowed:
-        """Whether a member reaches another one, and by which rule. Raises `LocalError`."""
+    def why(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> Allowed:
+        """Whether a member reaches another one, and by which rule. `resolve` replaces a given name by its target.
+        Raises `LocalError`."""
         signed = rules_of(self._current)
         question = Question(signed, self._entities, self._view.id, {self._view.id: self._view.name, **self._meshes})
         version = self._current.version if self._current is not None and signed.text is not None else 0
-        return {"mesh": self._view.name, **question.answer(source, destination, port), "version": version}
+        return {"mesh": self._view.name, **question.answer(source, destination, port, resolve), "version": version}
 
     def address_of(self, name: str) -> str:
         """The address by which other meshes know a member or a phone. Empty if there is no such one."""

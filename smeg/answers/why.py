@@ -10,19 +10,18 @@ from collections.abc import Iterable
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address
 
-from smeg.answers.mesh_view import MeshView, find_memberships
+from smeg.answers.lookup import find_host
+from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport, no_relay_reason, pruned_reason
-from smeg.answers.route_reports import RouteReports, Views
+from smeg.answers.route_reports import RouteReports
 from smeg.answers.sharers import range_notes, sharers_of
 from smeg.answers.unrouted import is_on_internet, why_unrouted
 from smeg.answers.withheld import MAX_NOTES
 from smeg.commands.routes import Step, Trace
-from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import host_prefix, overlay_prefix
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.membership.device_names import find_device
 from smeg.model.ipv4 import EVERYTHING, plain
 from smeg.model.kernel_routing import Address, Network
 from smeg.model.load_sharing import DEFAULT, part_of
@@ -146,40 +145,19 @@ class Tracer:
         with suppress(ValueError):
             to = IPv6Address(text)
             return to, self._name_at(to)
-        views, name = self._split_zone(text)
-        if (static_client := self._resolve_static_client(views, name)) is not None:
-            return static_client
-        # If the member is in several meshes, the paths are equally short, so take the first mesh by name.
-        view, key = min(find_memberships(views, name), key=lambda membership: membership[0].name)
-        return view.table[key].address, f"{view.display_name(key)} in {view.name}"
-
-    def _split_zone(self, text: str) -> tuple[Views, str]:
-        """The meshes in which to look for a name, and the name without its zone. A name from DNS or /etc/hosts, such as
-        web.home.smeg, names its mesh."""
-        labels = text.rstrip(".").split(".")
-        for end, mesh in enumerate(map(label_or_text, labels[1:-1]), 1):
-            found = {view.id: view for view in self._views.values() if mesh in (view.name, view.id)}
-            if found:
-                return found, ".".join(labels[:end])
-        return self._views, text
-
-    def _resolve_static_client(self, views: Views, text: str) -> tuple[IPv6Address, str] | None:
-        """The address of a static client, in the first mesh that has one of this name. Raises `LocalError`."""
-        for view in sorted(views.values(), key=lambda view: view.name):
-            clients = view.facts.at(self._wall).devices
-            address = find_device(clients, view.table, text)
-            if address is not None:
-                peer, client = clients[address]
-                return address, f"{client.name} of {view.display_name(peer)} in {view.name}"
-        return None
+        to = find_host(self._views, text, self._wall).address
+        return to, self._name_at(to)
 
     def _name_at(self, to: IPv6Address) -> str:
         for view in self._views.values():
             key = view.table.at_current_or_former(to)
             if key is not None:
                 return f"{view.display_name(key)} in {view.name}"
-        device = self._resolve_static_client(self._views, str(to))
-        return "" if device is None else device[1]
+        for view in self._views.values():
+            if (device := view.facts.at(self._wall).devices.get(to)) is not None:
+                peer, client = device
+                return f"{client.name} of {view.display_name(peer)} in {view.name}"
+        return ""
 
     def _steps_within(self, view: MeshView, to: IPv6Address) -> list[Step]:
         """The steps to an address inside one of this node's meshes."""

@@ -28,12 +28,13 @@ MAX_PINGED = 8
 
 @click.command()
 @click.argument("node", type=NODE)
-@click.option("--count", type=Whole(1, 10000), default=3, show_default=True, help="How many packets to send.")
+@click.option("-c", "--count", type=Whole(1, 10000), default=3, show_default=True, help="How many packets to send.")
 @with_settings
 def ping(settings: CliSettings, node: str, count: int) -> int:
     """Ping a member or address, and show the path to it.
 
-    The path is shown as by `smeg-cli why`. The exit status is 1 if there is no answer.
+    NODE can also be a device, or a name from `smeg-cli name add`. The path is shown as by `smeg-cli why`. The exit
+    status is 1 if there is no answer.
     """
     path = settings.ask(WHY({"destination": node}))
     if settings.machine_format is None:

@@ -139,7 +139,7 @@ def _show_forgotten(arguments: ChoosingDead, result: Forgotten) -> None:
     elif "node" in arguments:
         report("note", f"{arguments['node']} is forgotten already")
     else:
-        report("note", "nobody was forgotten; `smeg-cli members` shows since when members are dead")
+        report("note", "nobody was forgotten; `smeg-cli members --wide` shows since when members are dead")
     if result["admins"]:
         report("note", f"dead admins stay until `smeg-cli admin remove`: {_some_names(result['admins'])}")
     if result["older"]:

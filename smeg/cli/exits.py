@@ -9,7 +9,8 @@ import click
 from smeg.cli.parameters import NODE, Duration
 from smeg.cli.program import UNHEALTHY, report, report_error, shared_options, show_done, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
-from smeg.commands.exits import EXIT_OFFER, EXIT_USE
+from smeg.cli.tables import EVERYDAY_STATES, local_time, show_table
+from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, Advertiser, ExitList
 from smeg.errors import LocalError, Problem
 from smeg.limits import LONGEST_PAUSE
 from smeg.notation import duration_text
@@ -23,6 +24,35 @@ _STOP_OFFERING = "smeg-cli exit offer --stop"
 @shared_options
 def exit_() -> None:
     """Reach the internet through another member, or be an exit for others."""
+
+
+@exit_.command("list")
+@with_settings
+def list_(settings: CliSettings) -> None:
+    """List the exits, and show which this host uses."""
+    settings.show(settings.ask(EXITS({})), _show_exits)
+
+
+def _show_exits(result: ExitList) -> None:
+    chosen = set(result["uses_exits"])
+
+    def line(row: Advertiser, is_used: bool, remark: str) -> list[str]:
+        use = "in use" if is_used else "chosen" if row["node"] in chosen else ""
+        state = "this machine" if row["state"] == "self" else EVERYDAY_STATES.get(row["state"], row["state"])
+        return [row["name"], row["mesh"], state, use, remark]
+
+    lines = [line(row, row["used"], "" if row["ipv4"] else "carries only IPv6") for row in result["exits"]]
+    lines += [line(row, False, f"not available: {row['reason']}") for row in result["withheld"]]
+    if lines:
+        show_table(("EXIT", "MESH", "STATE", "USE", "REMARK"), sorted(lines), ("MESH",))
+    else:
+        report("note", "no other member is an exit; `smeg-cli exit offer` makes a machine an exit")
+    if result["offers"]:
+        report("note", "this machine is set to be an exit for the others")
+    if result["paused_until"]:
+        report("note", f"this host uses no exit until {local_time(result['paused_until'])}")
+    elif result["exits"] and not result["uses"]:
+        report("hint", "this host uses no exit; `smeg-cli exit use NAME` chooses one")
 
 
 @exit_.command()

@@ -28,6 +28,8 @@ COMMANDS = {
         Listed("leave-mesh", "meshes", "Leave MESH and remove its interface from this node."),
         Listed("list-meshes", "meshes", "List the meshes that this node is in."),
         Listed("members", "members", "List the members of MESH and their state."),
+        Listed("ip", "details", "Print the address of this machine, or of NAME."),
+        Listed("show", "details", "Show all about a member, a device or a given name."),
         Listed("evict", "evicting", "Remove NODE from MESH permanently, on all members."),
         Listed("forget", "evicting", "Remove dead members, without ending their tokens."),
         Listed("rotate-key", "rekeying", "Replace this node's WireGuard key in MESH."),

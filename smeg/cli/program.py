@@ -7,6 +7,8 @@ repeats it.
 
 from __future__ import annotations
 
+import atexit
+import gc
 import io
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -48,7 +50,8 @@ _SYNONYMS = {
     "evict": "remove kick ban",
     "forget": "prune tidy cleanup",
     "device list": "devices phones",
-    "members": "list ls peers nodes show address",
+    "members": "list ls peers nodes",
+    "ip": "address",
     "status": "info",
     "watch": "log logs events",
     "web": "page ui dashboard",
@@ -106,6 +109,8 @@ class Program(Sections):
         standalone_mode: bool = True,
         **extra: Any,
     ) -> Any:
+        # Python's last search for garbage would take a tenth of the time of a short command.
+        atexit.register(gc.freeze)
         open_closed()
         for stream in (sys.stdout, sys.stderr):
             if isinstance(stream, io.TextIOWrapper):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from smeg.cli.members import path_text
+from smeg.cli.members import path_fields
 from smeg.cli.parameters import MESH, NODE, MeshArgument, mesh_argument
 from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
@@ -132,32 +132,13 @@ def show_path(result: Trace) -> None:
 
 def _show_path_details(result: Trace) -> None:
     """Print the path to a member, and the endpoints that were tried."""
-    age = result.get("path_age", result.get("silent"))
-    size = result.get("packet_size")
-    fields = {
-        "path": path_text(result),
-        "reason": str(result.get("reason") or ""),
-        "since": "" if age is None else ago(age),
-        "largest packet": f"{size} bytes" if size else "",
-        "preshared key": _preshared_key_text(result),
-    }
-    show_fields([(name, value) for name, value in fields.items() if value])
+    show_fields([(name, value) for name, value in path_fields(result).items() if value])
     if rows := result.get("endpoints", []):
         click.echo()
         show_rows(
             rows,
             {"ENDPOINT": "endpoint", "TRIED BY": "by", "RESULT": "result", "WHEN": lambda row: ago(row.get("age"))},
         )
-
-
-def _preshared_key_text(row: Trace) -> str:
-    """The state of the preshared key of the tunnel with a member."""
-    state, age = row.get("preshared_key"), row.get("preshared_key_age")
-    if state in (None, "none"):
-        reason = row.get("preshared_key_reason")
-        return f"none: {reason}" if reason else str(state or "")
-    agreed = "from before smeg-node started" if age is None else f"agreed on {ago(age)}"
-    return agreed if state == "used" else f"{agreed}, used from the next handshake on"
 
 
 def show_allowed(result: Allowed) -> None:

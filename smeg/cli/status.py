@@ -5,9 +5,11 @@ The daemon finds the problems and notes of `status` in `smeg/answers/problems.py
 
 from __future__ import annotations
 
+import sys
+from collections.abc import Iterator
+
 import click
 
-from smeg.cli.members import relay_names
 from smeg.cli.parameters import MESH
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
@@ -16,14 +18,19 @@ from smeg.cli.tables import (
     cell_text,
     duration_text,
     labelled_fields,
+    local_time,
     print_labelled,
+    relay_names,
     short_id,
     show_fields,
     show_rows,
 )
 from smeg.commands.meshes import MeshRow
-from smeg.commands.node import METRICS, RELOAD, STATUS, DnsStatus, GossipStatus, Reloaded, Status
+from smeg.commands.node import METRICS, RELOAD, STATUS, DnsStatus, ExitStatus, GossipStatus, Reloaded, Status
 from smeg.errors import LocalError
+
+_EXIT = "::/0"
+_ADDRESSES = {"ipv4": "ipv4", "ipv6": "address"}
 
 
 @click.command()
@@ -31,6 +38,9 @@ from smeg.errors import LocalError
 @with_settings
 def status(settings: CliSettings, mesh: str | None) -> int:
     """Show whether smeg-node and its meshes are healthy.
+
+    The command also shows this machine's addresses, how many members are online, the exit in use, and what this machine
+    shares. Each problem ends with its code, which `smeg-cli manual problems` explains.
 
     The exit status is 3 if there is a problem. Notes do not count as problems.
     """
@@ -53,22 +63,19 @@ def status(settings: CliSettings, mesh: str | None) -> int:
 
 
 def show_status(result: Status) -> None:
-    healthy = "healthy" if result.get("healthy") is True else "not healthy"
-    fields = [("state", healthy), *labelled_fields(result, "name", "node", "version")]
-    fields.append(("uptime", duration_text(result.get("uptime"))))
-    if gossip := result.get("gossip"):
-        fields.append(("gossip", _gossip_text(gossip)))
-    if dns := result.get("names"):
-        fields.append(("names", _dns_text(dns)))
-    fields += [("role", _role_text(row)) for row in result.get("meshes", []) if row.get("role_reason")]
-    show_fields(fields)
+    """A terminal gets the everyday facts first. A pipe keeps the lines and the table of earlier releases in order."""
+    is_terminal = sys.stdout.isatty()
+    head = [("state", "healthy" if result.get("healthy") is True else "not healthy"), *labelled_fields(result, "name")]
+    everyday, daemon = list(_everyday_fields(result)), list(_daemon_fields(result, is_terminal))
+    show_fields([*head, *everyday, *daemon] if is_terminal else [*head, *daemon, *everyday])
     problems, notes = result.get("problems", []), result.get("notes", [])
     for found, label, colour in ((problems, "problem", "red"), (notes, "note", "yellow")):
         for problem in found:
-            print_labelled(label, cell_text(problem, "message"), colour)
+            code = f" [{problem['code']}]" if problem.get("code") else ""
+            print_labelled(label, cell_text(problem, "message") + code, colour)
             if problem.get("hint"):
                 print_labelled("hint".rjust(len(label)), cell_text(problem, "hint"), "cyan")
-    if rows := result.get("meshes", []):
+    if not is_terminal and (rows := result.get("meshes", [])):
         click.echo()
         columns: dict[str, Cell[MeshRow]] = {
             "NAME": "name",
@@ -81,11 +88,63 @@ def show_status(result: Status) -> None:
         }
         if any(row.get("via") for row in rows):
             columns["VIA"] = relay_names
-        show_rows(rows, columns, ("ID", "INTERFACE"))
+        show_rows(rows, columns)
     failing = [row for row in result.get("actors", []) if row.get("state") != "running" or row.get("last_error")]
     if failing:
         click.echo()
         show_rows(failing, {"NAME": "name", "STATE": "state", "RESTARTS": "restarts", "LAST ERROR": "last_error"})
+
+
+def _everyday_fields(result: Status) -> Iterator[tuple[str, str]]:
+    """No label is longer than `version`, because scripts may count on the column in which the values begin."""
+    meshes = result.get("meshes", [])
+    if not meshes:
+        yield "mesh", "none"
+    for row in meshes:
+        state, name = cell_text(row, "state"), cell_text(row, "name")
+        yield "mesh", name if state == "active" else f"{name} ({state})"
+        yield from ((label, cell_text(row, field)) for label, field in _ADDRESSES.items() if row.get(field))
+        if row.get("members"):
+            yield "online", _online_text(row)
+    # An older daemon does not say whether it uses an exit.
+    if "exit" in result:
+        yield "exit", _exit_text(result["exit"])
+    for offer in result.get("offers", []):
+        network = cell_text(offer, "network")
+        label, text = ("offers", "an exit") if network == _EXIT else ("shares", network)
+        yield label, text if offer.get("active") else f"{text} (not available to the members now)"
+
+
+def _online_text(mesh: MeshRow) -> str:
+    counts = [(mesh.get("online", mesh.get("alive")), mesh["members"], "member")]
+    if mesh.get("devices"):
+        counts.append((mesh.get("devices_online"), mesh["devices"], "device"))
+    return ", ".join(f"{online} of {total} {noun}{'' if total == 1 else 's'}" for online, total, noun in counts)
+
+
+def _exit_text(exit_: ExitStatus | None) -> str:
+    if exit_ is None:
+        return "none"
+    if exit_["paused_until"]:
+        return f"paused until {local_time(exit_['paused_until'])}"
+    if exit_["used"]:
+        return ", ".join(exit_["used"])
+    return f"none is available; set to use {', '.join(exit_['chosen']) or 'any exit'}"
+
+
+def _daemon_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:
+    yield "node", short_id(result, "node") if is_terminal else cell_text(result, "node")
+    yield from labelled_fields(result, "version")
+    yield "uptime", duration_text(result.get("uptime"))
+    if gossip := result.get("gossip"):
+        yield "gossip", _gossip_text(gossip)
+    if dns := result.get("names"):
+        yield "names", _dns_text(dns)
+    for row in result.get("meshes", []):
+        if row.get("role_reason"):
+            yield "role", _role_text(row)
+        if is_terminal and row.get("via"):
+            yield "via", f"{relay_names(row)} in {cell_text(row, 'name')}"
 
 
 def _role_text(mesh: MeshRow) -> str:

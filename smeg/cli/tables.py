@@ -1,7 +1,7 @@
 """Prints tables, fields and messages, and formats the values in the daemon's answers.
 
-Tables are drawn by rich on a terminal, and as plain aligned columns in a pipe. A missing value is shown as `-`, because
-the daemon may be of another release.
+Tables are plain aligned columns. Only a table that is too wide for a terminal is drawn by rich, which is slow to load.
+A missing value is shown as `-`, because the daemon may be of another release.
 
 Text from other nodes, such as their names, is printed with all control characters escaped. Otherwise a member could
 control the terminals of others.
@@ -14,7 +14,7 @@ import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from math import isfinite
-from typing import TextIO
+from typing import Any, TextIO
 
 import click
 
@@ -44,7 +44,8 @@ def clean(text: str) -> str:
 
 
 _STATE_COLOURS: Mapping[str, str] = {
-    "alive": "green",
+    "online": "green",
+    "unreachable": "red",
     "active": "green",
     "healthy": "green",
     "chosen": "green",
@@ -53,10 +54,11 @@ _STATE_COLOURS: Mapping[str, str] = {
     "standby": "blue",
     "waiting": "yellow",
     "quarantined": "yellow",
-    "pruned": "red",
     "not healthy": "red",
 }
 """The colours of cells that contain only a state."""
+EVERYDAY_STATES = {"alive": "online", "pruned": "offline"}
+"""The words for the states of members on a terminal."""
 
 
 def coloured(text: str, colour: str, err: bool = False) -> str:
@@ -106,6 +108,11 @@ def names_of(rows: Iterable[Row]) -> str:
     return ", ".join(cell_text(row, "name") for row in rows)
 
 
+def relay_names(row: Mapping[str, Any]) -> str:
+    """The names of the peers through which a client is reached."""
+    return " ".join(cell_text(each, "name") for each in row.get("via", []))
+
+
 def local_time(at: object) -> str:
     """A time in seconds since 1970 as the local date and time. Empty if there is none."""
     if not isinstance(at, int) or not 0 < at < 2**33:
@@ -116,9 +123,17 @@ def local_time(at: object) -> str:
 def show_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]], optional: Sequence[str] = ()) -> None:
     """Print a table with a line for each row. `columns` has the cell for each heading. `optional` is as in
     `show_table`."""
+    show_table(list(columns), _cells(rows, columns), optional)
+
+
+def show_whole_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> None:
+    """Like `show_rows`, but with all columns and unbroken lines, however narrow the terminal is."""
+    _print_aligned(list(columns), [[clean(cell) or "-" for cell in row] for row in _cells(rows, columns)])
+
+
+def _cells(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> list[list[str]]:
     cells = list(columns.values())
-    table = [[cell_text(row, cell) if isinstance(cell, str) else cell(row) for cell in cells] for row in rows]
-    show_table(list(columns), table, optional)
+    return [[cell_text(row, cell) if isinstance(cell, str) else cell(row) for cell in cells] for row in rows]
 
 
 def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: Sequence[str] = ()) -> None:
@@ -128,19 +143,89 @@ def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: 
     always get all columns.
     """
     cells = [[clean(cell) for cell in row] for row in rows]
-    if sys.stdout.isatty() and len(cells) <= _MAX_WRAPPED_ROWS:
-        # Only a terminal needs shutil, which loads three libraries for compression.
-        from shutil import get_terminal_size
-
-        width = get_terminal_size().columns
-        _draw(*_fitting_columns(columns, cells, optional, width), width)
+    if not sys.stdout.isatty():
+        _print_aligned(columns, [[cell or "-" for cell in row] for row in cells])
         return
-    lines = [list(columns), *([cell or "-" for cell in row] for row in cells)]
-    widths = [max(len(line[index]) for line in lines) for index in range(len(columns))]
-    template = "  ".join(f"{{:{width}}}" for width in widths)
-    head, *body = (template.format(*line).rstrip() for line in lines)
+    if "STATE" in columns:
+        at = columns.index("STATE")
+        for row in cells:
+            row[at] = EVERYDAY_STATES.get(row[at], row[at])
+    width = terminal_width()
+    columns, cells = _fitting_columns(columns, cells, optional, width)
+    if _total(_widths(columns, cells)) <= width or len(cells) > _MAX_WRAPPED_ROWS:
+        _print_aligned(columns, cells)
+    else:
+        _draw(columns, cells, width)
+
+
+def show_cut_table(columns: Sequence[str], rows: Iterable[Sequence[str]], steps: Iterable[tuple[str, int]]) -> None:
+    """Print a table with one line of the terminal for each row. Until the table fits, each step cuts a column down to
+    at most so many characters. A step to 0 leaves the column out. The first column has names, and keeps their ends."""
+    cells = [[clean(cell) for cell in row] for row in rows]
+    widths, limit = dict(zip(columns, _widths(columns, cells), strict=True)), terminal_width()
+    for column, least in steps:
+        excess = _total(list(widths.values())) - limit
+        if excess > 0 and least == 0:
+            del widths[column]
+        elif excess > 0:
+            widths[column] = min(widths[column], max(least, widths[column] - excess))
+    kept = [(index, widths[column]) for index, column in enumerate(columns) if column in widths]
+    head, *body = ([_cut(row[at], width, keeps_end=at == 0) for at, width in kept] for row in (columns, *cells))
+    _print_aligned(head, body)
+
+
+def _cut(text: str, width: int, keeps_end: bool) -> str:
+    if _length(text) <= width:
+        return text
+    end = text[len(text) - width // 3 :] if keeps_end else ""
+    start = text[:width]
+    while start and _length(f"{start}…{end}") > width:
+        start = start[:-1]
+    return f"{start}…{end}"
+
+
+def terminal_width() -> int:
+    # Only a terminal needs shutil, which loads three libraries for compression.
+    from shutil import get_terminal_size
+
+    return get_terminal_size().columns
+
+
+def _length(text: str) -> int:
+    """The width of a text. On a terminal, some characters are twice as wide as others, and some have no width."""
+    if text.isascii() or not sys.stdout.isatty():
+        return len(text)
+    from rich.cells import cell_len
+
+    return cell_len(text)
+
+
+def _widths(columns: Sequence[str], cells: list[list[str]]) -> list[int]:
+    return [max(map(_length, texts)) for texts in zip(columns, *cells, strict=True)]
+
+
+def _total(widths: Sequence[int]) -> int:
+    return sum(widths) + _GAP * (len(widths) - 1)
+
+
+def _print_aligned(columns: Sequence[str], cells: list[list[str]]) -> None:
+    widths, has_colour = _widths(columns, cells), uses_colour()
+
+    def line(row: Sequence[str]) -> str:
+        padded = (
+            (_with_state_colour(cell) if has_colour else cell) + " " * (width - _length(cell) + _GAP)
+            for cell, width in zip(row, widths, strict=True)
+        )
+        return "".join(padded).rstrip()
+
     # A single write prints thousands of lines at once.
-    click.echo("\n".join([click.style(head, bold=True) if uses_colour() else head, *body]))
+    click.echo("\n".join([click.style(line(columns), bold=True) if has_colour else line(columns), *map(line, cells)]))
+
+
+def _with_state_colour(cell: str) -> str:
+    """A state may be followed by a gap and more text."""
+    state, gap, rest = cell.partition(" " * _GAP)
+    return click.style(state, fg=_STATE_COLOURS[state]) + gap + rest if state in _STATE_COLOURS else cell
 
 
 def show_fields(fields: Iterable[tuple[str, str]]) -> None:
@@ -157,9 +242,9 @@ def _fitting_columns(
 ) -> tuple[list[str], list[list[str]]]:
     """The columns that fit into `width` characters, with gaps of `_GAP` characters."""
     kept = list(range(len(columns)))
-    widths = [max(len(row[index]) for row in [list(columns), *cells]) for index in kept]
+    widths = _widths(columns, cells)
     for name in optional:
-        if sum(widths[index] + _GAP for index in kept) - _GAP <= width:
+        if _total([widths[index] for index in kept]) <= width:
             break
         kept = [index for index in kept if columns[index] != name]
     return [columns[index] for index in kept], [[row[index] for index in kept] for row in cells]
@@ -177,7 +262,7 @@ def _unbroken_columns(columns: Sequence[str], cells: list[list[str]], width: int
 
 
 def _draw(columns: Sequence[str], cells: list[list[str]], width: int) -> None:
-    # Only a terminal needs rich, and loading it would slow down every script.
+    # Loading rich takes a third of the time of a command.
     from rich.console import Console
     from rich.table import Table
     from rich.text import Text
@@ -207,6 +292,13 @@ def duration_text(value: object) -> str:
         if count:
             parts.append(f"{count}{unit}")
     return " ".join(parts[:2]) or "0s"
+
+
+def rough_duration(seconds: float) -> str:
+    """A duration in its largest unit, such as `2 h`."""
+    units = (("d", 86400), ("h", 3600), ("min", 60))
+    unit, length = next((each for each in units if seconds >= each[1]), ("s", 1))
+    return f"{max(0, int(seconds // length))} {unit}"
 
 
 def size_text(value: object) -> str:

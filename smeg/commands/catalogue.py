@@ -7,6 +7,7 @@ from typing import Any
 
 from smeg.commands import (
     admins,
+    details,
     devices,
     exits,
     invitations,
@@ -22,7 +23,7 @@ from smeg.commands import (
 from smeg.commands.declaration import Command
 from smeg.errors import LocalError
 
-_TOPICS = (node, meshes, members, invitations, admins, profile, devices, routes, exits, shares, names, rules)
+_TOPICS = (node, meshes, members, details, invitations, admins, profile, devices, routes, exits, shares, names, rules)
 COMMANDS: tuple[Command[Any, Any], ...] = tuple(
     each for topic in _TOPICS for each in vars(topic).values() if isinstance(each, Command)
 )

@@ -13,6 +13,8 @@ class MeshRow(MeshName):
     """The version of the wireguard-go that runs the interface. Null with another backend, or if it is not known."""
     port: int | None
     address: str
+    ipv4: str | None
+    """This node's IPv4 address in the mesh, if it has one."""
     role: str
     """This node's role: peer or client."""
     role_reason: str
@@ -21,6 +23,10 @@ class MeshRow(MeshName):
     """If this node is a client: its relay, then the peers with a direct tunnel."""
     members: int
     alive: int
+    online: int
+    """The number of members whose `presence` is `online`, including this node."""
+    devices: int
+    devices_online: int
     leader: str | None
     """The id of the leader, which is the member that regularly asks who is alive."""
     leader_name: str

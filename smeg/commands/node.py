@@ -43,6 +43,22 @@ class Rights(TypedDict):
     """Why the daemon is root although its service asks for a user of its own; otherwise empty."""
 
 
+class ExitStatus(TypedDict):
+    chosen: list[str]
+    """The names of the exits that this node is set to use."""
+    used: list[str]
+    """The names of the exits to which this node routes its internet traffic now."""
+    paused_until: int | None
+    """When this node uses its exit again after `exit off --for`, in seconds since 1970."""
+
+
+class OwnOffer(TypedDict):
+    network: str
+    """A network that this node is set to share. `::/0` means that the node is set to be an exit."""
+    active: bool
+    """Whether the node advertises the network now."""
+
+
 class Status(TypedDict):
     version: str
     node: str
@@ -58,6 +74,9 @@ class Status(TypedDict):
     gossip: GossipStatus
     long_names: list[str]
     """The names of members that have no short name on this host."""
+    exit: ExitStatus | None
+    """Null if this node is not set to use an exit."""
+    offers: list[OwnOffer]
     names: NotRequired[DnsStatus]
     uplink: NotRequired[Uplink]
     """Whether the targets of `exitProbe` answer."""

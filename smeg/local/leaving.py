@@ -76,7 +76,7 @@ class Leaving:
         if arguments.get("node") is None and (members := self._renewing.members_with_old_rights()):
             names = ", ".join(sorted(member.record.name for member in members))
             message = f"the changed rights of {names} are not in force yet, and the change is lost if this node leaves"
-            hint = "wait until `smeg-cli members` shows the new rights, or repeat the change on another admin"
+            hint = "wait until `smeg-cli show NAME` shows the new rights, or repeat the change on another admin"
             losses.append(Problem("rights-not-adopted", message, hint))
         return Change(answer={"losses": [problem_row(problem) for problem in losses]})
 

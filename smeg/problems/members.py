@@ -161,5 +161,5 @@ OLDER_VERSION = ProblemKind(
     "older-version",
     Gravity.NOTE,
     "Members run an older version than the node.",
-    "upgrade smeg-node there; `smeg-cli members` shows the versions",
+    "upgrade smeg-node there; `smeg-cli members --wide` shows the versions",
 )

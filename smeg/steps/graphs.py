@@ -42,6 +42,7 @@ class GraphFields(TypedDict):
 def fetch_graph(ask: Ask, meshes: Sequence[str]) -> Graph:
     """The graph of some meshes, or of all. Raises `SmegError`."""
     members = {}
+    devices = []
     references = []
     known = ask(LIST_MESHES({})).get("meshes", [])
     for name in meshes or [str(mesh.get("id", "")) for mesh in known]:
@@ -49,9 +50,10 @@ def fetch_graph(ask: Ask, meshes: Sequence[str]) -> Graph:
         mesh = answer["mesh"]
         references.append(mesh)
         members[str(mesh.get("id", ""))] = answer.get("members", [])
+        devices += answer.get("statics", [])
     names = {mesh.get("name") for mesh in references}
     routes = ask(ROUTES({"mesh": None})).get("routes", [])
-    return graph_of(references, members, [row for row in routes if row.get("mesh") in names])
+    return graph_of(references, members, [row for row in routes if row.get("mesh") in names], devices)
 
 
 def graph_fields(graph: Graph) -> GraphFields:

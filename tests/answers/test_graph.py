@@ -44,6 +44,14 @@ def way(prefix: str, path: list[str], bridges: list[str], state: str = "chosen")
     return {"mesh": path[0], "prefix": prefix, "node": "bridge", "path": path, "bridges": bridges, "state": state}
 
 
+def test_a_device_is_drawn_beside_its_peer() -> None:
+    device = {"name": "tablet", "address": "fd00::9", "peer": "one", "presence": "offline"}
+    graph = graph_of(MESHES, MEMBERS, [], [device])
+    assert ("device fd00::9", "node one", Link.RELAYED) in graph.edges
+    assert "tablet\\n(offline)" in dot(graph)
+    assert "tablet<br/>(offline)" in mermaid(graph)
+
+
 def drawn(routes: list[dict[str, Any]]) -> Graph:
     return graph_of(MESHES, MEMBERS, routes)
 

@@ -30,6 +30,7 @@ OTHER_NAMES = {
     "watch": "events", "why": "allowed", "name add": "add_name", "name forward": "forward_domain",
     "name remove": "remove_name", "name list": "list_names", "name accept": "accept_domain",
     "name decline": "decline_domain", "web list": "web_list", "web remove": "web_remove", "web off": "web_off",
+    "ip": "show", "exit list": "exits",
 }  # fmt: skip
 """The id of the operation for each command, where it differs."""
 TERMINAL = {
@@ -59,6 +60,9 @@ ELSEWHERE = {
     "history --verify": "this needs no daemon",
     "exit offer --stop": "an operation of its own",
     "inventory --list": "the answer always has this form",
+    "members --wide": "the answer has all fields",
+    "ip --ipv4": "the answer has both addresses",
+    "ip --ipv6": "the answer has both addresses",
     "routes --offered": "the answer has both",
     "rules show --lost": "the answer has both",
     "export --static": "an operation of its own",

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import pty
 import re
 import subprocess
 import sys
@@ -10,6 +12,8 @@ from pathlib import Path
 
 from scenarios.real.hosts import World
 from tests.budgets.judging import check
+from tests.cli.commands import STATUS, process
+from tests.helpers.canned_daemon import canned_daemon
 from tests.helpers.nodes import GENEROUS, ask_daemon, control_socket, wait_for
 
 HEADROOM = 0.01
@@ -34,6 +38,18 @@ def test_the_root_helper(tmp_path: Path) -> None:
     report = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=GENEROUS).stderr
     assert "forked" in report.splitlines(), report
     check({"modules-of-root-helper": modules(report)}, HEADROOM)
+
+
+def test_the_libraries_of_status_on_a_terminal(tmp_path: Path) -> None:
+    """A library such as rich costs more time than all of the project's own modules together."""
+    terminal, end = pty.openpty()
+    with canned_daemon(tmp_path / "run" / "control.sock") as daemon, open(terminal), open(end) as output:
+        daemon.answers["status"] = STATUS
+        with process(daemon.path, "status", stdout=output, env={**os.environ, **VERBOSE, "COLUMNS": "60"}) as status:
+            report = status.communicate(timeout=GENEROUS)[1].decode(errors="replace")
+    # The modules before the project's first module depend on the installation.
+    packages = set(re.findall(r"import '([a-z]\w*)[\w.]*' #", report.partition("import 'smeg' #")[2]))
+    check({"libraries-of-status": Counter(packages - sys.stdlib_module_names - {"smeg"})}, 0)
 
 
 def test_a_daemon_with_a_mesh_and_the_command_status(world: World) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import pty
 import select
 import subprocess
 import sys
@@ -99,3 +100,17 @@ def read_terminal(terminal: int) -> str:
             break
         read += part
     return read.decode()
+
+
+def on_terminal(daemon: CannedDaemon, command: str, columns: int = 80, **variables: str) -> str:
+    """The output of a command on a terminal of this width."""
+    terminal, end = pty.openpty()
+    environment = {**os.environ, "COLUMNS": str(columns), "TERM": "xterm", "LANG": "C.UTF-8", **variables}
+    try:
+        with process(daemon.path, *command.split(), stdout=end, env=environment) as showing:
+            os.close(end)
+            shown = read_terminal(terminal)
+        assert showing.returncode == 0
+        return shown
+    finally:
+        os.close(terminal)

@@ -95,4 +95,4 @@ def test_commands_and_pages_in_messages_and_help_texts_exist() -> None:
     assert wrong == []
     assert pages >= {"dns", "configuration", "scenarios"}
     for page in pages:
-        assert CliRunner().invoke(cli, ["manual", page]).stdout.startswith("# ")
+        assert re.match(r"(<!--.*-->\n)?# ", CliRunner().invoke(cli, ["manual", page]).stdout)

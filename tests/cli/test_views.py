@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import pty
 from contextlib import redirect_stderr, redirect_stdout
 from io import StringIO
 from typing import Any
@@ -15,7 +14,7 @@ from hypothesis import strategies as st
 from smeg.cli import members, meshes, routes, status
 from smeg.cli.tables import clean
 from smeg.decoding import without_shaping
-from tests.cli.commands import LONG, MADE, MEMBER, ROUTE, STATUS, WHY, process, read_terminal, run
+from tests.cli.commands import LONG, MADE, MEMBER, ROUTE, STATUS, WHY, on_terminal, process, run
 from tests.helpers.canned_daemon import CannedDaemon
 
 
@@ -30,7 +29,7 @@ def test_status_shows_problems_and_hides_healthy_actors(daemon: CannedDaemon) ->
     for words in (
         "not healthy",
         "1h 2m",
-        "problem: no device\n       : at all\n",
+        "problem: no device\n       : at all [device-failed]\n",
         "hint: look",
         "gone",
     ):
@@ -47,7 +46,7 @@ def test_members_shows_the_age_of_a_preshared_key_if_it_is_known(
 ) -> None:
     daemon.answers["members"] = {"members": [{**MEMBER, "preshared_key": "agreed", **age}]}
     head, row = run(daemon, "members", "paris").stdout.splitlines()
-    assert row[head.index("PRESHARED KEY") :].strip() == shown
+    assert row[head.index("PRESHARED KEY") : head.index("TAGS")].strip() == shown
 
 
 def test_a_table_in_a_pipe_is_aligned_columns_without_tabs(daemon: CannedDaemon) -> None:
@@ -88,23 +87,9 @@ def test_a_members_name_cannot_write_to_the_terminal(daemon: CannedDaemon) -> No
     assert remarks.count("\\x1b[2J\\u202eevil[red]\\n") == 2
 
 
-def shown_at(daemon: CannedDaemon, columns: int, command: str = "members paris") -> str:
-    """The output of a command on a terminal of this width."""
-    terminal, end = pty.openpty()
-    environment = {**os.environ, "COLUMNS": str(columns), "TERM": "xterm", "LANG": "C.UTF-8"}
-    try:
-        with process(daemon.path, *command.split(), stdout=end, env=environment) as showing:
-            os.close(end)
-            shown = read_terminal(terminal)
-        assert showing.returncode == 0
-        return shown
-    finally:
-        os.close(terminal)
-
-
 def test_a_table_on_a_terminal_is_drawn(daemon: CannedDaemon) -> None:
     daemon.answers["members"] = {"members": [{**MEMBER, "name": "\x1b[2Jevil[red]"}]}
-    shown = shown_at(daemon, 200)
+    shown = on_terminal(daemon, "members paris", 200)
     assert "\x1b[1m" in shown, "the heads are bold"
     assert "\\x1b[2Jevil[red]" in shown
     assert "\x1b[2J" not in shown
@@ -114,24 +99,27 @@ def test_colours_are_for_a_terminal_whose_owner_wants_them(
     daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     daemon.answers["members"] = {"members": [MEMBER] * 300}
-    coloured = shown_at(daemon, 200)
+    coloured = on_terminal(daemon, "members paris", 200)
     monkeypatch.setenv("NO_COLOR", "1")
     assert "\x1b[" in coloured
-    assert "\x1b[" not in shown_at(daemon, 200)
+    assert "\x1b[" not in on_terminal(daemon, "members paris", 200)
     change = {"gained": True, "from": "ada", "to": "web", "services": "ssh"}
     daemon.answers["rules-check"] = {"mistakes": [], "warnings": [], "changes": [change]}
-    assert shown_at(daemon, 200, "rules diff paris /dev/null").strip() == "gain  ada: ssh on web"
+    assert on_terminal(daemon, "rules diff paris /dev/null").strip() == "gain  ada: ssh on web"
 
 
 def test_a_narrow_terminal_gets_fewer_columns_and_whole_addresses(daemon: CannedDaemon) -> None:
+    address = "fdd1:92bd:6c54:ce20:87c0:1bac:60b7:1234"
+    daemon.answers["routes"] = {"routes": [{**ROUTE, "prefix": address, "rule": "some words " * 9}]}
+    wide, narrow = on_terminal(daemon, "routes", 250), on_terminal(daemon, "routes")
+    assert "PARTS" in wide
+    assert "PARTS" not in narrow
+    assert address in narrow, "others are broken between words before an address is broken"
+
+
+def test_wide_members_has_all_columns_on_any_terminal(daemon: CannedDaemon) -> None:
     daemon.answers["members"] = {"members": [MEMBER]}
-    wide, narrow = shown_at(daemon, 200), shown_at(daemon, 80)
-    assert "SENT" in wide
-    assert "SENT" not in narrow
-    assert str(MEMBER["address"]) in narrow
-    long = {"address": "fdd1:92bd:6c54:ce20:87c0:1bac:60b7:1234", "path": "relay", "relay": "lyon", "round_trip_ms": 12}
-    daemon.answers["members"] = {"members": [{**MEMBER, **long}]}
-    assert long["address"] in shown_at(daemon, 80), "others are broken between words before an address is broken"
+    assert "PRESHARED KEY" in on_terminal(daemon, "members paris --wide", 60)
 
 
 def test_a_terminal_that_lacks_a_letter_shows_its_code(daemon: CannedDaemon) -> None:

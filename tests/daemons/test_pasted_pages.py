@@ -182,7 +182,7 @@ def test_the_internet_is_reached_through_an_exit(world: World, pair: Machines) -
     pair["server"].run(["ip", "route", "add", "default", "via", "198.51.100.1"])
     with reading(pair, "use-an-exit") as reader:
         reader.paste("server", "desktop")
-        reader.check("desktop", "::/0")
+        reader.check("desktop", "in use")
         assert pair.pings("desktop", "198.51.100.1")
         reader.paste("desktop")
     assert not pair.pings("desktop", "198.51.100.1")
@@ -239,7 +239,7 @@ def test_a_name_follows_a_new_key(pair: Machines) -> None:
 def test_the_service_returns_to_its_mesh(alone: Machines) -> None:
     with reading(alone, "start-at-boot") as reader:
         reader.paste("server", "server", "server")
-        reader.check("server", "active")
+        reader.check("server", "mesh:    home")
 
 
 @pytest.mark.parametrize("ran_up_first", [False, True])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -19,7 +18,7 @@ from tests.helpers.qr_codes import BLACK, draw_terminal, scanned
 
 RESOLVER = "203.0.113.53"
 COLUMNS = 200
-ONLY_LOOKS = ("ping", "sudo smeg-cli members", "sudo smeg-cli status", "sudo smeg-cli device list")
+ONLY_LOOKS = ("ping", *(f"sudo smeg-cli {command}" for command in ("members", "show", "status", "device list")))
 """These commands are repeated until they print the expected text, because the test types faster than a reader."""
 
 
@@ -52,17 +51,6 @@ def set_the_scene(world: World) -> tuple[Machines, Phone]:
     return machines, phone
 
 
-def with_shown_columns(output: str, shown: str) -> str:
-    """The output without those columns of its table that the page lacks. On a narrower terminal `members` leaves out
-    columns itself, but its choice depends on the lengths of random addresses."""
-    table, gap, rest = output.partition("\n\n")
-    lines = table.split("\n")
-    for title in reversed(list(re.finditer(r"(\w+(?: \w+)*) *", lines[0]))):
-        if title[1] not in shown.splitlines()[0]:
-            lines = [line[: title.start()] + line[title.end() :] for line in lines]
-    return "\n".join(lines) + gap + rest
-
-
 def type_and_compare(machines: Machines, name: str, command: str, shown: str) -> str:
     """Run a command, compare its output with the text that the page shows, and return the output."""
     block = f"export COLUMNS={COLUMNS} LINES=100\n{command}"
@@ -73,8 +61,6 @@ def type_and_compare(machines: Machines, name: str, command: str, shown: str) ->
 
     def look() -> str:
         output = click.unstyle(machines.attempt(name, block).stdout)
-        if command.endswith("members"):
-            output = with_shown_columns(output, shown)
         return shown if printed_as_shown(output, shown) else output
 
     wait_for_value(f"{name}$ {command}", look, shown, 20)

@@ -27,6 +27,7 @@ from tests.measuring import (
     relays,
     rules,
     spread,
+    status_time,
 )
 
 
@@ -79,6 +80,7 @@ PARTS: dict[str, Part | TimedPart] = {
     "spread": Part(spread.measure, 3000, 300),
     "beside": Part(beside.measure, 20, 5),
     "costs": Part(costs.measure, 20, 5),
+    "status": Part(status_time.measure, 21, 7),
     "names": Part(names.measure, 3000, 300),
     "rules": Part(rules.measure, 3000, 300),
     "relays": Part(relays.measure, 3, 1),

@@ -89,7 +89,7 @@ def _dead_called(directory: MemberDirectory, text: str) -> list[Member]:
     evict = f"`smeg-cli evict {directory.mesh_name} {text}`"
     if member.key in directory.quarantined:
         raise LocalError("not-dead", f"{member.record.name} is in quarantine", f"remove it with {evict}")
-    hint = f"wait until `smeg-cli members` shows it as pruned; run `smeg-cli leave-mesh` there; or use {evict}"
+    hint = f"wait until `smeg-cli members` shows it as offline; run `smeg-cli leave-mesh` there; or use {evict}"
     raise LocalError("not-dead", f"{member.record.name} is not known to be dead", hint)
 
 

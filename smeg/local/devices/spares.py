@@ -65,7 +65,7 @@ def find_spare(context: MeshContext, name: str, renewed: StaticClient | None) ->
         reason = f"it is the spare of {MAX_AS_SPARE} devices already"
     else:
         return spare
-    hint = "name another peer: `smeg-cli members` lists them"
+    hint = "name another peer: `smeg-cli members --wide` lists them"
     raise LocalError("bad-spare", f"{spare.record.name} cannot be the spare: {reason}", hint)
 
 

@@ -1,0 +1,52 @@
+"""The answer of `show` and `ip`: all that this node knows about one member, device or given name."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from ipaddress import IPv4Address
+
+from smeg.answers.dashboard import Dashboard
+from smeg.answers.lookup import Host
+from smeg.answers.members import member_rows, static_client_rows
+from smeg.answers.mesh_view import MeshView
+from smeg.commands.details import Details
+from smeg.documents.addresses import node_id
+from smeg.errors import LocalError
+
+
+def details(board: Dashboard, text: str | None, mesh: str | None, now: float, wall: int) -> Details:
+    """Without a text, the answer is about this node. Raises `LocalError`."""
+    lookup = board.lookup(wall, mesh or "")
+    if text is None and len(lookup.views) > 1:
+        names = ", ".join(sorted(view.name for view in lookup.views.values()))
+        raise LocalError("ambiguous-mesh", f"this node is in several meshes: {names}", "choose one with --mesh")
+    text = node_id(board.node) if text is None else text
+    given = lookup.given(text)
+    if given is None:
+        return _of_host(board, lookup.host(text), now, wall)
+    answer = _empty(given.view)
+    # The state of the name says why it has no target.
+    with suppress(LocalError):
+        target = lookup.target(given)
+        if isinstance(target, IPv4Address):
+            answer["ipv4"] = str(target)
+        else:
+            answer = _of_host(board, Host(given.view, given.view.table[target].address), now, wall)
+    return {**answer, "given_name": board.names(given.view).row(given.name)}
+
+
+def _of_host(board: Dashboard, host: Host, now: float, wall: int) -> Details:
+    view, address = host.view, str(host.address)
+    answer: Details = {**_empty(view), "address": address}
+    key = view.table.at(host.address)
+    if key is None:
+        (device,) = (row for row in static_client_rows(view, board.node, wall, board.zone) if row["address"] == address)
+        return {**answer, "ipv4": device["ipv4"], "device": device}
+    (member,) = member_rows(view, board.node, (view.state_of(key),), now, wall, only=key)
+    report, given = board.names(view), view.facts.settings.given_names.by_key.values()
+    names = [report.row(each)["name"] for each in given if each.target == key and not each.is_forwarded]
+    return {**answer, "ipv4": member.get("ipv4"), "member": member, "names": names}
+
+
+def _empty(view: MeshView) -> Details:
+    return Details(mesh=view.reference, address=None, ipv4=None, member=None, device=None, given_name=None, names=[])

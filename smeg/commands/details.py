@@ -1,0 +1,33 @@
+"""The command that looks up one member, device or given name."""
+
+from typing import Annotated, NotRequired, TypedDict
+
+from smeg.commands.declaration import Command, Http
+from smeg.commands.members import DeviceRow, MemberRow
+from smeg.commands.names import NameRow
+from smeg.commands.values import InAnyMesh, MeshName, Value
+
+
+class Showing(InAnyMesh):
+    name: NotRequired[Annotated[str, Value(low=1, high=256, example="web")] | None]
+    """The name, id or address of a member or a device, or a name that an admin has given. The default is this node."""
+
+
+class Details(TypedDict):
+    mesh: MeshName
+    address: str | None
+    """The IPv6 address to which the name leads, if there is one."""
+    ipv4: str | None
+    """The IPv4 address to which the name leads, if there is one."""
+    member: MemberRow | None
+    device: DeviceRow | None
+    given_name: NameRow | None
+    """Set if an admin has given the name. If the name leads to a member, `member` is set as well."""
+    names: list[str]
+    """All given names that lead to the member."""
+
+
+SHOW = Command(
+    "show", Showing, Details, "All that this node knows about a member, a device or a given name.",
+    by="control", who="viewers", needs=("members",), http=Http("GET /show"),
+)  # fmt: skip

@@ -1,0 +1,72 @@
+"""`show`, `ip`, `ping` and `why` find members, devices and given names in the same way."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from scenarios.simulated.simulation import Host
+from smeg.answers.details import details
+from smeg.answers.queries import QUERIES, Query
+from smeg.cli.details import show_details
+from smeg.commands.rules import ALLOWED
+from smeg.documents.keys import wireguard_text
+from smeg.errors import LocalError
+from tests.local.worlds import formed_mesh
+
+
+@pytest.fixture(scope="module")
+def hosts() -> list[Host]:
+    world = formed_mesh(2)
+    admin, other = world.hosts
+    other.ask("add-device", mesh="demo", name="phone", wireguard=wireguard_text(b"p" * 32))
+    for name in ("wiki", "*.apps.demo.smeg", "git.example.org"):
+        admin.ask("add-name", mesh="demo", name=name, target=other.name)
+    admin.ask("add-name", mesh="demo", name=f"*.{other.name}.demo.smeg", target=admin.name)
+    admin.ask("forward-domain", mesh="demo", domain="office.lan", target=other.name)
+    world.run(3)
+    return world.hosts
+
+
+def show(host: Host, text: str | None) -> Any:
+    return details(host.dashboard, text, None, 0.0, host.runtime.wall())
+
+
+@pytest.mark.parametrize("name", ["wiki", "Wiki.demo.smeg.", "any.apps.demo.smeg"])
+def test_a_given_name_leads_to_its_member(hosts: list[Host], name: str) -> None:
+    admin, other = hosts
+    wall, found = admin.runtime.wall(), show(admin, name)
+    assert (found["member"]["name"], found["given_name"]["target"]) == (other.name, other.name)
+    assert admin.dashboard.why(name, wall)["destination"] == found["address"] == show(other, None)["address"]
+    assert QUERIES[ALLOWED](Query(admin.dashboard, 0.0, wall), {"destination": name, "port": "80"})["to"] == other.name
+
+
+def test_a_device_comes_before_a_wildcard_and_is_found_by_its_address(hosts: list[Host]) -> None:
+    admin, other = hosts
+    found = show(admin, f"phone.{other.name}.demo.smeg")
+    assert (found["device"]["name"], found["given_name"]) == ("phone", None)
+    assert show(admin, found["address"]) == show(admin, "phone") == found
+
+
+@pytest.mark.parametrize(
+    ("name", "reason"),
+    [("git.example.org", "not accepted"), ("db.office.lan", "only the DNS server"), ("nobody", "no member")],
+)
+def test_a_name_without_an_address_says_why(hosts: list[Host], name: str, reason: str) -> None:
+    with pytest.raises(LocalError, match=reason):
+        hosts[0].dashboard.why(name, hosts[0].runtime.wall())
+
+
+@pytest.mark.parametrize(
+    ("name", "line"),
+    [
+        (None, "is: this machine"),
+        ("wiki", "given name: wiki.demo.smeg"),
+        ("phone", "device of: host"),
+        ("office.lan", "forwarded to: host"),
+    ],
+)
+def test_each_kind_is_printed(hosts: list[Host], name: str | None, line: str, capsys) -> None:
+    show_details(show(hosts[0], name))
+    assert line in " ".join(capsys.readouterr().out.split())
