@@ -15,6 +15,7 @@ PLACES = (
     "paris", "tokyo", "lagos", "lima", "oslo", "delhi", "quito", "cairo", "seoul", "porto", "turin", "perth", "miami",
     "accra", "dakar", "hanoi", "izmir", "kyoto", "leeds", "malmo",
 )  # fmt: skip
+PRESENCE = {"alive": "online", "daemon-down": "online", "pruned": "offline", "quarantined": "unknown"}
 NOW = 1_790_000_000
 Row = dict[str, Any]
 
@@ -92,6 +93,7 @@ class Meshes:
         name = next(name for name in self.members if mesh in (name, node_id(name)))
         self._asked += 1
         for number, row in enumerate(self.members[name]):
+            row["presence"] = PRESENCE[row["state"]]
             if row["received"] and not row["self"]:
                 row["received"] += int(40_000 * (1.15 + sin(self._asked / 7 + number)) * self.chance.uniform(0.7, 1.3))
                 row["sent"] += int(25_000 * (1.1 + sin(self._asked / 5 + 2 * number)) * self.chance.uniform(0.7, 1.3))

@@ -16,13 +16,18 @@ if TYPE_CHECKING:
 
 @contextmanager
 def opened(
-    browser: Browser, api: Service, animated: bool = False, refused: Collection[int] = (), width: int = 1100
+    browser: Browser,
+    api: Service,
+    animated: bool = False,
+    refused: Collection[int] = (),
+    width: int = 1100,
+    height: int = 700,
 ) -> Iterator[Page]:
     """Opens the page with the token, and waits until it is live. Errors in the page and requests to other sites fail
     the test, except responses with the HTTP statuses in `refused`. Animations are off by default, because they keep
     a processor busy."""
     context = browser.new_context(
-        viewport={"width": width, "height": 700}, reduced_motion="no-preference" if animated else "reduce"
+        viewport={"width": width, "height": height}, reduced_motion="no-preference" if animated else "reduce"
     )
     context.set_default_timeout(1000 * GENEROUS)
     page = context.new_page()
@@ -54,13 +59,13 @@ def wait_for_message(page: Page, words: str) -> None:
     page.locator("#toasts").get_by_text(words, exact=True).wait_for()
 
 
-def open_menu(page: Page, item: str) -> None:
-    page.get_by_role("button", name="More…").click()
-    page.locator("dialog").get_by_role("button", name=item).click()
+def open_tab(page: Page, name: str) -> None:
+    page.get_by_role("link", name=name, exact=True).click()
+    page.locator("#tabs [aria-current]", has_text=name).wait_for()
 
 
 def open_rules(page: Page) -> None:
-    open_menu(page, "Rules Who may")
+    open_tab(page, "Rules")
     rules_text(page).wait_for()
 
 
@@ -69,4 +74,5 @@ def rules_text(page: Page) -> Locator:
 
 
 def press(page: Page, name: str) -> None:
-    page.locator("dialog").get_by_role("button", name=name, exact=True).click()
+    """Press a button in the dialog, or in the page if no dialog is open."""
+    page.locator("dialog[open], body:not(:has(dialog[open])) main").get_by_role("button", name=name, exact=True).click()

@@ -19,7 +19,7 @@ from smeg.dns_labels import label, readable
 from smeg.errors import LocalError, Problem
 from tests.api.api_service import Service, api_service
 from tests.api.canned_meshes import alone, many, node_id, twenty
-from tests.api.pages import open_menu, open_rules, opened, press, row, rules_text, until, wait_for_message
+from tests.api.pages import open_rules, open_tab, opened, press, row, rules_text, until, wait_for_message
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
 from tests.helpers.nodes import wait_for
@@ -82,33 +82,37 @@ def test_twenty_nodes_are_shown_with_their_states_and_events(
 ) -> None:
     made = twenty()
     made.serve(daemon)
+    daemon.answers["history"] = {"entries": [], "missing": 0}
     with opened(browser, api, animated=True) as page:
-        assert page.get_by_role("tab").all_inner_texts() == ["All20", "europe14", "asia9"]
+        assert page.locator("#meshes button").all_inner_texts() == ["All20", "europe14", "asia9"]
         chips = page.locator("#chips button").all_inner_texts()
-        assert [" ".join(chip.split()) for chip in chips] == ["alive 20", "daemon-down 1", "pruned 1", "quarantined 1"]
+        words = [" ".join(chip.split()) for chip in chips]
+        assert words == ["online 20", "daemon-down 1", "offline 1", "quarantined 1"]
         page.locator("#search").fill("laptop-ada")
         row(page, "laptop-ada").click()
         page.get_by_role("heading", name="laptop-ada").wait_for()
         page.get_by_role("button", name="Path from here").click()
         page.locator("#path").get_by_text("paris-1 → porto-1 → laptop-ada").wait_for()
-        page.locator("#search").fill("")
         page.locator("#search").fill("phone-ada")
         row(page, "phone-ada").click(modifiers=["Shift"])
         page.locator("#path").get_by_text("laptop-ada → porto-1 → turin-1 → phone-ada").wait_for()
+        open_tab(page, "History")
         page.locator("#events").get_by_role("button", name="cairo-1").click()
         page.locator("#detail").get_by_role("heading", name="Events").wait_for()
+        open_tab(page, "Map")
         # The signs of the states differ in shape, not only in colour.
         signs = page.evaluate(
             "() => [...document.querySelectorAll('#legend svg')].map((sign) =>"
-            " sign.classList[1] === 'alive' ? sign.innerHTML : sign.querySelector('.mark').getAttribute('d'))"
+            " sign.classList[1] === 'online' ? sign.innerHTML : sign.querySelector('.mark').getAttribute('d'))"
         )
         assert len(set(signs)) == len(signs) == 7
 
-        page.locator("#search").fill("")
+        open_tab(page, "History")
         made.members["europe"][2]["state"] = "pruned"
         made.happened("pruned", "europe", "turin-1")
         page.locator("#events li").first.get_by_text("turin-1").wait_for()
-        page.locator("#chips").get_by_text("pruned 2").wait_for()
+        open_tab(page, "Machines")
+        page.locator("#chips").get_by_text("offline 2").wait_for()
 
 
 @pytest.mark.long
@@ -116,7 +120,7 @@ def test_three_thousand_are_sorted_filtered_and_scrolled_with_few_rows_in_the_pa
     browser: Browser, daemon: CannedDaemon, api: Service
 ) -> None:
     many(3000).serve(daemon)
-    with opened(browser, api) as page:
+    with opened(browser, api, width=1440) as page:
         page.locator("#shown").get_by_text("3,000 members", exact=True).wait_for()
         assert page.locator("#table").get_attribute("aria-rowcount") == "3001"
         assert page.locator(".rows .row").count() < 40
@@ -124,7 +128,7 @@ def test_three_thousand_are_sorted_filtered_and_scrolled_with_few_rows_in_the_pa
         until(page, "document.querySelector('#shown').textContent.includes('of 3,000 shown')")
         # The rows are updated in the next frame.
         states = "[...document.querySelectorAll('.rows .cell.state')].map(cell => cell.innerText)"
-        until(page, f"new Set({states}).size === 1 && {states}[0] === 'pruned'")
+        until(page, f"new Set({states}).size === 1 && {states}[0] === 'offline'")
         page.locator("#search").fill("")
         page.get_by_role("button", name="Received").click()
         page.locator("#table").press("End")
@@ -197,11 +201,11 @@ def test_a_share_that_displaces_another_can_be_undone(browser: Browser, daemon: 
     ]
     meshes = [{"name": "paris", "id": node_id("paris"), "may_share": True}]
     daemon.answers |= {"shares": {"shares": shares, "meshes": meshes}, "share": {}, "unshare": {}}
+    daemon.answers["exits"] = {"exits": [], "meshes": []}
     with opened(browser, api) as page:
-        page.get_by_role("button", name="More…").click()
-        page.get_by_role("button", name="Shared networks").click()
-        page.get_by_label("Share a network of this host").fill(office)
-        page.get_by_role("button", name="Share", exact=True).click()
+        open_tab(page, "Networks and exits")
+        page.get_by_label("Network address").fill(office)
+        press(page, "Share from paris-1")
         page.locator("dialog").get_by_text(f"This takes {office} from rome").wait_for()
         press(page, "Stop sharing")
         page.get_by_text(f"{office} is not shared").wait_for()
@@ -210,11 +214,11 @@ def test_a_share_that_displaces_another_can_be_undone(browser: Browser, daemon: 
 @pytest.mark.long
 def test_a_button_in_a_table_shows_why_its_request_failed(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
     alone().serve(daemon)
+    daemon.answers["admin-list"] = {"admins": [], "root": False}
     daemon.answers["list-tokens"] = {"tokens": [{"id": "abcd", "state": "valid"}]}
     daemon.answers["cancel-token"] = Problem("not-an-admin", "this node is not an admin")
     with opened(browser, api, refused=[409]) as page:
-        page.get_by_role("button", name="More…").click()
-        page.get_by_role("button", name="Tokens").click()
+        open_tab(page, "Settings")
         press(page, "Cancel it")
         page.get_by_role("alert").get_by_text("this node is not an admin").wait_for()
 
@@ -227,11 +231,18 @@ def test_a_keyboard_is_enough(browser: Browser, daemon: CannedDaemon, api: Servi
         page.keyboard.press("ArrowDown")
         page.keyboard.press("ArrowDown")
         page.locator("#detail").get_by_role("heading", name="bridge-a").wait_for()
+        # A bridge has a line for each mesh.
+        page.keyboard.press("ArrowDown")
+        page.locator("#detail").get_by_role("heading", name="bridge-b").wait_for()
+        page.keyboard.press("Space")
+        page.get_by_text("1 selected").wait_for()
         page.keyboard.press("g")
         page.keyboard.press("ArrowDown")
-        until(page, "!document.querySelector('#detail h2').textContent.startsWith('bridge-a')")
+        until(page, "!document.querySelector('#detail h2').textContent.startsWith('bridge-b')")
         page.keyboard.press("Escape")
         page.locator("#detail .mesh").first.wait_for()
+        page.keyboard.press("1")
+        page.locator("#table").wait_for()
         page.keyboard.press("/")
         page.keyboard.type("tokyo-1")
         until(page, "document.querySelectorAll('.rows .row').length === 1")
@@ -294,10 +305,13 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         page.locator("select[name=uses]").select_option("1")
         page.get_by_role("button", name="Invite", exact=True).click()
         token = page.get_by_role("textbox", name="Token").input_value()
-        page.get_by_role("button", name="Close").click()
+        press(page, "Close")
         cy.ask("join-mesh", token=token)
         row(page, "cy").click()
+        open_tab(page, "History")
         page.locator("#events").get_by_text("cy").first.wait_for()
+        page.get_by_role("row").filter(has_text="admitted").filter(has_text="cy").wait_for()
+        open_tab(page, "Machines")
 
         page.get_by_role("button", name="Add a phone").click()
         page.get_by_label("Device name").fill("phone")
@@ -305,75 +319,69 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         assert "PrivateKey" in page.get_by_label("Configuration").input_value()
         page.locator("img.qr").wait_for()
         assert page.evaluate("document.querySelector('img.qr').naturalWidth") > 100
-        page.get_by_role("button", name="Close").click()
-        page.keyboard.press("Escape")
-        page.locator("#detail").get_by_role("button", name="remove").click()
+        press(page, "Close")
+        row(page, "phone").click()
+        press(page, "Remove…")
         page.get_by_role("button", name="Remove", exact=True).click()
         wait_for("the phone is removed", lambda: not ada.ask("members", mesh="paris")["statics"], 10)
 
         cy.does("export", "paris", "--static", "tablet", "--output", str(tmp_path / "tablet.conf"))
-        page.locator("#detail").get_by_role("button", name="evict", exact=True).click()
+        row(page, "tablet").click()
+        press(page, "Evict…")
         page.locator("dialog").get_by_role("button", name="Evict", exact=True).click()
         wait_for("it is evicted", lambda: not cy.ask("members", mesh="paris")["statics"], 10)
 
         row(page, "ada").click()
         page.get_by_role("button", name="Alias, description").click()
-        page.get_by_label("Alias").fill("door")
-        page.get_by_label("Description").fill("the hall")
+        page.get_by_role("textbox", name="Alias").fill("door")
+        page.get_by_role("textbox", name="Description").fill("the hall")
         page.get_by_role("button", name="Save").click()
         page.locator("#detail").get_by_text("the hall").wait_for()
         # The dialog does not undo what has changed while it was open.
         page.get_by_role("button", name="Alias, description").click()
-        page.get_by_label("Description").fill("<b>the office</b>")
+        page.get_by_role("textbox", name="Description").fill("<b>the office</b>")
         ada.ask("put-alias", mesh="paris", alias="gate")
         page.get_by_role("button", name="Save").click()
         page.locator("#detail").get_by_text("<b>the office</b>").wait_for()
         wait_for("cy knows", lambda: cy.members("paris")["ada"]["alias"] == "gate", 10)
 
-        page.get_by_role("button", name="More…").click()
-        page.get_by_role("button", name="Shared networks").click()
-        page.get_by_label("Share a network of this host").fill("192.168.1.7/24")
-        page.get_by_role("button", name="Share", exact=True).click()
+        open_tab(page, "Networks and exits")
+        page.get_by_label("Network address").fill("192.168.1.7/24")
+        press(page, "Share from ada")
         page.get_by_text("The members can reach 192.168.1.7/24").wait_for()
         shared = lambda: [each["network"] for each in cy.ask("shares")["shares"]]  # noqa: E731
         wait_for("cy knows", lambda: shared() == ["192.168.1.0/24"], 10)
-        page.get_by_role("button", name="More…").click()
-        page.get_by_role("button", name="Shared networks").click()
         page.get_by_role("button", name="Stop sharing").click()
         wait_for("cy knows that, too", lambda: shared() == [], 10)
 
         given = lambda: [each["name"] for each in cy.ask("list-names", mesh="paris")["names"]]  # noqa: E731
-        page.get_by_role("button", name="More…").click()
-        page.get_by_role("button", name="For services and office machines").click()
+        open_tab(page, "Names")
         page.get_by_placeholder("wiki").fill("*.lab.example.org")
         page.get_by_placeholder("web", exact=True).fill("cy")
         page.get_by_role("button", name="Add", exact=True).click()
         wait_for("cy has the name", lambda: given() == ["*.lab.example.org"], 10)
-        page.get_by_role("button", name="More…").click()
-        page.get_by_role("button", name="For services and office machines").click()
-        page.locator("dialog").get_by_text("name accept paris lab.example.org").wait_for()
+        page.locator("#panel").get_by_text("name accept paris lab.example.org").wait_for()
         page.get_by_role("button", name="Remove", exact=True).click()
         wait_for("the name is gone", lambda: given() == [], 10)
 
-        page.get_by_role("button", name="More…").click()
-        page.get_by_role("button", name="For services and office machines").click()
         page.get_by_placeholder("wiki").fill("office.lan")
         page.get_by_placeholder("web", exact=True).fill("cy:5353")
-        page.locator("dialog [name=second]").fill("ada")
+        page.locator("[name=second]").fill("ada")
         page.get_by_role("button", name="Add", exact=True).click()
         page.get_by_role("alert").get_by_text("Only a forwarded domain").wait_for()
-        page.locator("dialog [name=kind]").select_option("forwarded-domains")
+        page.locator("[name=kind]").select_option("forwarded-domains")
         page.get_by_role("button", name="Add", exact=True).click()
         wait_for("cy has the domain", lambda: given() == ["office.lan"], 10)
         assert cy.ask("list-names", mesh="paris")["names"][0]["servers"] == ["cy:5353", "ada"]
 
-        page.get_by_role("button", name="More…").click()
+        open_tab(page, "Settings")
         page.get_by_role("button", name="Leave a mesh").click()
         page.locator("dialog").get_by_role("button", name="Leave", exact=True).click()
         page.get_by_role("alert").get_by_text("ada is the only admin of paris").wait_for()
         assert "paris" in ada.meshes()
-        page.get_by_role("button", name="Cancel").click()
+        press(page, "Cancel")
 
+        open_tab(page, "Machines")
         row(page, "cy").click()
         page.get_by_role("button", name="Make admin…").click()
         page.get_by_role("button", name="Make admin", exact=True).click()
@@ -428,8 +436,6 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         page.get_by_text("Version 3 by cy").wait_for()
         page.get_by_text("Your text is not applied yet").wait_for()
         page.reload()
-        page.locator(".rows .row").first.wait_for()
-        open_rules(page)
         assert rules_text(page).input_value() == mine
         press(page, "Check")
         page.get_by_text("What would change").wait_for()
@@ -456,17 +462,17 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         assert rules() is None
         assert "from: cy, to: ada" in rules_text(page).input_value(), "they can be applied again"
         assert "# version: 7" in rules_text(page).input_value()
-        press(page, "Close")
 
-        page.locator(".rows .row", has_text="cy").click()
-        page.get_by_role("button", name="Rights…").click()
-        page.get_by_label("Tags").fill("server, Office")
+        open_tab(page, "Machines")
+        row(page, "cy").click()
+        page.get_by_role("button", name="Tags and rights…").click()
+        page.get_by_role("textbox", name="Tags").fill("server, Office")
         press(page, "Change")
         page.get_by_text("cy has the tags server, office").wait_for()
         wait_for("cy has them", lambda: ada.members("paris")["cy"].get("tags") == ["office", "server"], 20)
         page.locator("#detail").get_by_text("office, server").wait_for()
-        page.get_by_role("button", name="Rights…").click()
-        page.get_by_label("Tags").fill("server")
+        page.get_by_role("button", name="Tags and rights…").click()
+        page.get_by_role("textbox", name="Tags").fill("server")
         press(page, "Change")
         wait_for("cy has one", lambda: ada.members("paris")["cy"].get("tags") == ["server"], 20)
 
@@ -480,22 +486,22 @@ def test_rights_are_shown_and_taking_back_never_gives(browser: Browser, real: tu
     with opened(browser, api) as page:
         page.locator("#search").fill("tag:BÜRO")
         row(page, "cy").click()
-        page.get_by_role("button", name="Rights…").click()
-        page.get_by_text(re.compile(r"tags server, büro\. It is .*192\.168\.1\.0/24, and can be an exit")).wait_for()
-        page.get_by_label("Tags").fill("server BÜRO web")
+        page.get_by_role("button", name="Tags and rights…").click()
+        page.get_by_text(re.compile(r"server, büro\. It may be .*192\.168\.1\.0/24, and can be an exit")).wait_for()
+        page.get_by_role("textbox", name="Tags").fill("server BÜRO web")
         press(page, "Change")
         wait_for_message(page, "cy has the tags server, büro, web")
         page.locator("#detail").get_by_text("server, web, büro").wait_for()
 
-        page.get_by_role("button", name="Rights…").click()
-        page.get_by_label("Tags").fill("admin büro")
+        page.get_by_role("button", name="Tags and rights…").click()
+        page.get_by_role("textbox", name="Tags").fill("admin büro")
         page.get_by_label("What to do").select_option("revocations")
         press(page, "Change")
         wait_for_message(page, "cy has the tags server, web")
         page.locator("#search").fill("")
         page.locator("#detail").get_by_text("server, web", exact=True).wait_for()
 
-        page.get_by_role("button", name="Rights…").click()
+        page.get_by_role("button", name="Tags and rights…").click()
         page.get_by_label("What to do").select_option("revocations")
         page.get_by_label("Be an exit").check()
         press(page, "Change")
@@ -523,27 +529,20 @@ def test_an_exit_is_used_with_local_names_and_paused(browser: Browser, real: tup
     cy.does("exit", "offer")
     wait_for("ada knows the exit", lambda: ada.ask("exits")["exits"], 20)
 
-    def open_exits(page: Page) -> None:
-        page.get_by_role("button", name="More…").click()
-        page.get_by_role("button", name="Exits").click()
-
     with opened(browser, api) as page:
-        open_exits(page)
+        open_tab(page, "Networks and exits")
         page.get_by_label("local network's DNS server").check()
-        press(page, "Use it")
-        wait_for_message(page, "Internet traffic goes through cy")
+        press(page, "Use on ada")
+        wait_for_message(page, "The internet traffic of ada goes through cy")
         assert ada.ask("exits")["local_names"]
-        open_exits(page)
+        page.reload()
         assert page.get_by_label("local network's DNS server").is_checked()
         press(page, "Pause for 5 minutes")
-        wait_for_message(page, "Traffic leaves directly for 5 minutes")
-        open_exits(page)
+        wait_for_message(page, "Traffic leaves ada directly for 5 minutes")
         page.get_by_text("The exit is paused until").wait_for()
-        press(page, "Use it")
+        press(page, "Use on ada")
         wait_for("the pause is over", lambda: not ada.ask("exits")["paused_until"], 20)
         assert ada.ask("exits")["local_names"]
-        page.locator("dialog").wait_for(state="hidden")
-        open_exits(page)
         press(page, "Use no exit")
         wait_for("it uses none", lambda: not ada.ask("exits")["uses"], 20)
 
@@ -556,7 +555,7 @@ def test_the_codes_and_downloads_of_a_device_are_its_files(
     form_mesh("paris", ada, cy)
     with opened(browser, api) as page:
         row(page, "cy").wait_for()
-        open_menu(page, "Add a phone")
+        page.get_by_role("button", name="Add a phone").click()
         page.get_by_label("Device name").fill("phone")
         page.get_by_label("Spare peer").select_option(label="cy")
         press(page, "Add")

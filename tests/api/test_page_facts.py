@@ -10,7 +10,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from tests.api.api_service import Service, api_service
-from tests.api.pages import open_menu, opened, press, row, until, wait_for_message
+from tests.api.pages import open_tab, opened, press, row, until, wait_for_message
 from tests.helpers import nodes
 from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
 from tests.helpers.nodes import wait_for, wait_for_value
@@ -62,12 +62,14 @@ def test_a_client_that_packets_do_not_reach_has_a_sign_and_a_banner(browser: Bro
     laptop.host.run(["nft", "-f", "-"], input=ONLY_GOSSIP)
     wait_for("status notes it", is_noted, 30)
     with api_service(nodes.control_socket(gate.host)) as api, opened(browser, api) as page:
-        page.locator("#attention").get_by_text("packets do not reach laptop in home").wait_for()
+        page.locator("#notes summary").click()
+        page.locator("#notes .note").get_by_text("packets do not reach laptop in home").wait_for()
         page.get_by_role("button", name="Show them").click()
         page.locator("#shown").get_by_text("1 of 2 shown").wait_for()
         row(page, "laptop").locator(".sign.unreachable").click()
         page.locator("#detail").get_by_text("Not reached").wait_for()
         assert "works as expected" not in page.locator("#detail").inner_text()
+        open_tab(page, "Map")
         page.locator("#legend").get_by_text("unreachable").wait_for()
 
         laptop.host.run(["nft", "delete", "table", "inet", "only_gossip"])
@@ -88,10 +90,12 @@ def test_exits_addresses_shares_and_phones_are_shown_and_found(browser: Browser,
     wait_for_value("ada knows", lambda: ada.members("home")["cy"]["shares"], [OFFICE, OFFICE6], 20)
     wait_for("cy has IPv4", lambda: "ipv4" in ada.members("home")["cy"], 20)
     ipv4 = ada.members("home")["cy"]["ipv4"]
-    with opened(browser, api) as page:
+    with opened(browser, api, width=1440) as page:
         page.locator("#shown").get_by_text("2 members, 1 phone").wait_for()
         assert all(text in row(page, "cy").inner_text() for text in ("exit", ipv4, OFFICE))
+        open_tab(page, "Map")
         assert {"exit", "phone"} <= set(page.locator("#legend span").all_inner_texts())
+        open_tab(page, "Machines")
         for words in ("is:exit", "is:sharing", f"{ipv4} cy", "192.168.1.", OFFICE6):
             finds(page, "is:phone", "tablet")
             finds(page, words, "cy")
@@ -99,7 +103,7 @@ def test_exits_addresses_shares_and_phones_are_shown_and_found(browser: Browser,
         row(page, "tablet").click()
         page.get_by_role("button", name="Path from here").click()
         page.locator("#path").get_by_text("ada → cy → tablet").wait_for()
-        page.get_by_role("button", name="Evict…").click()
+        press(page, "Evict…")
         press(page, "Evict")
         wait_for_message(page, "tablet was evicted")
 
@@ -127,8 +131,8 @@ def test_ipv4_is_taken_back_only_after_a_question(browser: Browser, home: Home) 
     has_ipv4 = lambda: ada.ask("shares")["meshes"][0]["ipv4_for_all"]  # noqa: E731
     wait_for("all have IPv4", has_ipv4, 20)
     with opened(browser, api) as page:
+        open_tab(page, "Networks and exits")
         for answer in ("Cancel", "Take them back"):
-            open_menu(page, "Shared networks")
             press(page, "Take back the IPv4 addresses of home…")
             page.get_by_text("connections that use them break").wait_for()
             assert has_ipv4()
@@ -143,10 +147,9 @@ def test_on_a_narrow_screen_the_button_of_a_row_is_in_sight(browser: Browser, ho
     wait_for("it is shared", lambda: ada.ask("shares")["shares"], 20)
     with opened(browser, api, width=width) as page:
         assert page.evaluate("document.documentElement.scrollWidth") <= width
-        open_menu(page, "Shared networks")
+        open_tab(page, "Networks and exits")
         button = page.get_by_role("button", name="Stop sharing").bounding_box()
-        dialog = page.locator("dialog").bounding_box()
-        assert dialog["x"] < button["x"] < button["x"] + button["width"] < dialog["x"] + dialog["width"]
+        assert 0 < button["x"] < button["x"] + button["width"] < width
         press(page, "Stop sharing")
         wait_for_message(page, f"{OFFICE} is not shared")
 
@@ -155,19 +158,21 @@ def test_a_bad_value_is_named_by_its_label_and_shown_as_typed(browser: Browser, 
     _, _, api = home
 
     def refused(page: Page, label: str, value: str, button: str) -> str:
-        page.get_by_label(label).fill(value)
+        page.get_by_role("textbox", name=label).fill(value)
         press(page, button)
-        until(page, "document.querySelector('dialog [aria-invalid=true]') !== null")
+        until(page, "document.querySelector('[aria-invalid=true]') !== null")
         assert page.locator("[aria-invalid=true]").input_value() == value
         return page.get_by_role("alert").inner_text()
 
     with opened(browser, api, refused=[422]) as page:
-        open_menu(page, "Shared networks")
-        page.get_by_label("Share a network").fill(OFFICE)
-        assert refused(page, "Other addresses", "<b>x</b>", "Share") == "Other addresses: '<b>x</b>' is no network"
-        press(page, "Cancel")
+        open_tab(page, "Networks and exits")
+        page.get_by_label("Network address").fill(OFFICE)
+        page.get_by_text("Several sites, or").click()
+        message = refused(page, "Other addresses", "<b>x</b>", "Share from ada")
+        assert message == "Other addresses: '<b>x</b>' is no network"
+        open_tab(page, "Machines")
         row(page, "cy").click()
-        page.get_by_role("button", name="Rights…").click()
+        page.get_by_role("button", name="Tags and rights…").click()
         message = refused(page, "Tags", "web my_db", "Change")
         assert message.startswith("Tags: 'my_db' is not 1 to 63 letters")
         assert message.endswith("(did you mean my-db?)")
@@ -175,12 +180,12 @@ def test_a_bad_value_is_named_by_its_label_and_shown_as_typed(browser: Browser, 
 
         row(page, "ada").click()
         page.get_by_role("button", name="Services…").click()
-        page.get_by_label("Name").fill("a#b")
+        page.locator("dialog [name=name]").fill("a#b")
         assert page.locator("dialog [name=name]:invalid").count() == 1
 
 
 @pytest.mark.parametrize("width", [PHONE_WIDTH, 1100])
-def test_a_device_is_added_and_then_changed_in_its_table(
+def test_a_device_is_added_and_then_changed_in_its_details(
     browser: Browser, home: Home, width: int, tmp_path: Path
 ) -> None:
     ada, _, api = home
@@ -194,11 +199,9 @@ def test_a_device_is_added_and_then_changed_in_its_table(
             )
 
         def act(button: str, state: str) -> None:
-            page.locator("#detail").get_by_text(f"behind ada, {state}").wait_for()
+            row(page, "Jürgens-Handy").get_by_text(state).click()
+            page.locator("#detail").get_by_text(state, exact=True).wait_for()
             fits("page")
-            page.get_by_role("button", name="Devices…").click()
-            dialog.get_by_text("Jürgens-Handy", exact=True).wait_for()
-            fits("table")
             press(page, button)
 
         page.get_by_role("button", name="Add a phone").click()

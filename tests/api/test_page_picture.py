@@ -9,7 +9,7 @@ import pytest
 
 from tests.api.api_service import api_service
 from tests.api.canned_meshes import Meshes, node_id
-from tests.api.pages import opened, until
+from tests.api.pages import open_tab, opened, until
 from tests.helpers.canned_daemon import canned_daemon
 
 if TYPE_CHECKING:
@@ -35,6 +35,7 @@ def test_the_circle_is_not_cut_off(browser: Browser, tmp_path: Path, is_zoomed: 
     with canned_daemon(tmp_path / "run" / "control.sock") as daemon, api_service(daemon.path) as api:
         made.serve(daemon, problems)
         with opened(browser, api) as page:
+            open_tab(page, "Map")
             until(page, IS_WHOLE)
             if is_zoomed:
                 page.get_by_role("button", name="Zoom out").click()

@@ -1,36 +1,31 @@
 // The page. `begin` checks the token. Then `refresh` fetches the meshes into a World (world.js), every few seconds and
 // after each event, and `show` passes it to the parts of the page:
 //
-//   graph.js               the picture; layout.js positions the nodes, and painting.js and labels.js draw them
-//   table.js               the table of members, with its columns
-//   overview.js, detail.js the side panel, without and with a selected node
+//   tabs.js                the tabs and their addresses; panel.js says how a tab with lists and forms is made
+//   table.js, columns.js   the tab "Machines"; selection.js acts on several machines
+//   graph.js               the tab "Map"; layout.js positions the nodes, and painting.js and labels.js draw them
+//   detail.js, actions.js  the side panel for one machine, and its buttons; overview.js is the panel without a machine
 //   paths.js               the path between two nodes
-//   frame.js, attention.js tabs, filters and the legend; problems and notes
+//   frame.js, attention.js the choice of a mesh, filters and the legend; problems and notes
 //
-// Buttons open dialogs (dialog.js), which call the API (client.js). They are in devices.js, dialogs.js, invitations.js,
-// members.js, profile.js, rules.js, exits.js, shares.js, given_names.js and lookups.js.
+// Forms and dialogs (dialog.js) call the API (client.js).
 
-import { nextView, PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
+import { actions } from "./actions.js";
+import { PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
 import { Client, SIGNED_OUT, signIn, storeToken } from "./client.js";
-import { showDetail, showEvents } from "./detail.js";
-import { showDevices } from "./device_table.js";
+import { showDetail } from "./detail.js";
 import { addDevice } from "./devices.js";
 import * as dialogs from "./dialogs.js";
-import { givenNames } from "./given_names.js";
-import { exits } from "./exits.js";
 import * as frame from "./frame.js";
 import { Graph } from "./graph.js";
 import * as invitations from "./invitations.js";
-import { lookUp } from "./lookups.js";
-import * as members from "./members.js";
 import { showOverview } from "./overview.js";
 import { describePath } from "./paths.js";
-import * as profile from "./profile.js";
-import { rules } from "./rules.js";
-import { shares } from "./shares.js";
+import { showSelection } from "./selection.js";
 import { NARROW, Table } from "./table.js";
-import { byId, errorText, h, sleep } from "./words.js";
+import { currentTab, goTo, markTab, TAB_SHORTCUTS } from "./tabs.js";
+import { byId, commands, errorText, h, sleep } from "./words.js";
 import { World } from "./world.js";
 
 const REFRESH_INTERVAL = 5000; // milliseconds between two refreshes
@@ -40,6 +35,7 @@ const EVENT_DELAY = 400; // milliseconds from an event to the refresh, because s
 const world = new World();
 const view = { mesh: null, chosen: null };
 let client = null;
+let panel = null; // the content of the current tab, if that is neither the table nor the map
 let timer = 0;
 let lastRefresh = 0; // the number of the last refresh; answers to earlier ones are dropped
 
@@ -47,7 +43,7 @@ const graph = new Graph(byId("graph"), {
   onchoose: choose,
   onhover: (id, at) => frame.showTip(world.nodes.get(id), at),
 });
-const table = new Table(byId("table"), { onchoose: choose });
+const table = new Table(byId("table"), { onchoose: choose, onselect: () => showSelection(client, table, changed) });
 
 // Getting data.
 
@@ -89,7 +85,6 @@ async function followEvents() {
         world.addEvent(data);
         document.dispatchEvent(new CustomEvent("happened", { detail: data }));
         graph.pulse(data.node);
-        showEvents(byId("events"), world.events, (found) => choose(found, false));
         clearTimeout(timer);
         timer = setTimeout(refresh, EVENT_DELAY);
       }
@@ -103,24 +98,63 @@ async function followEvents() {
 // Showing data.
 
 function show() {
-  frame.showTabs(world, view.mesh, selectMesh);
+  const tab = currentTab();
+  markTab(tab);
+  if (!client || !world.status) return;
+  frame.showMeshes(world, tab.meshes, tab.meshes === "one" ? currentMesh()?.id : view.mesh, selectMesh);
   showAttention(world.status, { showStates, showRules });
   byId("invite").disabled = byId("add-phone").disabled = !world.meshes.length;
-  byId("devices").hidden = world.nodes.size === world.members.length;
-  frame.showChips(world, view.mesh, table.states, toggleState);
-  graph.show(world, view.mesh);
-  frame.showLegend(graph.nodes);
   table.show(world, view.mesh);
-  showMatches();
+  if (tab.name === "map") showMap();
+  refilter();
   if (view.chosen && !world.nodes.has(view.chosen)) choose(null);
   showSidePanel();
-  frame.showEmpty(world, {
+  showPanel(tab);
+  frame.showEmpty(world, tab, {
     invite,
-    make: () => dialogs.makeMesh(client, changed),
-    join: () => dialogs.join(client, changed),
+    make: () => dialogs.makeMesh(client, world, changed),
+    join: () => dialogs.join(client, world, changed),
   });
-  const summary = world.meshes.map((mesh) => `${mesh.name}: ${mesh.alive} of ${mesh.members} members alive`);
+}
+
+function showMap() {
+  graph.show(world, view.mesh);
+  frame.showLegend(graph.nodes);
+  const summary = world.meshes.map((mesh) => `${mesh.name}: ${world.onlineIn(mesh)} of ${mesh.members} members online`);
   byId("graph").setAttribute("aria-label", summary.join("; ") || "This node is not in a mesh");
+}
+
+// A panel is made once for a tab and a mesh, so that its forms keep what the user has typed.
+async function showPanel(tab) {
+  const mesh = currentMesh();
+  const key = tab.panel && (mesh || tab.worksWithoutMesh) ? `${tab.name} ${mesh?.id}` : null;
+  if (key !== panel?.key || client !== panel?.client) {
+    const context = { client, world, mesh, changed, choose: showMachine, signOut };
+    const failure = h("p", { class: "wrong", role: "alert", hidden: true });
+    panel = key && { key, client, failure, ...tab.panel(context) };
+    byId("panel").replaceChildren(...(panel ? [failure, ...panel.parts] : []));
+    byId("panel").hidden = !panel;
+  }
+  if (!panel) return;
+  const { failure } = panel;
+  try {
+    await panel.refresh();
+    failure.hidden = true;
+  } catch (error) {
+    failure.replaceChildren(...commands(errorText(error)));
+    failure.hidden = false;
+  }
+}
+
+// Shows a tab at once. The browser reports a new address only later.
+function showTab(name) {
+  goTo(name);
+  show();
+}
+
+function showMachine(id) {
+  showTab("machines");
+  choose(id);
 }
 
 function selectMesh(mesh) {
@@ -131,10 +165,14 @@ function selectMesh(mesh) {
 function showStates(states) {
   table.states = new Set(states);
   byId("search").value = table.filter = "";
-  selectMesh(null);
+  view.mesh = null;
+  showTab("machines");
 }
 
-const showRules = (mesh) => toastOnError(rules(client, mesh));
+function showRules(mesh) {
+  view.mesh = mesh.id;
+  showTab("rules");
+}
 
 function toggleState(state) {
   if (!table.states.delete(state)) table.states.add(state);
@@ -144,46 +182,22 @@ function toggleState(state) {
 function refilter() {
   frame.showChips(world, view.mesh, table.states, toggleState);
   table.arrange();
-  showMatches();
-}
-
-function showMatches() {
   graph.matching = table.matching;
   graph.draw();
   byId("shown").textContent = table.summary;
+  showSelection(client, table, changed);
 }
 
 function showSidePanel() {
-  if (world.nodes.has(view.chosen)) showDetail(byId("detail"), world, view.chosen, { actions });
-  else showOverview(byId("detail"), world, view.mesh, { choose, remove: removeDevice });
+  const tab = currentTab();
+  const isChosen = world.nodes.has(view.chosen);
+  const hasOverview = tab.name === "map" && world.meshes.length > 0 && !NARROW.matches;
+  document.querySelector("aside").hidden = Boolean(tab.panel) || !(isChosen || hasOverview);
+  byId("close-detail").hidden = !isChosen;
+  const context = { client, world, changed, refresh, toast, showPath };
+  if (isChosen) showDetail(byId("detail"), world, view.chosen, { actions: (node) => actions(node, context) });
+  else if (hasOverview) showOverview(byId("detail"), world, view.mesh, { choose });
 }
-
-function actions(node) {
-  const button = (text, act, kind = null) => h("button", { type: "button", class: kind, onclick: act }, text);
-  const dialog = (text, open, kind) => button(text, () => open(client, world, node, changed), kind);
-  if (node.marks.has("self"))
-    return [
-      dialog("Alias, description…", profile.editAlias),
-      dialog("Services…", profile.editServices),
-      dialog("Rights…", members.rights),
-      dialog("New key…", profile.rotateKey),
-    ];
-  const mesh = world.meshesOf(node)[0];
-  const tests = [button("Path from here", () => showPath(world.self?.id, node.id)), button("Ping", () => ping(node))];
-  if (node.marks.has("phone"))
-    return [...tests, button(node.first.added_here ? "Remove…" : "Evict…", () => removeDevice(node.first), "danger")];
-  return [
-    ...tests,
-    dialog("Rights…", members.rights),
-    button("Make admin…", () => toastOnError(members.admins(client, world, mesh, changed, node.id))),
-    dialog("Evict…", members.evict, "danger"),
-  ];
-}
-
-const removeDevice = (row) => (row.added_here ? members.removeDevice : members.evictDevice)(client, row, changed);
-
-// Shows the error of an action that has no dialog.
-const toastOnError = (work) => work.catch((error) => toast(errorText(error)));
 
 // Actions of the user.
 
@@ -197,7 +211,6 @@ function choose(id, second = false) {
   clearPath();
   table.choose(view.chosen);
   showSidePanel();
-  if (view.chosen && NARROW.matches) byId("detail").scrollIntoView({ behavior: "smooth" });
 }
 
 function clearPath() {
@@ -214,20 +227,6 @@ async function showPath(from, to) {
   const close = h("button", { class: "icon", type: "button", "aria-label": "Close", onclick: clearPath }, "×");
   byId("path").replaceChildren(...parts, close);
   byId("path").hidden = false;
-}
-
-async function ping(node) {
-  toast(`Pinging ${node.name} …`);
-  try {
-    const answer = await client.request("POST", "/pings", { node: node.first.address, count: 3 });
-    toast(
-      answer.received
-        ? `${node.name}: ${answer.received} of ${answer.sent} answers, ${answer.mean_ms} ms`
-        : `${node.name}: no answer`,
-    );
-  } catch (error) {
-    toast(error.message);
-  }
 }
 
 function changed(text) {
@@ -249,51 +248,9 @@ function addPhone() {
   addDevice(client, world, currentMesh()?.id, refresh);
 }
 
-function listDevices() {
-  showDevices(client, world, view.mesh, { add: addPhone, changed, refresh });
-}
-
 // The mesh that is shown, or the first one.
 function currentMesh() {
   return world.meshes.find((one) => one.id === view.mesh) ?? world.meshes[0];
-}
-
-function showMenu() {
-  const one = currentMesh();
-  const meshItems = [
-    ["Add a phone", "Or a Mac or Windows computer, with the WireGuard app.", addPhone],
-    ["Devices", "Renew, disable or remove phones.", listDevices],
-    ["Admins", "Who can invite and evict.", () => toastOnError(members.admins(client, world, one, changed))],
-    ["Rules", "Who may reach whom.", () => showRules(one)],
-    ["Exits", "Reach the internet through another member.", () => toastOnError(exits(client, changed))],
-    ["Shared networks", "Reach an office through another member.", () => toastOnError(shares(client, changed))],
-    ["Names", "For services and office machines.", () => toastOnError(givenNames(client, one, changed))],
-    ["Tokens", "Machines can still join with them.", () => toastOnError(invitations.tokens(client, one, changed))],
-    ["Leave a mesh", "This node removes its interface.", () => dialogs.leave(client, world.meshes, one.id, changed)],
-  ];
-  dialogs.menu([
-    ...(one ? meshItems : []),
-    ["Create a mesh", "This node becomes its first member.", () => dialogs.makeMesh(client, changed)],
-    ["Join a mesh", "You need a code or a token from one of its members.", () => dialogs.join(client, changed)],
-    [
-      "Look up",
-      "History, routes, configuration, and problems of this machine.",
-      () => lookUp(client, world.meshes, one?.id),
-    ],
-    [
-      "Reload the configuration",
-      "smeg-node reads its file again, and keeps all tunnels.",
-      () => toastOnError(reload()),
-    ],
-    ["Sign out", "This page forgets its token.", () => client.signOut().then(signOut)],
-  ]);
-}
-
-async function reload() {
-  dialogs.close();
-  const { changed: keys, restart: later } = await client.request("POST", "/reload");
-  const text = keys.length ? `Changed: ${keys.join(", ")}` : "Nothing has changed";
-  changed(later.length ? `${text}. These need a restart: ${later.join(", ")}` : text);
 }
 
 // Keyboard shortcuts and buttons.
@@ -308,26 +265,31 @@ function recolour() {
   if (view.chosen) showSidePanel();
 }
 
+function focusIn(tab, id) {
+  showTab(tab);
+  byId(id).focus();
+}
+
 const ZOOM = { in: () => graph.zoom(1.3), out: () => graph.zoom(1 / 1.3), fit: () => graph.fit() };
 const SHORTCUTS = {
-  "/": () => byId("search").focus(),
-  g: () => byId("graph").focus(),
-  l: () => byId("table").focus(),
+  ...TAB_SHORTCUTS,
+  "/": () => focusIn(currentTab().panel ? "machines" : currentTab().name, "search"),
+  g: () => focusIn("map", "graph"),
+  l: () => focusIn("machines", "table"),
   i: () => byId("invite").click(),
   t: switchTheme,
-  v: nextView,
   "?": dialogs.keys,
   p: () => view.chosen && showPath(world.self?.id, view.chosen),
   "+": ZOOM.in,
   "-": ZOOM.out,
   0: ZOOM.fit,
-  Escape: () => choose(null),
+  Escape: () => (view.chosen ? choose(null) : table.select(table.lines, false)),
 };
 const STEPS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
 document.addEventListener("keydown", (event) => {
   if (byId("dialog").open || event.ctrlKey || event.metaKey || event.altKey) return;
-  if (event.target.matches("input, textarea, select")) {
+  if (event.target.matches("input:not([type=checkbox]), textarea, select")) {
     if (event.key === "Escape") event.target.blur();
     return;
   }
@@ -339,18 +301,19 @@ document.addEventListener("keydown", (event) => {
 
 byId("search").addEventListener("input", (event) => {
   table.filter = event.target.value;
-  table.arrange();
-  showMatches();
+  refilter();
 });
 byId("theme").addEventListener("click", switchTheme);
 byId("help").addEventListener("click", dialogs.keys);
-byId("more").addEventListener("click", showMenu);
+byId("skip").addEventListener("click", () => byId({ machines: "table", map: "graph" }[currentTab().name] ?? "panel").focus());
+byId("close-detail").addEventListener("click", () => choose(null));
 byId("invite").addEventListener("click", () => world.meshes.length && invite());
 byId("add-phone").addEventListener("click", addPhone);
-byId("devices").addEventListener("click", listDevices);
 byId("zoom").addEventListener("click", (event) => ZOOM[event.target.dataset.zoom]?.());
 document.addEventListener("visibilitychange", () => client && !document.hidden && refresh());
 PREFERS_DARK.addEventListener("change", recolour);
+NARROW.addEventListener("change", show);
+addEventListener("hashchange", show);
 
 function signOut(message) {
   storeToken("");
@@ -366,7 +329,6 @@ async function begin(token) {
   client = candidate;
   dialogs.close();
   world.events = events.reverse();
-  showEvents(byId("events"), world.events, (found) => choose(found, false));
   await refresh();
   followEvents();
 }
@@ -375,5 +337,5 @@ byId("dialog").addEventListener("cancel", (event) => {
   if (!client) event.preventDefault();
 });
 restoreTheme();
-showSidePanel();
+show();
 signIn(begin, (message) => dialogs.askToken(begin, message));

@@ -1,13 +1,7 @@
-// The views of the page, and its light and dark themes. The browser keeps the chosen theme.
+// The light and dark themes of the page. The browser keeps the chosen theme.
 
-const VIEWS = ["both", "picture", "table"];
 const THEME_KEY = "smegmesh-theme";
 export const PREFERS_DARK = matchMedia("(prefers-color-scheme: dark)");
-
-export function nextView() {
-  const index = VIEWS.indexOf(document.body.dataset.view ?? "both");
-  document.body.dataset.view = VIEWS[(index + 1) % VIEWS.length];
-}
 
 export function toggleTheme() {
   const { dataset } = document.documentElement;

@@ -1,10 +1,11 @@
-// The problems and notes of the daemon, with their hints, at the top of the page.
+// The problems and notes of the daemon, with their hints, at the top of the page. The notes are folded into one line.
 
-import { byId, clock, commands, h } from "./words.js";
+import { button } from "./panel.js";
+import { byId, clock, commands, h, plural } from "./words.js";
 
-// The codes of problems and notes about members, each with the states of these members.
+// The codes of problems and notes about members, each with the statuses of these members.
 const ABOUT_MEMBERS = {
-  "not-alive": ["daemon-down", "pruned", "quarantined"],
+  "not-alive": ["daemon-down", "offline", "quarantined"],
   "not-reached": ["unreachable"],
   unreachable: ["unreachable"],
 };
@@ -19,22 +20,22 @@ export function showAttention({ problems, notes = [], meshes }, { showStates, sh
   // Replacing equal content would make screen readers repeat it, and would move the focus.
   if (content === shown) return;
   shown = content;
-  const urgent = [...problems, ...notes.filter(({ code }) => ABOUT_MEMBERS[code])];
-  const others = notes.filter(({ code }) => !ABOUT_MEMBERS[code] && code !== TRIAL);
   const showThem = ({ code }) => ABOUT_MEMBERS[code] && button("Show them", () => showStates(ABOUT_MEMBERS[code]));
   byId("attention").replaceChildren(
-    ...trials.map((mesh) => row("note", trial(mesh), button("Keep or undo…", () => showRules(mesh)))),
-    ...urgent.map((one) => row("problem", one, showThem(one))),
+    ...trials.map((mesh) => row("trial", trial(mesh), button("Keep or undo…", () => showRules(mesh)))),
+    ...problems.map((problem) => row("problem", problem, showThem(problem))),
   );
-  byId("notes").replaceChildren(...others.map((note) => row("note", note)));
+  const others = notes.filter(({ code }) => code !== TRIAL);
+  const gist = h("span", {}, commands(others.map((note) => note.message).join(" · ")));
+  byId("notes").hidden = !others.length;
+  byId("notes").querySelector("summary").replaceChildren(h("b", {}, plural(others.length, "note")), " ", gist);
+  byId("notes").lastElementChild.replaceChildren(...others.map((note) => row("note", note, showThem(note))));
 }
 
 const trial = ({ name, rules_trial_until: until }) => ({
   message: `the rules of ${name} are on trial`,
   hint: `the former ones come back at ${clock(until)}, unless an admin keeps these`,
 });
-
-const button = (text, onclick) => h("button", { type: "button", onclick }, text);
 
 const row = (kind, { message, hint }, action = null) =>
   h("div", { class: kind }, h("b", {}, commands(message)), hint ? h("span", {}, commands(hint)) : null, action);

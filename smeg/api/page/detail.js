@@ -3,7 +3,7 @@
 import { copyText } from "./clipboard.js";
 import { readable } from "./names.js";
 import { glyph, kindOf, meaningOf } from "./signs.js";
-import { age, bytes, clock, h, lastConnected, neverExpires, path } from "./words.js";
+import { age, bytes, clock, h, neverExpires, path, stateWord, statusWords } from "./words.js";
 
 const HISTORY = 12; // the most events of one node that are shown
 const SHORT = 12; // characters of an id that are shown if there is no name
@@ -15,8 +15,9 @@ export function showDetail(container, world, id, { actions }) {
   container.dataset.node = id;
   const elapsed = (Date.now() - world.fetched) / 1000;
   const marks = [...node.marks].map((mark) =>
-    h("span", { class: `mark ${mark}` }, mark === "self" ? "this node" : mark),
+    h("span", { class: `mark ${mark}` }, mark === "self" ? "this machine" : mark),
   );
+  const status = statusWords([...node.rows.values()].find((row) => row.status === node.state));
   const parts = [
     h(
       "header",
@@ -26,17 +27,17 @@ export function showDetail(container, world, id, { actions }) {
         "div",
         {},
         h("h2", {}, node.name),
-        h("p", {}, h("span", { class: `state ${node.state}` }, node.state), " ", meaningOf(node)),
+        h("p", {}, h("span", { class: `state ${node.state}` }, status)),
+        h("p", {}, meaningOf(node)),
       ),
     ),
     unreachedReason(node),
     h("p", { class: "buttons" }, actions(node)),
     marks.length ? h("p", { class: "marks" }, marks) : null,
     node.first.description ? h("p", { class: "description" }, node.first.description) : null,
-    traffic(world, node),
   ];
   for (const [mesh, row] of node.rows) parts.push(inMesh(world, node, mesh, row, elapsed));
-  parts.push(history(world, node));
+  parts.push(traffic(world, node), history(world, node));
   container.replaceChildren(...parts.filter(Boolean));
   // The details are replaced every few seconds. The focused button must stay focused.
   if (focused >= 0) container.querySelectorAll("button")[focused]?.focus();
@@ -46,7 +47,7 @@ const isUnreached = (row) => row.path === "none" || row.condition === "unreachab
 
 // Why this node does not reach the selected one.
 function unreachedReason(node) {
-  const row = [...node.rows.values()].find(isUnreached);
+  const row = [...node.rows.values()].find((one) => isUnreached(one) && one.reason);
   return row ? h("p", { class: "trouble" }, h("b", {}, "Not reached: "), row.reason) : null;
 }
 
@@ -64,7 +65,6 @@ function inMesh(world, node, mesh, row, elapsed) {
     ["Path", path(row)],
     ["Because", isUnreached(row) ? null : row.reason],
     ["Tried", row.tried?.join("\n"), true],
-    ["Dead for", row.dead_since && age(Date.now() / 1000 - row.dead_since)],
     ["Role", row.role],
     ["Version", row.version],
     ["Tags", readable(row.tags.join(", "))],
@@ -97,7 +97,6 @@ function deviceFields(row) {
   const expires = new Date(1000 * row.expires);
   return [
     ["Needs a new file", row.outdated.join("\n")],
-    ["Connection", lastConnected(row)],
     ["Spare peer", row.spare],
     ["Internet", row.uses_exit && "by way of its peer"],
     ["Expires", neverExpires(row) ? "never" : expires.toLocaleString("en-GB")],
@@ -189,7 +188,7 @@ function history(world, node) {
           "li",
           {},
           h("time", {}, clock(event.time)),
-          h("span", { class: `kind ${event.kind}` }, event.kind),
+          h("span", { class: `kind ${event.kind}` }, stateWord(event.kind)),
           " ",
           event.text,
         ),
@@ -206,7 +205,7 @@ export function showEvents(container, events, choose) {
       "li",
       {},
       h("time", {}, clock(event.time)),
-      h("span", { class: `kind ${event.kind}` }, event.kind),
+      h("span", { class: `kind ${event.kind}` }, stateWord(event.kind)),
       h("span", {}, who, " ", event.text),
     );
   });

@@ -11,7 +11,7 @@ export function addDevice(client, world, first, changed) {
   const meshes = world.meshes.length > 1 ? meshField(world.meshes, first) : null;
   meshes?.addEventListener("change", (event) => form.chooseMesh(event.target.value));
   const fields = [
-    h("p", {}, "A phone, Mac or Windows computer with the WireGuard app. It connects to this node."),
+    h("p", {}, `A phone, Mac or Windows computer with the WireGuard app. It connects to ${world.ownName}.`),
     meshes,
     field("Device name", h("input", { name: "name", required: true, maxlength: 63, placeholder: "phone" })),
     form.fields,
@@ -67,10 +67,10 @@ function fileForm(client, world, firstMesh, device = null) {
     ["31536000", "a year"],
   ];
   const fields = [
-    field("Endpoint", endpoint, "The host name or address at which the device reaches this node, and optionally a port."),
+    field("Endpoint", endpoint, `The host name or address at which the device reaches ${world.ownName}, and optionally a port.`),
     warning,
     h("label", { class: "check" }, exit, "Send all its traffic to the internet through the mesh"),
-    field("Spare peer", spare, "A second file, which you turn on by hand while this node is down."),
+    field("Spare peer", spare, `A second file, which you turn on by hand while ${world.ownName} is down.`),
     h(
       "details",
       {},

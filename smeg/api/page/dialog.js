@@ -1,4 +1,4 @@
-// The dialog of the page, which shows one form at a time, and parts that several forms share.
+// Forms, the dialog that shows one form at a time, and parts that several forms share.
 
 import { copyText } from "./clipboard.js";
 import { byId, commands, h } from "./words.js";
@@ -19,38 +19,36 @@ document.addEventListener("keydown", (event) => {
   if (event.key === "Escape" && dialogElement().matches("[open][closedby=none]")) event.preventDefault();
 });
 
-// Opens a form. `fields` are elements. `done` is called with the form's values, and may throw an error of the API.
-// `beside` are further submit buttons; the form's values say which one was pressed. `below` is shown under the buttons.
-export function open(title, fields, button, done, dangerous = false, { beside = [], below = [] } = {}) {
-  const errorBox = h("p", { class: "wrong", role: "alert", hidden: true });
+export const errorBox = () => h("p", { class: "wrong error", role: "alert", hidden: true });
+
+// Opens a form in the dialog.
+export function open(title, fields, button, done, dangerous = false) {
+  const cancel = h("button", { type: "button", class: "cancel", onclick: close }, button ? "Cancel" : "Close");
+  const element = form([h("h2", { id: "dialog-title" }, title), ...fields], button, done, { dangerous, beside: [cancel] });
+  dialogElement().removeAttribute("closedby");
+  dialogElement().replaceChildren(element);
+  if (!dialogElement().open) dialogElement().showModal();
+  (element.querySelector("input, textarea:not([readonly]), select") ?? element.querySelector("button")).focus();
+}
+
+// Makes a form. `fields` are elements. `done` is called with the form's values, and may throw an error of the API.
+// `beside` are further buttons; the form's values say which submit button was pressed.
+export function form(fields, button, done, { dangerous = false, beside = [] } = {}) {
+  const errors = errorBox();
   const send = button && h("button", { class: dangerous ? "danger" : "main", type: "submit" }, button);
-  const form = h(
-    "form",
-    { method: "dialog" },
-    h("h2", {}, title),
-    fields.flat(),
-    errorBox,
-    h(
-      "p",
-      { class: "buttons" },
-      h("button", { type: "button", class: "cancel", onclick: close }, button && !beside.length ? "Cancel" : "Close"),
-      beside,
-      send,
-    ),
-    below,
-  );
+  const form = h("form", { method: "dialog" }, fields.flat(), errors, h("p", { class: "buttons" }, beside, send));
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
     const pressed = event.submitter;
     if (!pressed) return; // Enter in a form without a button that sends it
     const values = Object.fromEntries(new FormData(form, pressed));
     pressed.disabled = true;
-    errorBox.hidden = true;
+    errors.hidden = true;
     for (const input of form.elements) input.ariaInvalid = null;
     try {
       await done(values, form);
     } catch (error) {
-      showError(error);
+      showError(form, error);
     } finally {
       pressed.disabled = false;
       // A button that is disabled loses the focus.
@@ -58,29 +56,26 @@ export function open(title, fields, button, done, dangerous = false, { beside = 
     }
   });
   // The browser itself refuses some values, and then an earlier error would mislead.
-  form.addEventListener("invalid", () => (errorBox.hidden = true), true);
-  dialogElement().removeAttribute("closedby");
-  dialogElement().replaceChildren(form);
-  if (!dialogElement().open) dialogElement().showModal();
-  form.querySelector("input, textarea:not([readonly]), select")?.focus();
+  form.addEventListener("invalid", () => (errors.hidden = true), true);
+  return form;
 }
 
-function showError({ code, message, hint }) {
-  const errorBox = dialogElement().querySelector("[role=alert]");
+// `container` is a form or a card.
+function showError(container, { code, message, hint }) {
+  const errors = container.querySelector(":scope > .error");
   // The API begins with its name for the field, and its hint is for programmers.
   const isBadValue = code === "bad-request";
-  const text = isBadValue ? withLabels(message) : message;
-  errorBox.replaceChildren(...commands(text), hint && !isBadValue ? h("small", {}, commands(hint)) : "");
-  errorBox.hidden = false;
-  errorBox.scrollIntoView({ block: "nearest" });
+  const text = isBadValue ? withLabels(container, message) : message;
+  errors.replaceChildren(...commands(text), hint && !isBadValue ? h("small", {}, commands(hint)) : "");
+  errors.hidden = false;
+  errors.scrollIntoView({ block: "nearest" });
 }
 
 // Replaces the API's names of fields with the labels in the form, and marks these fields. A form without such a field,
 // such as "Look up", shows only what is wrong.
-function withLabels(message) {
-  const { elements } = dialogElement().querySelector("form");
+function withLabels({ elements }, message) {
   return message.replace(/(^|; )([a-z_]+): /g, (all, before, name) => {
-    const input = elements.namedItem(name);
+    const input = elements?.namedItem(name);
     const label = input?.closest(".field")?.firstChild.textContent;
     if (!label) return before && all;
     input.ariaInvalid = "true";
@@ -88,16 +83,19 @@ function withLabels(message) {
   });
 }
 
-// A button that sends a request instead of the form. Then it closes the dialog and calls `done`, or shows the error.
+// A button in a form or a card that sends its own request. Then it calls `done` with the answer, or shows the error.
 export function requestButton(label, request, done, kind = null) {
-  const onclick = async () => {
+  const onclick = async ({ target }) => {
+    const container = target.closest("form, .card");
+    container.querySelector(":scope > .error").hidden = true;
+    let answer;
     try {
-      await request();
+      answer = await request();
     } catch (error) {
-      return showError(error);
+      return showError(container, error);
     }
-    close();
-    done();
+    if (dialogElement().contains(container)) close();
+    done(answer);
   };
   return h("button", { type: "button", class: kind, onclick }, label);
 }

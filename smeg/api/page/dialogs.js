@@ -6,11 +6,11 @@ import { h } from "./words.js";
 
 export { close };
 
-export function makeMesh(client, changed) {
+export function makeMesh(client, world, changed) {
   open(
     "Create a mesh",
     [
-      h("p", {}, "This node becomes its first member and gets its admin key."),
+      h("p", {}, `${world.ownName} becomes its first member and gets its admin key.`),
       field(
         "Name",
         h("input", { name: "name", required: true, maxlength: 63 }),
@@ -26,9 +26,9 @@ export function makeMesh(client, changed) {
   );
 }
 
-export function join(client, changed) {
+export function join(client, world, changed) {
   open(
-    "Join a mesh",
+    `Let ${world.ownName} join a mesh`,
     [
       field(
         "Short code or token",
@@ -40,54 +40,46 @@ export function join(client, changed) {
     async (values) => {
       const joined = await client.request("POST", "/meshes/join", { token: values.token });
       close();
-      changed(`This node has joined ${joined.mesh.name}`);
+      changed(`${world.ownName} has joined ${joined.mesh.name}`);
     },
   );
 }
 
-export function leave(client, meshes, first, changed) {
+export function leave(client, world, first, changed) {
   open(
-    "Leave a mesh",
+    `Let ${world.ownName} leave a mesh`,
     [
       h(
         "p",
         {},
-        "This removes the interface and the keys of the mesh from this node. Root and admin keys stay on disk.",
+        `This removes the interface and the keys of the mesh from ${world.ownName}. Root and admin keys stay on disk.`,
       ),
-      meshField(meshes, first),
+      meshField(world.meshes, first),
     ],
     "Leave",
     async (values, form) => {
       await warnOfLosses(client, form, "Leave", values.mesh);
       const left = await client.request("DELETE", `/meshes/${values.mesh}`);
       close();
-      changed(
-        left.keys ? `This node has left the mesh. Its admin keys are in ${left.keys}` : "This node has left the mesh",
-      );
+      changed(`${world.ownName} has left the mesh${left.keys ? `. Its admin keys are in ${left.keys}` : ""}`);
     },
     true,
   );
 }
 
-export function menu(actions) {
-  const rows = actions.map(([text, note, act]) =>
-    h("button", { class: "wide", type: "button", onclick: act }, h("b", {}, text), h("small", {}, note)),
-  );
-  open("More", [h("div", { class: "menu" }, rows)], null);
-}
-
 const KEYS = [
-  ["/", "find members"],
-  ["g", "go to the picture"],
-  ["l", "go to the table"],
-  ["arrows", "select the next node in that direction"],
+  ["1 … 7", "go to a tab"],
+  ["/", "find machines"],
+  ["l", "go to the list of machines"],
+  ["g", "go to the map"],
+  ["arrows", "show the next machine in that direction"],
+  ["Space", "select the machine in the list, to tag, forget or evict several"],
   ["Shift + click", "show the path between two nodes"],
-  ["p", "show the path to the selected node"],
+  ["p", "show the path to the machine that is shown"],
   ["+  −  0", "zoom in, zoom out, show everything"],
   ["i", "invite a machine"],
-  ["v", "show the picture, the table or both"],
   ["t", "switch between light and dark"],
-  ["Esc", "clear the selection"],
+  ["Esc", "close the details, or clear the selection"],
 ];
 
 export function keys() {

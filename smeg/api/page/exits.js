@@ -1,69 +1,77 @@
-// Chooses the member that carries the internet traffic of this host, and offers this host to the others.
+// Chooses the member that carries the internet traffic of this machine, and makes members exits.
 
-import { open, requestButton } from "./dialog.js";
+import { form, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
-import { h } from "./words.js";
+import { allowAndShowCommand, machineField } from "./other_machine.js";
+import { card, hint, liveList } from "./panel.js";
+import { clock, h, stateWord } from "./words.js";
 
-function outcome(name, { problem, notes }) {
-  if (problem) return `This host is set to use ${name}, but ${problem.message}`;
-  return [`Internet traffic goes through ${name}`, ...notes.map((note) => note.message)].join(", but ");
+export function exitCards(context) {
+  const list = liveList(([present, own]) => exitList(context, present, own));
+  const offer = offerForm(context);
+  return {
+    parts: [card("Exits", list.element), card("Add an exit", offer.element)],
+    async refresh() {
+      offer.refresh();
+      list.show([await context.client.get("/exits"), context.world.ownName]);
+    },
+  };
 }
 
-export async function exits(client, changed) {
-  const present = await client.get("/exits");
-  const { uses, offers, paused_until: pausedUntil, exits: rows } = present;
+function outcome(own, name, { problem, notes }) {
+  if (problem) return `${own} is set to use ${name}, but ${problem.message}`;
+  return [`The internet traffic of ${own} goes through ${name}`, ...notes.map((note) => note.message)].join(", but ");
+}
+
+function exitList({ client, changed }, present, own) {
+  const { uses, offers, paused_until: pausedUntil, exits, withheld = [] } = present;
   const isSet = Boolean(uses || pausedUntil);
-  const button = (label, method, path, message) =>
+  const stop = (label, path, message) =>
     requestButton(
       label,
-      () => client.request(method, path),
+      () => client.request("DELETE", path),
       () => changed(message),
     );
-  const use = (row) => {
-    let result;
-    return requestButton(
-      "Use it",
-      async () => {
-        const body = { node: row.node, or_direct: direct.checked, local_names: localNames.checked };
-        result = await client.request("PUT", "/exits/used", body);
-      },
-      () => changed(outcome(row.name, result)),
-    );
-  };
   const direct = h("input", { type: "checkbox", checked: isSet && present.or_direct });
   const localNames = h("input", { type: "checkbox", checked: isSet && present.local_names });
-  open(
-    "Exits",
-    [
-      h(
-        "p",
-        {},
-        "An exit carries the traffic of this host to the internet. While it is unreachable, that traffic is blocked.",
-      ),
-      rows.length
-        ? table(rows, ["name", "mesh", "state", "ipv4", "used"], use)
-        : h("p", { class: "hint" }, "No member is an exit."),
-      rows.length
-        ? h("label", { class: "check" }, direct, "Let the traffic leave directly while there is no exit")
-        : null,
-      rows.length
-        ? h("label", { class: "check" }, localNames, "Let queries to the local network's DNS server leave directly")
-        : null,
-      pausedUntil
-        ? h("p", { class: "hint" }, `The exit is paused until ${new Date(pausedUntil * 1000).toLocaleTimeString()}.`)
-        : null,
-      h(
-        "p",
-        { class: "buttons" },
-        isSet ? button("Use no exit", "DELETE", "/exits/used", "Internet traffic leaves this host directly") : null,
-        isSet
-          ? button("Pause for 5 minutes", "DELETE", "/exits/used?for=5m", "Traffic leaves directly for 5 minutes")
-          : null,
-        offers
-          ? button("Stop being an exit", "DELETE", "/exits/own", "This host is no longer an exit")
-          : button("Offer this host as an exit", "PUT", "/exits/own", "This host is an exit for the other members"),
-      ),
+  const use = ({ node, name }) =>
+    requestButton(
+      `Use on ${own}`,
+      () => client.request("PUT", "/exits/used", { node, or_direct: direct.checked, local_names: localNames.checked }),
+      (result) => changed(outcome(own, name, result)),
+    );
+  const rows = exits.map((row) => ({ ...row, state: stateWord(row.state), IPv4: row.ipv4 }));
+  const hasOthers = exits.some((row) => row.state !== "self");
+  const buttons = [
+    isSet && stop("Use no exit", "/exits/used", `Internet traffic leaves ${own} directly`),
+    isSet && stop("Pause for 5 minutes", "/exits/used?for=5m", `Traffic leaves ${own} directly for 5 minutes`),
+    offers && stop(`Stop offering ${own}`, "/exits/own", `${own} is no longer an exit`),
+  ].filter(Boolean);
+  return [
+    h("p", {}, "An exit carries a machine's traffic to the internet. While it is unreachable, that traffic is blocked."),
+    rows.length
+      ? table(rows, ["name", "mesh", "state", "IPv4", "used"], (row) => (row.state === stateWord("self") ? null : use(row)))
+      : hint("No member is an exit."),
+    withheld.length ? [h("p", {}, "Not offered at the moment:"), table(withheld, ["name", "mesh", "reason"])] : null,
+    hasOthers && [
+      h("label", { class: "check" }, direct, "Let the traffic leave directly while there is no exit"),
+      h("label", { class: "check" }, localNames, "Let queries to the local network's DNS server leave directly"),
     ],
-    null,
-  );
+    rows.length && hint(`The choice applies only to ${own}. On another machine, type \`sudo smeg-cli exit use NAME\`.`),
+    pausedUntil && hint(`The exit is paused until ${clock(pausedUntil)}.`),
+    buttons.length && h("p", { class: "beside" }, buttons),
+  ];
+}
+
+function offerForm({ client, world, changed }) {
+  const machine = machineField(world, "Machine that becomes an exit", (other) => {
+    element.querySelector("[type=submit]").textContent = other ? "Allow, and show the command" : `Make ${world.ownName} an exit`;
+  });
+  const element = form([machine.element], "Make it an exit", async () => {
+    const other = machine.other();
+    if (other) return allowAndShowCommand(client, other, { exit: true }, "be an exit", ["exit", "offer"]);
+    await client.request("PUT", "/exits/own");
+    changed(`${world.ownName} is an exit for the other members`);
+  });
+  return { element, refresh: machine.refresh };
 }

@@ -36,7 +36,7 @@ export class Graph {
     const drawn = meshes.map((mesh) => ({
       id: mesh.id,
       name: mesh.name,
-      alive: mesh.alive,
+      online: world.onlineIn(mesh),
       count: mesh.members,
       members: nodes
         .filter((node) => node.rows.has(mesh.id))
@@ -166,8 +166,8 @@ export class Graph {
     const grown = node.marks.has("self") || node.marks.has("leader") || node.marks.has("bridge") ? 1.35 : 1;
     const sized = this.radius * grown * (node.first.role === "peer" ? 1 : 0.74);
     if (!this.dense) return sized;
-    // When zoomed out, every node is still a visible dot, and those that are not alive are larger.
-    const min = (node.state === "alive" ? 1.5 : 3.1) * this.pixel;
+    // When zoomed out, every node is still a visible dot, and those that are not online are larger.
+    const min = (node.state === "online" ? 1.5 : 3.1) * this.pixel;
     return Math.max(sized, min);
   }
 

@@ -2,6 +2,7 @@
 
 import { choice, meshField, field, open, requestButton, secret } from "./dialog.js";
 import { table } from "./lookups.js";
+import { hint } from "./panel.js";
 import { commands, h, splitWords } from "./words.js";
 
 export function invite(client, meshes, first, phone) {
@@ -80,8 +81,8 @@ function showCode({ command, seconds, note }) {
     .addEventListener("close", () => document.removeEventListener("happened", joined), { once: true });
 }
 
-export async function tokens(client, mesh, changed) {
-  const { tokens: rows } = await client.get(`/meshes/${mesh.id}/tokens`);
+// The tokens of a mesh, for the tab "Settings".
+export function tokenList(client, mesh, { tokens: rows }, changed) {
   const cancel = (row) =>
     requestButton(
       "Cancel it",
@@ -89,18 +90,8 @@ export async function tokens(client, mesh, changed) {
       () => changed("Nobody can join with this token any more"),
       "danger",
     );
-  open(
-    `Tokens of ${mesh.name}`,
-    [
-      h(
-        "p",
-        {},
-        "Machines can still join with these. This node knows the tokens that it created, and all used ones.",
-      ),
-      rows.length
-        ? table(rows, ["id", "expires", "uses", "used_by"], cancel)
-        : h("p", { class: "hint" }, "There are none."),
-    ],
-    null,
-  );
+  return [
+    h("p", {}, "Machines can still join with these. This machine knows the tokens that it created, and all used ones."),
+    rows.length ? table(rows, ["id", "expires", "uses", "used_by"], cancel) : hint("There are none."),
+  ];
 }

@@ -12,7 +12,7 @@ export function drawLabels(graph) {
     const at = graph.screen(hub);
     const size = hub.distant ? 13 : Math.min(30, Math.max(15, hub.radius * camera.scale * 0.15));
     write(graph, occupied, hub.name, at.x, at.y, `650 ${size}px ${font}`, graph.colour("strong"), size);
-    const subtitle = hub.distant ? "beyond" : `${count(hub.alive)} of ${count(hub.count)} alive`;
+    const subtitle = hub.distant ? "beyond" : `${count(hub.online)} of ${count(hub.count)} online`;
     write(graph, occupied, subtitle, at.x, at.y + size * 0.45 + 11, `12px ${font}`, graph.colour("dim"), 12);
   }
   const priority = (node) =>
@@ -22,7 +22,7 @@ export function drawLabels(graph) {
     (node.marks.has("leader") ? 4 : 0) +
     (node.marks.has("bridge") ? 3 : 0) +
     (node.marks.has("exit") || node.marks.has("sharing") ? 2 : 0) +
-    (node.state === "alive" ? 0 : 1);
+    (node.state === "online" ? 0 : 1);
   const shown = graph.nodes
     .map((node) => ({ node, weight: priority(node) }))
     .filter(

@@ -1,6 +1,6 @@
-// The dialog "Look up", for rarely needed operations. It shows any answer of the API as tables and fields.
+// The form "Look up", for rarely needed operations. It shows any answer of the API as tables and fields.
 
-import { choice, meshField, field, open } from "./dialog.js";
+import { choice, field, form } from "./dialog.js";
 import { h } from "./words.js";
 
 const HIDDEN = new Set(["mesh", "digest", "node", "signer", "public_key", "run", "id"]);
@@ -9,7 +9,6 @@ const encode = encodeURIComponent;
 // Each question has a title, a function that returns its path, and the label of its input field if it has one.
 const QUESTIONS = {
   doctor: ["Does this machine have a problem?", () => "/doctor"],
-  history: ["History: who was admitted, changed or evicted", (mesh) => `/meshes/${mesh}/history`],
   routes: ["Routes into other meshes, and exits", (mesh) => `/routes?mesh=${mesh}`],
   converge: ["Do the others have the latest changes?", (mesh) => `/meshes/${mesh}/convergence?wait=3`],
   why: ["How does a packet get to an address?", (mesh, input) => `/why?destination=${encode(input)}`, "Name or address"],
@@ -39,7 +38,7 @@ const QUESTIONS = {
   metrics: ["Metrics for Prometheus", () => "/metrics"],
 };
 
-export function lookUp(client, meshes, first) {
+export function lookUpForm(client, mesh) {
   const result = h("div", { class: "answer" });
   const names = Object.entries(QUESTIONS).map(([name, [title]]) => [name, title]);
   const inputField = field("Input", h("textarea", { name: "input", rows: 1, spellcheck: "false" }));
@@ -53,8 +52,7 @@ export function lookUp(client, meshes, first) {
   };
   pick.addEventListener("change", adapt);
   adapt();
-  const parts = [field("Question", pick), meshes.length > 1 ? meshField(meshes, first) : null, inputField, result];
-  open("Look up", parts, "Look up", async ({ question, mesh = first, input }) => {
+  return form([field("Question", pick), inputField, result], "Look up", async ({ question, input }) => {
     const path = QUESTIONS[question][1];
     const answer = path
       ? await client.get(path(mesh, input.trim()))

@@ -2,6 +2,7 @@
 
 import { choice, meshField, close, field, open } from "./dialog.js";
 import { table } from "./lookups.js";
+import { button, hint } from "./panel.js";
 import { errorText, h, sleep } from "./words.js";
 
 export { rights } from "./rights.js";
@@ -99,52 +100,36 @@ async function followEviction(client, mesh, name, tunnels, changed) {
   );
 }
 
-export async function admins(client, world, mesh, changed, chosen = null) {
-  const { admins: rows, root } = await client.get(`/meshes/${mesh.id}/admins`);
-  const known = new Set(rows.map((row) => row.node));
-  const others = world.members.filter((node) => node.rows.has(mesh.id) && !known.has(node.id));
-  const remove = (row) =>
-    h(
-      "button",
-      {
-        type: "button",
-        class: "danger",
-        disabled: rows.length < 2,
-        onclick: () => removeAdmin(client, mesh, row, changed),
-      },
-      "Remove…",
-    );
-  const add = field(
-    "New admin",
-    choice(
-      "node",
-      others.map((node) => [node.id, node.name]),
-      chosen,
-    ),
-  );
-  const noRootKey =
-    "The root key, which appoints admins, is not on this node. Do this where the mesh was created, or run `smeg-cli root use FILE` here first.";
-  open(
-    `Admins of ${mesh.name}`,
-    [
-      h("p", {}, "Admins can invite and evict. A mesh should have two, in case one is lost."),
-      table(rows, ["name", "since", "expires"], remove),
-      root && others.length ? add : h("p", { class: "hint" }, root ? "All members are admins." : noRootKey),
-      root && rows.length > 1
-        ? h(
-            "button",
-            { type: "button", class: "plain", onclick: () => forgetRoot(client, mesh, changed) },
-            "Delete the root key from this node…",
-          )
-        : null,
-    ],
-    root && others.length ? "Make admin" : null,
-    async ({ node }) => {
-      const { admin } = await client.request("POST", `/meshes/${mesh.id}/admins`, { node });
-      close();
-      changed(`${admin} is an admin of ${mesh.name}`);
-    },
-  );
+// The admins of a mesh, for the tab "Settings".
+export function adminList(client, world, mesh, { admins, root }, changed) {
+  const remove = (row) => (admins.length > 1 ? button("Remove…", () => removeAdmin(client, mesh, row, changed), "danger") : null);
+  const buttons = [
+    button("Add an admin…", () => makeAdmin(client, world, [mesh], changed, null, admins)),
+    admins.length > 1 && button("Delete the root key…", () => forgetRoot(client, world, mesh, changed)),
+  ];
+  const noRootKey = `The root key, which appoints admins, is not on ${world.ownName}. Change admins where the mesh was created, or run \`smeg-cli root use FILE\` on ${world.ownName} first.`;
+  return [
+    h("p", {}, "Admins can invite and evict. A mesh should have two, in case one is lost."),
+    table(admins, ["name", "since", "expires"], remove),
+    root ? h("p", { class: "beside" }, buttons) : hint(noRootKey),
+  ];
+}
+
+// Appoints the member `chosen`, or lets the user choose a member that is not among `admins`.
+export function makeAdmin(client, world, meshes, changed, chosen, admins = []) {
+  const isCandidate = ({ id, rows }) => (chosen ? id === chosen : rows.has(meshes[0].id) && !admins.some((row) => row.node === id));
+  const candidates = world.members.filter(isCandidate).map((node) => [node.id, node.name]);
+  if (!candidates.length) return open("Add an admin", [hint("All members are admins.")], null);
+  const fields = [
+    h("p", {}, "An admin can invite and evict, and change rules, names and rights."),
+    meshes.length > 1 ? meshField(meshes) : null,
+    field("New admin", choice("node", candidates)),
+  ];
+  open("Add an admin", fields, "Make admin", async ({ mesh = meshes[0].id, node }) => {
+    const { admin } = await client.request("POST", `/meshes/${mesh}/admins`, { node });
+    close();
+    changed(`${admin} is an admin of ${world.meshName(mesh)}`);
+  });
 }
 
 function removeAdmin(client, mesh, row, changed) {
@@ -175,9 +160,9 @@ function removeAdmin(client, mesh, row, changed) {
   );
 }
 
-function forgetRoot(client, mesh, changed) {
+function forgetRoot(client, world, mesh, changed) {
   open(
-    "Delete the root key from this node?",
+    `Delete the root key from ${world.ownName}?`,
     [
       h(
         "p",
@@ -191,7 +176,7 @@ function forgetRoot(client, mesh, changed) {
     async () => {
       await client.request("DELETE", `/meshes/${mesh.id}/root-key`);
       close();
-      changed(`The root key of ${mesh.name} is not on this node any more`);
+      changed(`The root key of ${mesh.name} is not on ${world.ownName} any more`);
     },
     true,
   );

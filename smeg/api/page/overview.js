@@ -1,23 +1,22 @@
-// An overview of the meshes, shown while no node is chosen: the states of members, the leader, services and devices.
+// An overview of the meshes, shown beside the map while no node is chosen: the states of members, the leader and services.
 
 import { STATES } from "./signs.js";
-import { collator, count, h, lastConnected, plural } from "./words.js";
+import { collator, count, h, plural } from "./words.js";
 
 const SERVICES = 12;
 
-export function showOverview(container, world, only, { choose, remove }) {
+export function showOverview(container, world, only, { choose }) {
   const meshes = world.meshes.filter((mesh) => !only || mesh.id === only);
   if (container.dataset.node) container.scrollTop = 0;
   delete container.dataset.node;
   container.replaceChildren(
     ...meshes.map((mesh) => card(world, mesh, choose)),
     ...services(world, new Set(meshes.map((mesh) => mesh.id)), choose),
-    ...devices(world, new Set(meshes.map((mesh) => mesh.id)), choose, remove),
     h(
       "p",
       { class: "hint" },
       meshes.length
-        ? "Select a node in the picture or the table. Shift-click a second one to see the path between them."
+        ? "Click a node on the map. Shift-click a second one to see the path between them."
         : "",
     ),
   );
@@ -25,13 +24,13 @@ export function showOverview(container, world, only, { choose, remove }) {
 
 function card(world, mesh, choose) {
   const rows = world.members.map((node) => node.rows.get(mesh.id)).filter(Boolean);
-  const tally = Object.keys(STATES).map((state) => [state, rows.filter((row) => row.condition === state).length]);
+  const tally = Object.keys(STATES).map((state) => [state, rows.filter((row) => row.status === state).length]);
   const clients = rows.filter((row) => row.role === "client").length;
   const leader = world.nodes.get(mesh.leader);
   const fields = [
     ["Members", `${plural(rows.length - clients, "peer")}, ${plural(clients, "client")}`],
     ["Leader", leader ? link(leader, choose) : "none"],
-    ["This node", mesh.address, "mono"],
+    ["This machine", mesh.address, "mono"],
     ["Interface", `${mesh.interface} (${mesh.backend})`],
     ["State", mesh.state],
   ];
@@ -87,24 +86,6 @@ function services(world, meshes, choose) {
       more,
     ),
   ];
-}
-
-// The devices without smeg-node. This node can remove the ones that it has added. Others have to be evicted by an admin.
-function devices(world, meshes, choose, remove) {
-  const found = [...world.nodes.values()].filter((node) => node.marks.has("phone") && meshes.has(node.first.mesh));
-  if (!found.length) return [];
-  const rows = found.map((node) => {
-    const { added_here: isAddedHere, via, outdated } = node.first;
-    const facts = [`behind ${via[0].name}`, lastConnected(node.first), outdated.length && "needs a new file"];
-    return h(
-      "li",
-      {},
-      link(node, choose),
-      ` ${facts.filter(Boolean).join(", ")} `,
-      h("button", { class: "plain", type: "button", onclick: () => remove(node.first) }, isAddedHere ? "remove" : "evict"),
-    );
-  });
-  return [h("h3", {}, "Devices without smeg-node"), h("ul", { class: "services" }, rows)];
 }
 
 const link = (node, choose) =>

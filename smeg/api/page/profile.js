@@ -1,11 +1,28 @@
-// The dialogs that change this node: its alias and description, its services, and its WireGuard key.
+// The dialogs that change this node: its name, its alias and description, its services, and its WireGuard key.
 
 import { choice, close, field, meshField, open, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
+import { readable } from "./names.js";
+import { showCommand } from "./other_machine.js";
 import { h } from "./words.js";
 
 // The name of a service becomes a part of a path, where "/" or "#" would mean something else.
 const SERVICE = { pattern: "[A-Za-z0-9\\-]+", title: "Letters, digits and hyphens" };
+
+// Each machine decides its own name, so for another machine this only shows the command.
+export function rename(client, world, node, changed) {
+  const isOwn = node.marks.has("self");
+  const present = readable(node.name);
+  const input = h("input", { name: "name", value: present, required: true, maxlength: 63, autocomplete: "off" });
+  const fields = [field("New name", input, "The addresses and the rights stay, and the old name stops working.")];
+  open(`Rename ${present}`, fields, isOwn ? "Rename" : "Show the command", async ({ name }) => {
+    if (!isOwn) return showCommand(present, ["rename", name.trim()], `Only ${present} itself can change its name.`);
+    const renamed = await client.request("PUT", "/name", { name });
+    close();
+    changed(`${present} is now called ${readable(renamed.name)}`);
+  });
+  input.select();
+}
 
 export function editAlias(client, world, node, changed) {
   const meshes = world.meshesOf(node);
@@ -18,7 +35,7 @@ export function editAlias(client, world, node, changed) {
     ),
     field("Description", h("input", { name: "description", value: node.first.description, maxlength: 256 })),
   ];
-  open("This node", fields, "Save", async ({ mesh = meshes[0].id, alias, description }) => {
+  open(`Alias and description of ${node.name}`, fields, "Save", async ({ mesh = meshes[0].id, alias, description }) => {
     // Only what the user has changed is sent, because somebody else may have changed the rest meanwhile.
     const before = node.rows.get(mesh);
     for (const [name, value] of Object.entries({ alias, description })) {
@@ -55,7 +72,7 @@ export function editServices(client, world, node, changed) {
     ),
     field("Attributes (optional)", h("input", { name: "text", placeholder: "path=/" }), "Words with KEY=VALUE."),
   ];
-  open("Services on this node", fields, "Announce", async ({ mesh = meshes[0].id, name, port, protocol, text }) => {
+  open(`Services on ${node.name}`, fields, "Announce", async ({ mesh = meshes[0].id, name, port, protocol, text }) => {
     const body = { port: Number(port), protocol, text: text.split(/\s+/).filter(Boolean) };
     await client.request("PUT", `/meshes/${mesh}/services/${name}`, body);
     close();
@@ -66,7 +83,7 @@ export function editServices(client, world, node, changed) {
 export function rotateKey(client, world, node, changed) {
   const meshes = world.meshesOf(node);
   const fields = [
-    h("p", {}, "The address is derived from the key, so this node gets a new one. Names resolve to it."),
+    h("p", {}, `The address is derived from the key, so ${node.name} gets a new one. Names resolve to it.`),
     meshes.length > 1 ? meshField(meshes) : null,
     field(
       "The old address",
@@ -78,10 +95,10 @@ export function rotateKey(client, world, node, changed) {
       ]),
     ),
   ];
-  open("Replace the WireGuard key?", fields, "Replace", async ({ mesh = meshes[0].id, overlap }) => {
+  open(`Replace the WireGuard key of ${node.name}?`, fields, "Replace", async ({ mesh = meshes[0].id, overlap }) => {
     const body = overlap === "" ? { end_old: true } : { overlap: Number(overlap) };
     const { address, signer } = await client.request("POST", `/meshes/${mesh}/keys`, body);
     close();
-    changed(`This node is at ${address} as soon as ${signer} has signed it`);
+    changed(`${node.name} is at ${address} as soon as ${signer} has signed it`);
   });
 }

@@ -61,7 +61,7 @@ export function rights(client, world, node, changed) {
     field("Advertise these routes", h("input", { name: "prefixes", placeholder: "2001:db8:1::/48 …" })),
     field("Role", role),
   ];
-  open(`Rights of ${node.name}`, fields, "Change", async (values) => {
+  open(`Tags and rights of ${node.name}`, fields, "Change", async (values) => {
     const change = (operation, body) =>
       client.request("POST", `/meshes/${chosenMesh()}/${operation}`, { node: node.id, ...body });
     const typed = splitWords(values.tags);

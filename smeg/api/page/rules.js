@@ -1,7 +1,8 @@
-// Shows the rules that say who may reach whom, checks and applies new ones, and says which members enforce them.
+// The tab "Rules": shows who may reach whom, checks and applies new rules, and says which members enforce them.
 
-import { dialogElement, open } from "./dialog.js";
+import { form } from "./dialog.js";
 import { Editor } from "./editor.js";
+import { card } from "./panel.js";
 import { changes, difference, enforcing, mistakes, currentRules } from "./rules_parts.js";
 import { h, sleep } from "./words.js";
 
@@ -9,7 +10,7 @@ const EXAMPLE = `# Members reach only what a rule allows. This one allows everyt
 allow:
   - {from: all}
 
-# Rules for some members, by their names or by tags. "Rights…" gives tags.
+# Rules for some members, by their names or by tags. The tab Machines gives tags.
 # groups:
 #   admins: [ada, bo]
 #   servers: tag:server
@@ -32,10 +33,20 @@ const textOf = ({ text, version }) => spelledOut(text) ?? EXAMPLE + (version ? `
 const bare = (text) => text.replace(/^# version: \d+[ \t]*\n?/gm, "").trimEnd();
 const isSame = (one, other) => bare(one) === bare(other);
 
-export async function rules(client, mesh) {
-  const dialog = new Rules(client, mesh, await client.get(`/meshes/${mesh.id}/rules`));
-  dialog.open();
-  await dialog.poll();
+export function showRules({ client, mesh }) {
+  const container = h("div", { class: "stack" });
+  let rules = null;
+  return {
+    parts: [card(`Rules of ${mesh.name}`, container)],
+    async refresh() {
+      if (rules) return;
+      const present = await client.get(`/meshes/${mesh.id}/rules`);
+      if (rules) return; // a later call was faster
+      rules = new Rules(client, mesh, present);
+      container.append(...rules.parts());
+      rules.poll();
+    },
+  };
 }
 
 class Rules {
@@ -61,29 +72,28 @@ class Rules {
     this.removal = press("remove", "Remove", "danger");
   }
 
-  open() {
+  parts() {
     this.editor.value = this.draft ?? textOf(this.present);
     this.#show();
     const fields = [this.state, this.editor.element, this.other, this.result, this.trial];
-    const more = { beside: [press("check", "Check"), this.removal], below: this.members };
     const act = async ({ press: name = "apply", text, trial }) => {
       const warned = this.warned === name;
       this.warned = "";
       await this[name](text, warned, trial === "on");
     };
-    open(`Rules of ${this.mesh.name}`, fields, "Apply", act, false, more);
+    return [form(fields, "Apply", act, { beside: [press("check", "Check"), this.removal] }), this.members];
   }
 
-  // Keeps the dialog up to date while it is open.
+  // Keeps the tab up to date while it is shown.
   async poll() {
-    while (this.state.isConnected && dialogElement().open) {
+    while (this.state.isConnected) {
       await sleep(this.present.members.length > MANY_MEMBERS ? 5 * POLL_INTERVAL : POLL_INTERVAL);
       // The page already shows when the API does not answer.
       await this.#refresh().catch(() => {});
     }
   }
 
-  // What the user has typed stays in this tab until it is in force, even if the dialog or the page is closed.
+  // What the user has typed stays in the browser's tab until it is in force, even if the page is loaded again.
   get draft() {
     return sessionStorage.getItem(this.path);
   }

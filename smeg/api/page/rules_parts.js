@@ -1,4 +1,4 @@
-// The parts of the dialog about rules: what is wrong with them, what they change for whom, and who enforces them.
+// The parts of the tab "Rules": what is wrong with them, what they change for whom, and who enforces them.
 
 import { clock, collator, commands, count, h } from "./words.js";
 
@@ -61,10 +61,10 @@ export function changes({ changes: rows, blocks_everything: isEmpty, moved, warn
 }
 
 const STATES = [
-  ["enforced", "alive", "enforce this"],
+  ["enforced", "online", "enforce this"],
   ["not yet", "daemon-down", "not yet"],
   ["off", "off", "off"],
-  ["cannot", "pruned", "cannot"],
+  ["cannot", "unreachable", "cannot"],
 ];
 
 export function enforcing({ text, members, unproven = [], gone, lost_by: lost = [] }) {

@@ -1,20 +1,23 @@
 // The signs for nodes: the shape shows the kind, and the filling and a mark the state. So colours are not needed.
 
 export const STATES = {
-  alive: "works as expected",
+  online: "works as expected",
   unreachable: "smeg-node runs there, but packets from this node do not arrive",
   "daemon-down": "smeg-node is not running there, but its host is up",
-  pruned: "does not answer, so it gets no traffic",
+  offline: "does not answer, so it gets no traffic",
   quarantined: "gets no traffic until an admin decides",
   unknown: "this node has heard from no member since its start",
   "never-connected": "has not connected yet",
+  disabled: "may not connect until it is enabled",
 };
 
-// A phone has the state of its peer, unless that is alive.
+// In the other states, a phone has the state of its peer.
 const PHONE_STATES = {
-  alive: "has connected",
-  unknown: "only its peer knows whether it has connected",
+  online: "is connected to its peer",
+  offline: "is not connected, or its peer is offline",
+  unknown: "only its peer knows whether it is connected",
   "never-connected": STATES["never-connected"],
+  disabled: STATES.disabled,
 };
 
 export const meaningOf = (node) =>
@@ -64,11 +67,11 @@ function polygon(path, x, y, radius, corners, first) {
   path.closePath();
 }
 
-// Adds the mark of a state: a horizontal bar for daemon-down, a cross for pruned, a vertical bar for quarantined, a
-// stroke through the whole sign for unreachable, and a dot for never-connected.
+// Adds the mark of a state: a horizontal bar for daemon-down, a cross for offline, a vertical bar for quarantined, a
+// stroke through the whole sign for unreachable, a dot for never-connected, and two bars for disabled.
 export function inner(path, state, x, y, radius) {
   const r = radius * 0.5;
-  if (state === "pruned") {
+  if (state === "offline") {
     path.moveTo(x - r, y - r);
     path.lineTo(x + r, y + r);
     path.moveTo(x + r, y - r);
@@ -85,10 +88,15 @@ export function inner(path, state, x, y, radius) {
   } else if (state === "never-connected") {
     path.moveTo(x, y - r / 3);
     path.lineTo(x, y + r / 3);
+  } else if (state === "disabled") {
+    for (const height of [y - r * 0.6, y + r * 0.6]) {
+      path.moveTo(x - r, height);
+      path.lineTo(x + r, height);
+    }
   }
 }
 
-export const FILLED = new Set(["alive"]);
+export const FILLED = new Set(["online"]);
 
 // The same sign as a small SVG element for the page.
 export function glyph(kind, state, size = 16) {

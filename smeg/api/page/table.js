@@ -1,79 +1,36 @@
-// The table of members. Only the visible rows are in the page, so that it can sort and filter thousands.
+// The table of machines. Only the visible rows are in the page, so that it can sort and filter thousands.
 
+import { COLUMNS } from "./columns.js";
 import { comparable, readable } from "./names.js";
-import { glyph, kindOf } from "./signs.js";
-import { age, bytes, collator, count, h, path, plural } from "./words.js";
+import { collator, count, h, plural } from "./words.js";
 import { marksOf } from "./world.js";
 
 const HEIGHTS = { wide: 30, narrow: 50 }; // pixels of a row; on a narrow screen it has two lines
-export const NARROW = matchMedia("(max-width: 900px)");
+export const NARROW = matchMedia("(max-width: 760px)");
 const OVERSCAN = 6; // additional rows above and below the visible ones
 
-const text = (name) => ({ value: (line) => line.row[name] ?? "", compare: collator.compare });
-const number = (value, show) => ({ value, compare: (one, other) => one - other, show, number: true });
-const NEVER = Number.MAX_SAFE_INTEGER;
-
-export const COLUMNS = [
-  {
-    name: "state",
-    title: "State",
-    ...text("condition"),
-    cell: (line) => [glyph(kindOf(line.node), line.row.condition), h("span", {}, line.row.condition)],
-  },
-  { name: "name", title: "Name", ...text("name"), cell: nameCell },
-  { name: "mesh", title: "Mesh", value: (line) => line.mesh.name, compare: collator.compare },
-  { name: "ipv4", title: "IPv4", ...text("ipv4"), mono: true },
-  { name: "shares", title: "Shares", value: (line) => line.row.shares.join(", "), compare: collator.compare, mono: true },
-  { name: "path", title: "Path", value: (line) => path(line.row), compare: collator.compare },
-  { name: "address", title: "Address", ...text("address"), mono: true },
-  { name: "role", title: "Role", ...text("role") },
-  {
-    name: "endpoint",
-    title: "Endpoint",
-    value: (line) => line.row.endpoints[0] ?? "",
-    compare: collator.compare,
-    mono: true,
-  },
-  {
-    name: "handshake",
-    title: "Handshake",
-    ...number(
-      (line) => line.row.handshake_age ?? NEVER,
-      (value) => (value === NEVER ? "–" : age(value)),
-    ),
-  },
-  { name: "received", title: "Received", ...number((line) => line.row.received, bytes) },
-  { name: "sent", title: "Sent", ...number((line) => line.row.sent, bytes) },
-];
-
-function nameCell(line) {
-  // Shared networks have a column.
-  const marks = line.marks.filter((mark) => mark !== "sharing");
-  return [
-    line.row.name,
-    line.row.alias ? h("small", { title: "its alias" }, line.row.alias) : null,
-    ...marks.map((mark) => h("span", { class: `mark ${mark}` }, mark === "self" ? "this node" : mark)),
-  ];
-}
-
 export class Table {
-  constructor(container, { onchoose }) {
+  // One line at a time is *chosen*, and its details are shown. Any number of lines are *selected* by their checkboxes.
+  constructor(container, { onchoose, onselect }) {
     this.container = container;
     this.onchoose = onchoose;
+    this.onselect = onselect;
     this.lines = [];
     this.shown = [];
-    this.sort = { column: COLUMNS[1], down: false };
+    this.sort = { column: COLUMNS[0], down: false };
     this.filter = "";
     this.states = new Set();
-    this.chosen = null;
-    this.head = h(
-      "div",
-      { class: "row head", role: "row" },
-      COLUMNS.map((column) => this.#header(column)),
-    );
+    this.chosen = null; // the key of a line
+    this.selected = new Set(); // the keys of lines
+    this.columns = COLUMNS;
+    this.all = h("input", { type: "checkbox", "aria-label": "Select all machines that are shown" });
+    this.all.addEventListener("change", () => this.select(this.shown, this.all.checked));
+    this.headers = new Map(COLUMNS.map((column) => [column, this.#header(column)]));
+    const first = h("div", { class: "cell select", role: "columnheader" }, this.all);
+    const head = h("div", { class: "row head", role: "row" }, first, [...this.headers.values()]);
     this.body = h("div", { class: "rows", role: "rowgroup" });
-    this.none = h("p", { class: "none", hidden: true }, "No member matches.");
-    container.append(this.head, this.body, this.none);
+    this.none = h("p", { class: "none", hidden: true }, "No machine matches.");
+    container.append(head, this.body, this.none);
     container.addEventListener("scroll", () => this.#scheduleRender());
     container.addEventListener("keydown", (event) => this.#onKey(event));
     new ResizeObserver(() => this.#scheduleRender()).observe(container);
@@ -104,28 +61,43 @@ export class Table {
           ...row.tags,
         ];
         const marks = [...marksOf(row), ...(node.marks.has("bridge") ? ["bridge"] : [])];
-        this.lines.push({ node, row, marks, mesh: meshes.get(id), words: searchable(words.join("\n")) });
+        const key = `${id}-${node.id}`;
+        this.lines.push({ key, node, row, marks, mesh: meshes.get(id), words: searchable(words.join("\n")) });
       }
     }
-    const { classList } = this.container;
-    classList.toggle("one-mesh", Boolean(only) || meshes.size < 2);
-    classList.toggle("no-ipv4", !this.lines.some((line) => line.row.ipv4));
-    classList.toggle("no-shares", !this.lines.some((line) => line.row.shares.length));
+    this.columns = COLUMNS.filter((column) => column.isWanted?.(this.lines) ?? true);
+    for (const [column, header] of this.headers) header.hidden = !this.columns.includes(column);
+    this.container.classList.toggle("has-ipv6", this.lines.some((line) => !line.row.ipv4));
+    this.selected = new Set(this.selectedLines.map((line) => line.key));
     this.arrange();
+  }
+
+  get selectedLines() {
+    return this.lines.filter((line) => this.selected.has(line.key));
+  }
+
+  select(lines, isSelected) {
+    for (const { key } of lines) {
+      if (isSelected) this.selected.add(key);
+      else this.selected.delete(key);
+    }
+    this.#scheduleRender();
+    this.onselect();
   }
 
   // Says how many lines there are.
   get summary() {
     if (this.matching) return `${count(this.shown.length)} of ${count(this.lines.length)} shown`;
     const phones = this.lines.filter((line) => line.row.role === "phone").length;
-    return plural(this.lines.length - phones, "member") + (phones ? `, ${plural(phones, "phone")}` : "");
+    const nodes = new Set(this.lines.map((line) => line.node)).size;
+    return plural(nodes - phones, "member") + (phones ? `, ${plural(phones, "phone")}` : "");
   }
 
   // Filters and sorts the lines. `matching` gets the ids of their nodes, or null for all.
   arrange() {
     const filters = this.filter.toLowerCase().split(/\s+/).filter(Boolean).map(filterFor);
     const found = this.lines.filter(
-      (line) => (!this.states.size || this.states.has(line.row.condition)) && filters.every((one) => one(line)),
+      (line) => (!this.states.size || this.states.has(line.row.status)) && filters.every((one) => one(line)),
     );
     const { column, down } = this.sort;
     const keyed = found.map((line) => [column.value(line), line]);
@@ -140,10 +112,13 @@ export class Table {
     this.#scheduleRender();
   }
 
-  choose(id, reveal = true) {
-    this.chosen = id;
-    const at = this.shown.findIndex((line) => line.node.id === id);
-    if (reveal && at >= 0) {
+  // A node in several meshes has several lines. If one of them is chosen already, that line stays chosen.
+  choose(id) {
+    const lines = this.shown.filter((line) => line.node.id === id);
+    const line = lines.find((one) => one.key === this.chosen) ?? lines[0];
+    this.chosen = line?.key ?? null;
+    const at = this.shown.indexOf(line);
+    if (at >= 0) {
       const room = this.container.clientHeight - 2 * this.height;
       if (at * this.height < this.container.scrollTop) this.container.scrollTop = at * this.height;
       else if (at * this.height > this.container.scrollTop + room) this.container.scrollTop = at * this.height - room;
@@ -152,7 +127,7 @@ export class Table {
   }
 
   #header(column) {
-    const title = h("button", { type: "button", tabindex: "-1", onclick: () => this.#sortBy(column) }, column.title);
+    const title = h("button", { type: "button", onclick: () => this.#sortBy(column) }, column.title);
     return h(
       "div",
       {
@@ -165,14 +140,10 @@ export class Table {
   }
 
   #sortBy(column) {
-    this.sort = {
-      column,
-      down: this.sort.column === column ? !this.sort.down : Boolean(column.number && column.name !== "handshake"),
-    };
-    [...this.head.children].forEach((cell, index) => {
-      const how = COLUMNS[index] === column ? (this.sort.down ? "descending" : "ascending") : "none";
-      cell.setAttribute("aria-sort", how);
-    });
+    this.sort = { column, down: this.sort.column === column ? !this.sort.down : column.kind === "number" };
+    for (const [one, header] of this.headers) {
+      header.setAttribute("aria-sort", one === column ? (this.sort.down ? "descending" : "ascending") : "none");
+    }
     this.arrange();
   }
 
@@ -192,41 +163,58 @@ export class Table {
     this.body.style.height = `${this.shown.length * this.height}px`;
     const rows = this.shown.slice(first, last).map((line, index) => this.#line(line, first + index));
     this.body.replaceChildren(...rows);
+    const chosen = this.body.querySelector("[aria-current]");
+    if (chosen) this.container.setAttribute("aria-activedescendant", chosen.id);
+    else this.container.removeAttribute("aria-activedescendant");
+    const selected = this.shown.filter((line) => this.selected.has(line.key)).length;
+    this.all.checked = selected > 0 && selected === this.shown.length;
+    this.all.indeterminate = selected > 0 && !this.all.checked;
   }
 
   #line(line, index) {
-    const cells = COLUMNS.map((column) => {
+    const cells = this.columns.map((column) => {
       const value = column.value(line);
-      const inside = column.cell ? column.cell(line) : [column.show ? column.show(value) : value];
-      return h(
-        "div",
-        {
-          class: `cell ${column.name}${column.mono ? " mono" : ""}${column.number ? " number" : ""}`,
-          role: "gridcell",
-          title: column.name === "shares" ? value : null,
-        },
-        inside,
-      );
+      const title = typeof value === "string" && value ? value : null; // for a text that is cut off
+      const attributes = { class: `cell ${column.name} ${column.kind ?? ""}`, role: "gridcell", title };
+      return h("div", attributes, column.cell?.(line) ?? value);
     });
-    const chosen = line.node.id === this.chosen;
-    const element = h(
-      "div",
-      { class: `row ${line.row.condition}`, role: "row", "aria-rowindex": index + 2, "aria-selected": String(chosen) },
-      cells,
-    );
-    element.addEventListener("click", (event) => this.onchoose(line.node.id, event.shiftKey));
+    const isSelected = this.selected.has(line.key);
+    const box = h("input", { type: "checkbox", tabindex: "-1", checked: isSelected, "aria-label": `Select ${line.row.name}` });
+    const attributes = {
+      id: `line-${index}`,
+      class: `row ${line.row.status}`,
+      role: "row",
+      "aria-rowindex": index + 2,
+      "aria-selected": String(isSelected),
+      "aria-current": line.key === this.chosen && "true",
+    };
+    const element = h("div", attributes, h("div", { class: "cell select", role: "gridcell" }, box), cells);
+    element.addEventListener("click", (event) => {
+      this.container.focus({ preventScroll: true });
+      if (event.target.closest(".select")) this.select([line], !this.selected.has(line.key));
+      else if (event.shiftKey && this.chosen) this.onchoose(line.node.id, true);
+      else this.#chooseLine(line);
+    });
     element.style.transform = `translateY(${index * this.height}px)`;
     return element;
   }
 
+  #chooseLine(line) {
+    this.chosen = line.key;
+    this.onchoose(line.node.id, false);
+  }
+
   #onKey(event) {
+    const at = this.shown.findIndex((line) => line.key === this.chosen);
+    if (event.key === " " && event.target === this.container && at >= 0) {
+      event.preventDefault();
+      return this.select([this.shown[at]], !this.selected.has(this.chosen));
+    }
     const page = Math.floor(this.container.clientHeight / this.height) - 2;
     const by = { ArrowDown: 1, ArrowUp: -1, PageDown: page, PageUp: -page, Home: -Infinity, End: Infinity }[event.key];
     if (by === undefined || !this.shown.length) return;
     event.preventDefault();
-    const at = this.shown.findIndex((line) => line.node.id === this.chosen);
-    const next = Math.min(this.shown.length - 1, Math.max(0, (at < 0 ? -1 : at) + by));
-    this.onchoose(this.shown[next].node.id, false);
+    this.#chooseLine(this.shown[Math.min(this.shown.length - 1, Math.max(0, at + by))]);
   }
 }
 
@@ -237,7 +225,7 @@ const searchable = (text) => (text.includes("xn--") ? `${text}\n${readable(text)
 function filterFor(word) {
   const [, field, value] = word.match(/^(state|role|mesh|is|tag):(.+)$/) ?? [];
   if (field === "is") return (line) => line.marks.includes(value);
-  if (field === "state") return (line) => line.row.condition.startsWith(value);
+  if (field === "state") return ({ row }) => [row.status, row.presence, row.condition].some((one) => one.startsWith(value));
   if (field === "tag") return (line) => line.row.tags.map(comparable).includes(comparable(value));
   if (field === "mesh") return (line) => comparable(line.mesh.name).startsWith(comparable(value));
   if (field) return (line) => line.row[field].startsWith(value);

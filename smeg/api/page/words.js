@@ -25,20 +25,23 @@ export function age(seconds) {
 // The path to a member, with its round-trip time and packet loss.
 export function path(row) {
   if (row.role === "phone") return `behind ${row.via[0].name}`;
-  if (row.self || !row.path) return "";
+  if (row.self || !row.path || row.status === "offline") return "";
   const words = [row.path === "relay" ? `relay ${row.relay}` : row.path];
   if (row.round_trip_ms != null) words.push(`${Number(row.round_trip_ms.toPrecision(3))} ms`);
   if (row.loss >= 0.01) words.push(`${Math.round(100 * row.loss)} % lost`);
   return words.join(", ");
 }
 
-// When a device last connected. Empty if its peer may be of an older release, which does not tell.
-export function lastConnected({ connected, last_connected: last, ipv4, state, disabled }) {
-  if (disabled) return "disabled";
-  if (connected) return "connected";
-  if (last) return `last connected ${age(Math.max(1, Date.now() / 1000 - last))} ago`;
-  return ipv4 || state === "never-connected" ? "never connected" : "";
+// Whether a member or a device is online, and when it was last seen if this node knows that.
+export function statusWords({ status, last_seen: lastSeen }) {
+  if (status === "never-connected") return "never connected";
+  if (status !== "offline" || !lastSeen) return status;
+  const [number, unit] = age(Math.max(1, Date.now() / 1000 - lastSeen)).split(" ");
+  return `offline, last seen ${number} ${unit} ago`;
 }
+
+// The word for people, for a state or a kind of event of the API.
+export const stateWord = (state) => ({ alive: "online", pruned: "offline", self: "this machine" })[state] ?? state;
 
 // The expiry of a device that does not expire is in the year 9999.
 export const neverExpires = (device) => new Date(1000 * device.expires).getUTCFullYear() >= 9999;

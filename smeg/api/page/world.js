@@ -3,20 +3,32 @@
 // The facts about a member, such as its `condition` and whether it is an `exit`, are fields of its row: see `MemberRow`
 // in smeg/commands/members.py. Add a new fact there, so that scripts get it, too.
 
+import { readable } from "./names.js";
+
 const MAX_SAMPLES = 180; // samples of traffic that are kept for each node
 const MAX_EVENTS = 400;
 
+// The one word for the state of a row: its `presence`, or a `condition` that says more. signs.js explains the words.
+function statusOf({ presence, condition }) {
+  if (presence === "disabled") return presence;
+  if (presence === "offline") return ["quarantined", "never-connected"].includes(condition) ? condition : presence;
+  return ["daemon-down", "quarantined", "unreachable"].includes(condition) ? condition : presence;
+}
+
 // The daemon may be of an earlier release, which lacks some fields.
-const memberRow = (row) => ({ condition: row.state, tags: [], shares: [], ...row });
+function memberRow(fields, mesh) {
+  const presence = { alive: "online", "daemon-down": "online", pruned: "offline" }[fields.state] ?? "unknown";
+  const row = { condition: fields.state, presence, tags: [], shares: [], ...fields, mesh };
+  return { ...row, status: statusOf(row) };
+}
 
 // A device without smeg-node gets the fields of a member, so that the table and the picture can show both.
 function deviceRow(device, mesh, members) {
   const peer = members.find((row) => (device.peer ? row.node === device.peer : row.name === device.via));
-  return memberRow({
+  const fields = {
     ...device,
     name: device.display_name ?? device.name,
     label: device.name, // for the API
-    mesh,
     node: device.wireguard,
     role: "phone",
     via: [{ node: peer?.node, name: device.via }],
@@ -26,7 +38,8 @@ function deviceRow(device, mesh, members) {
     reason: peer?.path === "none" ? peer.reason : null,
     endpoints: [],
     services: [],
-  });
+  };
+  return memberRow(fields, mesh);
 }
 
 // The marks that a row has, in the order in which they are shown. `is:` searches for them.
@@ -60,7 +73,8 @@ export class World {
     const nodes = new Map();
     meshes.forEach((mesh, index) => {
       const { members, statics = [] } = lists[index];
-      for (const row of [...members.map(memberRow), ...statics.map((one) => deviceRow(one, mesh.id, members))]) {
+      const devices = statics.map((one) => deviceRow(one, mesh.id, members));
+      for (const row of [...members.map((one) => memberRow(one, mesh.id)), ...devices]) {
         const node = nodes.get(row.node) ?? { id: row.node, name: row.name, rows: new Map(), marks: new Set() };
         node.rows.set(mesh.id, row);
         for (const mark of marksOf(row)) node.marks.add(mark);
@@ -70,8 +84,8 @@ export class World {
     for (const node of nodes.values()) {
       if (node.rows.size > 1) node.marks.add("bridge");
       node.first = node.rows.values().next().value;
-      const conditions = [...node.rows.values()].map((row) => row.condition);
-      node.state = BEST_FIRST.find((one) => conditions.includes(one)) ?? conditions[0];
+      const statuses = [...node.rows.values()].map((row) => row.status);
+      node.state = BEST_FIRST.find((one) => statuses.includes(one)) ?? statuses[0];
     }
     this.nodes = nodes;
     this.members = [...nodes.values()].filter((node) => !node.marks.has("phone"));
@@ -127,8 +141,18 @@ export class World {
     return [...this.nodes.values()].find((node) => node.marks.has("self"));
   }
 
+  // The name of the machine that serves the page.
+  get ownName() {
+    return readable(this.status.name);
+  }
+
   meshesOf(node) {
     return this.meshes.filter((mesh) => node.rows.has(mesh.id));
+  }
+
+  // The number of members that are online, without the phones.
+  onlineIn(mesh) {
+    return this.members.filter((node) => node.rows.get(mesh.id)?.status === "online").length;
   }
 
   meshName(id) {
@@ -138,4 +162,4 @@ export class World {
 
 // A node in several meshes is drawn in the best of its states, as in `smeg-cli get-graph`. But if it is unreachable in
 // one of them, that is shown.
-const BEST_FIRST = ["unreachable", "alive", "daemon-down", "unknown", "pruned", "quarantined"];
+const BEST_FIRST = ["unreachable", "online", "daemon-down", "unknown", "offline", "quarantined"];

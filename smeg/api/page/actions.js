@@ -1,0 +1,68 @@
+// The buttons in the details of a machine.
+
+import { renewDevice } from "./devices.js";
+import * as members from "./members.js";
+import { button } from "./panel.js";
+import * as profile from "./profile.js";
+import { forget, tag } from "./selection.js";
+import { errorText } from "./words.js";
+
+export function actions(node, { client, world, changed, refresh, toast, showPath }) {
+  const dialog = (text, open, kind) => button(text, () => open(client, world, node, changed), kind);
+  if (node.marks.has("self"))
+    return [
+      dialog("Rename…", profile.rename),
+      dialog("Tags and rights…", members.rights),
+      dialog("Alias, description…", profile.editAlias),
+      dialog("Services…", profile.editServices),
+      dialog("New key…", profile.rotateKey),
+    ];
+  const tests = [
+    button("Ping", () => ping(client, node, toast)),
+    button("Path from here", () => showPath(world.self?.id, node.id)),
+  ];
+  if (node.marks.has("phone")) return [...tests, ...deviceActions(node.first, { client, world, changed, refresh, toast })];
+  const meshes = world.meshesOf(node);
+  const offline = meshes.map((mesh) => ({ mesh, row: node.rows.get(mesh.id) })).filter(({ row }) => row.status === "offline");
+  return [
+    ...tests,
+    dialog("Tags and rights…", members.rights),
+    dialog("Rename…", profile.rename),
+    button("Make admin…", () => members.makeAdmin(client, world, meshes, changed, node.id)),
+    offline.length ? button("Forget…", () => forget(client, offline, (done, text) => changed(text))) : null,
+    dialog("Evict…", members.evict, "danger"),
+  ];
+}
+
+// Only the peer that has added a device can renew, disable or remove it. An admin can evict any device.
+function deviceActions(device, { client, world, changed, refresh, toast }) {
+  const line = { row: device, mesh: world.meshes.find((mesh) => mesh.id === device.mesh) };
+  const tags = button("Tags…", () => tag(client, [line], (done, text) => changed(text)));
+  if (!device.added_here) return [tags, button("Evict…", () => members.evictDevice(client, device, changed), "danger")];
+  const [label, method, outcome] = device.disabled ? ["Enable", "DELETE", "may connect again"] : ["Disable", "PUT", "is disabled"];
+  const toggle = () =>
+    client.request(method, `/meshes/${device.mesh}/devices/${device.label}/disabled`).then(
+      () => changed(`${device.name} ${outcome}`),
+      (error) => toast(errorText(error)),
+    );
+  return [
+    tags,
+    button("Renew…", () => renewDevice(client, world, device, refresh)),
+    button(label, toggle),
+    button("Remove…", () => members.removeDevice(client, device, changed), "danger"),
+  ];
+}
+
+async function ping(client, node, toast) {
+  toast(`Pinging ${node.name} …`);
+  try {
+    const answer = await client.request("POST", "/pings", { node: node.first.address, count: 3 });
+    toast(
+      answer.received
+        ? `${node.name}: ${answer.received} of ${answer.sent} answers, ${answer.mean_ms} ms`
+        : `${node.name}: no answer`,
+    );
+  } catch (error) {
+    toast(error.message);
+  }
+}

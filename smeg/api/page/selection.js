@@ -1,0 +1,124 @@
+// Tags, evicts or forgets several machines. Each machine gets its own request, and every failure is reported.
+
+import { choice, close, dialogElement, field, open } from "./dialog.js";
+import { readable } from "./names.js";
+import { hint } from "./panel.js";
+import { byId, commands, count, errorText, h, plural, sleep, splitWords } from "./words.js";
+
+const PAUSE = 40; // milliseconds between two machines, to stay below the API's limit of 50 requests a second
+
+// The bar that is shown while machines are selected in the table.
+export function showSelection(client, table, changed) {
+  const bar = byId("selection");
+  const { selectedLines: lines, shown } = table;
+  bar.hidden = !lines.length;
+  byId("chips").hidden = lines.length > 0;
+  bar.querySelector("[role=status]").textContent = `${count(lines.length)} selected`;
+  const finish = (done, text) => {
+    table.select(done, false);
+    changed(text);
+  };
+  bar.onclick = ({ target }) => {
+    const action = target.dataset.action;
+    if (action === "all") table.select(shown, true);
+    else if (action === "none") table.select(lines, false);
+    else ({ tag, evict, forget })[action]?.(client, lines, finish);
+  };
+}
+
+// A line is {row, mesh}. `finish` gets the lines for which the action has worked, and a sentence about them.
+
+export function tag(client, lines, finish) {
+  const fields = [
+    names(lines),
+    field("Tags", h("input", { name: "tags", required: true, placeholder: "server …", autocomplete: "off" })),
+    field(
+      "What to do",
+      choice("how", [
+        ["grants", "add these tags"],
+        ["revocations", "remove these tags"],
+      ]),
+      "Other tags stay. Rules name machines by their tags.",
+    ),
+  ];
+  open(`Change the tags of ${subject(lines)}`, fields, "Change", ({ tags, how }, form) =>
+    forEach(lines, form, "Changed the tags of", finish, async ({ row }) => {
+      await client.request("POST", `/meshes/${row.mesh}/${how}`, { node: idOf(row), tags: splitWords(tags) });
+    }),
+  );
+}
+
+function evict(client, lines, finish) {
+  const number = String(lines.length);
+  const fields = [
+    names(lines),
+    h("p", {}, "Evicted machines lose their connections, and can never come back with their keys. You cannot undo this."),
+    field("Reason (every member can read it)", h("input", { name: "reason", maxlength: 200, placeholder: "lost" })),
+    field(`Type the number of machines, ${number}`, h("input", { name: "number", required: true, autocomplete: "off" })),
+  ];
+  const evictOne = async ({ row }, reason) => {
+    if (row.self) throw new Error("This machine serves the page. It can leave the mesh under Settings");
+    if (row.role !== "phone") {
+      const { losses } = await client.get(`/meshes/${row.mesh}/losses?node=${row.node}`);
+      const warning = losses.map((loss) => loss.message).join("; ");
+      if (warning) throw new Error(`${warning}. To evict it anyway, click its row and press Evict…`);
+    }
+    const answer = await client.request("POST", `/meshes/${row.mesh}/evictions`, { node: idOf(row), reason });
+    return answer.ended_tokens?.map((id) => `Nobody can join with the token ${id} any more.`);
+  };
+  const send = (values, form) => {
+    if (values.number.trim() !== number) throw new Error(`This is not the number of machines. Type ${number}.`);
+    return forEach(lines, form, "Evicted", finish, (line) => evictOne(line, values.reason));
+  };
+  open(`Evict ${subject(lines)}?`, fields, "Evict", send, true);
+}
+
+export function forget(client, lines, finish) {
+  const fields = [
+    names(lines),
+    h("p", {}, "Forgetting removes offline machines from the lists. A machine that starts again is a member again."),
+  ];
+  open(`Forget ${subject(lines)}?`, fields, "Forget", (values, form) =>
+    forEach(lines, form, "Forgot", finish, async ({ row }) => {
+      if (row.role === "phone") throw new Error("A device cannot be forgotten. Remove or evict it");
+      if (!row.self && row.status === "online") throw new Error("It is online");
+      const { older } = await client.request("POST", `/meshes/${row.mesh}/forgotten`, { node: row.node });
+      return older.map(({ name }) => `${name} lists forgotten machines until it is upgraded.`);
+    }),
+  );
+}
+
+// Calls `act` for one line after the other, until the user closes the form. `act` may return remarks.
+async function forEach(lines, form, verb, finish, act) {
+  const [done, failures, remarks] = [[], [], new Set()];
+  const progress = h("p", { class: "hint" });
+  form.append(progress);
+  const isOpen = () => form.isConnected && dialogElement().open;
+  for (const line of lines) {
+    if (!isOpen()) break;
+    progress.textContent = `${count(done.length + failures.length + 1)} of ${count(lines.length)} …`;
+    try {
+      for (const remark of (await act(line)) ?? []) remarks.add(remark);
+      done.push(line);
+    } catch (error) {
+      failures.push(h("li", {}, h("b", {}, nameOf(line, lines)), ": ", commands(errorText(error))));
+    }
+    await sleep(PAUSE);
+  }
+  const isComplete = done.length === lines.length;
+  const summary = `${verb} ${isComplete ? subject(lines) : `${count(done.length)} of ${plural(lines.length, "machine")}`}`;
+  const report = [failures.length ? h("ul", { class: "failures wrong", role: "alert" }, failures) : null, [...remarks].map(hint)];
+  if (failures.length || remarks.size) open(summary, report, null);
+  else if (isOpen()) close();
+  finish(done, summary);
+}
+
+const idOf = (row) => (row.role === "phone" ? row.address : row.node);
+
+const nameOf = ({ row, mesh }, lines) =>
+  readable(row.name) + (lines.some((line) => line.mesh.id !== mesh.id) ? ` in ${mesh.name}` : "");
+
+const subject = (lines) => (lines.length === 1 ? nameOf(lines[0], lines) : plural(lines.length, "machine"));
+
+const names = (lines) =>
+  lines.length > 1 ? h("p", { class: "names", tabindex: "0" }, lines.map((line) => nameOf(line, lines)).join(", ")) : null;

@@ -1,0 +1,200 @@
+"""The web page shows the list of machines first, gives each tab an address, and acts on several machines at once."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+import pytest
+
+from smeg.errors import Problem
+from tests.api.api_service import Service, api_service
+from tests.api.canned_meshes import Meshes, many, node_id
+from tests.api.pages import open_tab, opened, press, row, until, wait_for_message
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
+from tests.helpers.nodes import wait_for, wait_for_value
+
+if TYPE_CHECKING:
+    from playwright.sync_api import Browser, Page
+
+pytestmark = pytest.mark.slow
+
+Canned = tuple[CannedDaemon, Service]
+Home = tuple[Daemon, Daemon, Service]
+WHOLE_ROWS = """() => {
+  const top = document.querySelector("#table").getBoundingClientRect().top;
+  const boxes = [...document.querySelectorAll(".rows .row")].map((row) => row.getBoundingClientRect());
+  return boxes.filter((box) => box.top >= top && box.bottom <= innerHeight).length;
+}"""
+
+
+@pytest.fixture(scope="module")
+def canned(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Canned]:
+    socket = tmp_path_factory.mktemp("daemon") / "run" / "control.sock"
+    with canned_daemon(socket) as daemon, api_service(daemon.path) as api:
+        yield daemon, api
+
+
+@pytest.fixture(scope="module")
+def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Home]:
+    """The admin ada and the member cy, and the API of ada."""
+    folder = tmp_path_factory.mktemp("real")
+    with daemon_factory() as make:
+        ada, cy = make(folder / "ada"), make(folder / "cy")
+        ada.start()
+        cy.start()
+        form_mesh("home", ada, cy)
+        with api_service(ada.socket) as api:
+            yield ada, cy, api
+
+
+def four() -> Meshes:
+    made = Meshes()
+    made.add("home", "gate", own=True)
+    made.add("home", "nas", tags=["server"])
+    made.add("home", "old-1", "pruned", last_seen=int(time.time()) - 7500)
+    made.add("home", "old-2", "pruned", last_seen=None, dead_since=int(time.time()) - 60)
+    return made
+
+
+def tick(page: Page, *names: str) -> None:
+    for name in names:
+        row(page, name).get_by_role("checkbox").click()
+
+
+def test_many_rows_are_in_sight_despite_problems_and_notes(browser: Browser, canned: Canned) -> None:
+    daemon, api = canned
+    rows = [{"code": "some", "message": f"message {number}", "hint": "a long hint " * 9} for number in range(8)]
+    many(300).serve(daemon, rows)
+    status = daemon.answers["status"]
+    daemon.answers["status"] = lambda said: {**status(said), "notes": rows}
+    with opened(browser, api) as page:
+        for width, height, least in ((1440, 800, 15), (360, 640, 5)):
+            page.set_viewport_size({"width": width, "height": height})
+            until(page, f"({WHOLE_ROWS})() >= {least}")
+            assert page.evaluate("document.documentElement.scrollWidth") == width
+            assert page.locator("#notes").bounding_box()["height"] < 35
+        page.get_by_text("8 notes").click()
+        page.locator(".note", has_text="message 0").wait_for()
+        colour = "(banner) => getComputedStyle(banner).borderLeftColor"
+        assert page.locator(".note").first.evaluate(colour) != page.locator(".problem").first.evaluate(colour)
+
+
+def test_each_tab_has_an_address_and_the_list_comes_first(browser: Browser, canned: Canned) -> None:
+    daemon, api = canned
+    four().serve(daemon)
+    daemon.answers["history"] = Problem("not-ready", "the <b>mesh</b> is starting")
+    with opened(browser, api, refused=[409, 503]) as page:
+        row(page, "nas").get_by_text("server").wait_for()
+        states = ["online", "online", "offline, last seen 2 h ago", "offline"]
+        assert page.locator(".rows .cell.state").all_inner_texts() == states
+        addresses = [link.get_attribute("href") for link in page.locator("#tabs a").all()]
+        assert " ".join(addresses) == "#/machines #/map #/networks #/names #/rules #/history #/settings"
+        open_tab(page, "Map")
+        open_tab(page, "History")
+        page.reload()
+        page.get_by_role("alert").get_by_text("the <b>mesh</b> is starting").wait_for()
+        assert (page.url, page.title()) == (f"{api.url}/#/history", "History · smegmesh")
+        page.go_back()
+        page.locator("#graph").wait_for()
+        assert not page.locator("#table").is_visible()
+        page.goto(f"{api.url}/#/nothing")
+        row(page, "nas").wait_for()
+
+
+def test_each_failure_in_a_selection_is_reported_and_stays_selected(browser: Browser, canned: Canned) -> None:
+    daemon, api = canned
+    four().serve(daemon)
+    refusal = Problem("forget-admin", "<i>old-1</i> is an admin")
+    forgotten = {"changed": True, "forgotten": [], "admins": [], "older": []}
+    daemon.answers["forget"] = lambda said: refusal if said["node"] == node_id("old-1") else forgotten
+    with opened(browser, api, refused=[409]) as page:
+        tick(page, "nas", "old-1", "old-2")
+        press(page, "Forget…")
+        page.get_by_text("nas, old-1, old-2").wait_for()
+        press(page, "Forget")
+        page.get_by_role("heading", name="Forgot 1 of 3 machines").wait_for()
+        failures = page.locator(".failures li").all_inner_texts()
+        assert failures == ["nas: It is online", "old-1: <i>old-1</i> is an admin"]
+        asked = [command.arguments["node"] for command in daemon.asked if command.name == "forget"]
+        assert asked == [node_id("old-1"), node_id("old-2")]
+        press(page, "Close")
+        page.get_by_text("2 selected").wait_for()
+        press(page, "Clear")
+
+        page.locator("#search").fill("state:offline")
+        page.get_by_label("Select all machines that are shown").check()
+        press(page, "Tag…")
+        page.get_by_text("old-1, old-2", exact=True).wait_for()
+
+
+@pytest.mark.long
+def test_another_machine_gets_the_right_and_the_command_works_there(browser: Browser, home: Home) -> None:
+    ada, cy, api = home
+
+    def type_on_cy(page: Page, card: str) -> None:
+        region = page.get_by_role("region", name=card, exact=True)
+        region.get_by_role("button", name="ada").wait_for()
+        region.get_by_role("combobox").select_option(label="cy")
+        region.get_by_role("button", name="Allow, and show the command").click()
+        page.get_by_role("heading", name="Type this on cy").wait_for()
+        sudo, program, *words = shlex.split(page.get_by_role("textbox", name="Command").input_value())
+        assert (sudo, program) == ("sudo", "smeg-cli")
+        wait_for("cy has its rights", lambda: rights(cy) == rights(ada) != before, 20)
+        cy.does(*words)
+        press(page, "Close")
+
+    def rights(daemon: Daemon) -> object:
+        return daemon.members("home")["cy"]["rights"]
+
+    with opened(browser, api) as page:
+        open_tab(page, "Networks and exits")
+        page.get_by_label("Network address").fill("192.168.1.0/24")
+        before = rights(ada)
+        type_on_cy(page, "Share a network")
+        page.get_by_role("row").filter(has_text="192.168.1.0/24").filter(has_text="cy").wait_for()
+        before = rights(ada)
+        type_on_cy(page, "Add an exit")
+        page.get_by_role("button", name="Use on ada").wait_for()
+        own = ada.members("home")["ada"]
+        assert (own["shares"], own["exit"]) == ([], False)
+
+
+@pytest.mark.long
+def test_machines_are_tagged_and_evicted_together_and_this_one_is_renamed(browser: Browser, home: Home) -> None:
+    ada, _, api = home
+    with opened(browser, api) as page:
+        page.get_by_role("button", name="Add a phone").click()
+        page.get_by_label("Device name").fill("phone")
+        press(page, "Add")
+        press(page, "Close")
+        tick(page, "cy", "phone")
+        press(page, "Tag…")
+        page.get_by_role("textbox", name="Tags").fill("family")
+        press(page, "Change")
+        wait_for_message(page, "Changed the tags of 2 machines")
+        for name in ("cy", "phone"):
+            row(page, name).get_by_text("family").wait_for()
+
+        tick(page, "ada", "cy", "phone")
+        press(page, "Evict…")
+        page.get_by_label("Type the number").fill("2")
+        press(page, "Evict")
+        page.get_by_role("alert").get_by_text("Type 3").wait_for()
+        assert "cy" in ada.members("home")
+        page.get_by_label("Type the number").fill("3")
+        press(page, "Evict")
+        page.get_by_role("heading", name="Evicted 2 of 3 machines").wait_for()
+        page.get_by_text("ada: This machine serves the page").wait_for()
+        press(page, "Close")
+        page.locator("#shown").get_by_text("1 member", exact=True).wait_for()
+
+        row(page, "ada").click()
+        press(page, "Rename…")
+        page.get_by_label("New name").fill("berlin")
+        press(page, "Rename")
+        wait_for_value("it has the name", lambda: list(ada.members("home")), ["berlin"], 20)
+        row(page, "berlin").wait_for()
