@@ -11,7 +11,7 @@ from tests.helpers.nodes import wait_for_value
 from tests.machines import packages
 from tests.machines.bed import Bed
 from tests.machines.index import serve_index, use_index
-from tests.machines.logins import WITH_SSH, answer_to, boot_laptop, boot_server, members
+from tests.machines.logins import WITH_SSH, answer_to, at_terminal, boot_laptop, boot_new_laptop, boot_server, members
 from tests.machines.machine import Machine
 from tests.machines.newer_version import CUTS_THE_MESH_OFF, FAULT, NEWER, OBEYS_FAULT, running_version
 from tests.machines.user import wait_until_all_reach_each_other
@@ -19,6 +19,8 @@ from tests.machines.watching import no_ping_lost
 from tests.released import installation
 from tests.released.kept import RELEASES, since
 from tests.released.programs import commit_of
+
+_LEFTOVERS = "find /var/tmp /opt -maxdepth 1 -name '*smegmesh[.-]*' ! -name '*.versions'"
 
 
 def version_and_user(machine: Machine) -> tuple[str, str]:
@@ -73,8 +75,28 @@ def test_a_member_of_release_5_goes_back_by_itself_from_a_broken_version_and_the
         (upgraded,) = answer_to(laptop, upgrade)["members"]
     assert (upgraded["state"], running_version(web)) == ("upgraded", NEWER)
     web.run(f"grep -x self_contained={'no' if option else 'yes'} {installation.PREFIX}/manifest")
-    assert web.run("find /var/tmp /opt -maxdepth 1 -name '*smegmesh[.-]*' ! -name '*.versions'") == ""
+    assert web.run(_LEFTOVERS) == ""
     assert answer_to(laptop, upgrade)["members"][0]["state"] == "current"
+
+
+def test_an_installation_from_sources_upgrades_another_without_an_option_also_after_ctrl_c(bed: Bed) -> None:
+    with_python = (*packages.BUILD_PACKAGES, *WITH_SSH)
+    laptop = boot_new_laptop(bed, with_python)
+    web = boot_server(bed, laptop, "web", packages=with_python)
+    packages.make_install(laptop)
+    packages.make_install(web, commit_of(5))
+    serve_index(bed)
+    use_index(web)
+    answer_to(laptop, f"sudo smeg-cli add root@{web.address}")
+
+    with no_ping_lost(laptop, web):
+        with at_terminal(laptop, "sudo smeg-cli upgrade web") as terminal:
+            terminal.type_after("making an environment", "\x03")
+            assert terminal.exit_status() == 130
+        wait_for_value("the files of the build", lambda: web.run(_LEFTOVERS), "", 120)
+        assert running_version(web) == "1.4.0"
+        answer_to(laptop, "sudo smeg-cli upgrade web")
+    assert running_version(web) == __version__
 
 
 def test_a_fault_that_release_5_has_overlooked_undoes_no_upgrade_whichever_release_runs_it(bed: Bed) -> None:
