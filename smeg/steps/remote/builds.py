@@ -11,12 +11,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Lock
 
+from smeg.edges.packaging.tools import PROCESSORS
 from smeg.edges.system.installation import Manifest, own_folder, own_manifest, own_sources
 from smeg.errors import LocalError
 
 TOP_FOLDER = "smegmesh"
 """The only folder at the top of a tar file."""
-_RELEASED_FOR = ("x86_64", "aarch64")
 _MANIFEST_WITHIN = 8
 """The manifest is among this many entries at the start of a tar file."""
 _COMPRESSION = 1
@@ -92,8 +92,8 @@ class Builds:
 
 def release_advice(processor: str, unfit_for_release: Sequence[str]) -> str:
     """Says how a machine gets a build that needs neither its Python nor its package index, or why it cannot."""
-    if processor not in _RELEASED_FOR:
-        return f"`make release` is no alternative, because it builds only for {' and '.join(_RELEASED_FOR)}"
+    if processor not in PROCESSORS:
+        return f"`make release` is no alternative, because it builds only for {' and '.join(PROCESSORS)}"
     if unfit_for_release:
         return f"`make release` is no alternative: {'; '.join(unfit_for_release)}"
     return f"or build a tar file with `make release PROCESSOR={processor}`, and give that file with --package"
