@@ -84,7 +84,7 @@ class MeshAccess:
         addresses: dict[str, str] = {}
         try:
             if self.sign_ins.meshes:
-                answer = await anyio.to_thread.run_sync(self._daemon.ask, LIST_MESHES({}), abandon_on_cancel=True)
+                answer = await anyio.to_thread.run_sync(self._daemon.ask, LIST_MESHES({}))
                 addresses = {mesh["address"]: mesh["id"] for mesh in answer["meshes"] if mesh.get("address")}
         finally:
             await self.listen_at(addresses)
@@ -139,7 +139,7 @@ class MeshAccess:
         async with self._asking:
             if mesh not in self._names or time.monotonic() - self._names[mesh][0] > MEMBERS_MAX_AGE_SECONDS:
                 call = MEMBERS({"mesh": mesh})
-                answer = await anyio.to_thread.run_sync(self._daemon.ask, call, abandon_on_cancel=True)
+                answer = await anyio.to_thread.run_sync(self._daemon.ask, call)
                 names = {row["address"]: row["name"] for row in answer["members"] if row["state"] != "quarantined"}
                 names |= {row["address"]: row["name"] for row in answer["statics"] if not row["disabled"]}
                 self._names[mesh] = time.monotonic(), names

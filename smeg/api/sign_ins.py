@@ -62,7 +62,9 @@ class SignIns:
         self._api_token = api_token
         self._clock = clock
         self._links: dict[str, _Link] = {}
-        self._state = self._on_disk = _Saved(self._digest(""))
+        self._state = _Saved(self._digest(""))
+        self._on_disk: _Saved | None = self._state
+        """None if the file could not be read."""
 
     def load(self) -> None:
         """Raises `LocalError` (`sign-ins-unreadable`). Nobody is signed in then."""
@@ -71,6 +73,7 @@ class SignIns:
         except FileNotFoundError:
             return
         except (OSError, ValueError, msgspec.DecodeError) as error:
+            self._on_disk = None
             message = f"cannot read {self._file}, so no browser is signed in: {error}"
             raise LocalError("sign-ins-unreadable", message, "run `smeg-cli web` for a new link") from None
         self._on_disk = saved

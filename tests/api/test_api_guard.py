@@ -4,12 +4,13 @@ rate."""
 from __future__ import annotations
 
 import grp
+import http.client
 import json
 import os
 import socket
 import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 import pytest
@@ -237,3 +238,15 @@ def test_it_runs_as_a_user_who_has_nothing_but_the_control_group(daemon: CannedD
                 assert (own / "api.token").stat().st_uid == NOBODY
             with api_program(own, canned.path, user=(NOBODY, NOBODY)) as api:
                 assert api.refuses("GET", PATH) == (503, "no-permission")
+
+
+def test_an_address_that_asks_too_often_does_not_slow_down_another(tmp_path: Path) -> None:
+    with api_service(tmp_path / "control.sock") as api:
+
+        def status(source: str) -> int:
+            with closing(http.client.HTTPConnection("127.0.0.1", api.port, source_address=(source, 0))) as connection:
+                connection.request("GET", PATH)
+                return connection.getresponse().status
+
+        assert any(status("127.0.0.2") == 429 for _ in range(100 * REJECTED_BURST))
+        assert [status("127.0.0.3") for _ in range(REJECTED_BURST)] == [401] * REJECTED_BURST

@@ -86,10 +86,13 @@ def test_while_saving_fails_nobody_signs_in_but_sign_ins_end(place):
     assert place.start().find(token) is None
 
 
-def test_a_damaged_file_is_reported(place):
+def test_a_damaged_file_is_reported_until_it_is_replaced(place):
     place.file.write_bytes(b'{"api_token_digest": "\xff')
+    sign_ins = SignIns(place.file, Secret(b"t" * 43), lambda: place.now)
     with pytest.raises(LocalError, match="no browser is signed in"):
-        place.start()
+        sign_ins.load()
+    sign_ins.end_all()
+    assert place.start().current() == ()
 
 
 def test_links_and_sign_ins_are_limited(place):

@@ -1,0 +1,34 @@
+"""`smeg-cli web` gives the API token only to a process that may know it."""
+
+import os
+import socket
+
+import pytest
+
+from smeg.edges.serving.api_client import ApiClient
+from smeg.errors import LocalError
+from tests.edges.transports import free_port
+
+NOBODY = 65534
+
+
+def error_of(port, file):
+    with pytest.raises(LocalError) as caught:
+        ApiClient(port, file, timeout=1).request("GET", "/web")
+    return caught.value.problem.code
+
+
+def test_a_service_that_does_not_run_is_reported(tmp_path):
+    assert error_of(free_port(), tmp_path / "token") == "api-not-running"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can listen as another user")
+def test_another_user_at_the_port_does_not_get_the_token(tmp_path):
+    (tmp_path / "token").write_text("t" * 43)
+    os.seteuid(NOBODY)
+    try:
+        listening = socket.create_server(("127.0.0.1", 0))
+    finally:
+        os.seteuid(0)
+    with listening:
+        assert error_of(listening.getsockname()[1], tmp_path / "token") == "api-of-another-user"
