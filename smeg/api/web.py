@@ -93,7 +93,7 @@ async def web_off(access: AccessParam) -> Response:
     return json(EndedSignIns(ended=_rows(ended), changed=changed))
 
 
-@router.delete("/web/sign-ins/{name}", response_model=answer_model(EndedSignIns))
+@router.delete("/web/sign-ins/{name:path}", response_model=answer_model(EndedSignIns))
 async def web_remove(
     access: AccessParam,
     name: Annotated[str, Path(max_length=128, description="The id of a sign-in, or the name of its machine.")],

@@ -74,7 +74,7 @@ def web(settings: CliSettings, mesh: str | None) -> None:
             raise click.UsageError(f"`web {subcommand}` is about all meshes, and takes no --mesh")
         return
     # The daemon is asked first, so that no service starts for an unknown mesh, or on a machine that is down.
-    mesh = settings.ask(CONVERGE({"mesh": only_mesh(settings) if mesh is None else mesh}))["mesh"]["id"]
+    mesh = settings.ask(CONVERGE({"mesh": _only_mesh(settings) if mesh is None else mesh}))["mesh"]["id"]
     has_systemd = api_service() is not None
     if has_systemd and not _given():
         serve_api(settings)
@@ -86,6 +86,13 @@ def web(settings: CliSettings, mesh: str | None) -> None:
         hint = "this machine does not use systemd, so start `smeg-api` yourself, and run this again"
         raise LocalError(error.problem.code, error.problem.message, hint) from None
     settings.show(link, _show_link)
+
+
+def _only_mesh(settings: CliSettings) -> str:
+    try:
+        return only_mesh(settings)
+    except click.UsageError as error:
+        raise click.UsageError(f"{error.message} with --mesh") from None
 
 
 def _show_link(answer: WebLink) -> None:

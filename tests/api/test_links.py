@@ -166,6 +166,7 @@ def test_a_sign_in_can_end_itself_but_not_make_itself_last(home):
     for operation in ("POST /meshes/home/web-links", "POST /meshes/home/admins", "GET /web", "DELETE /web/sign-ins/a"):
         assert home.status(token, *operation.split()) == 403, operation
     assert home.status(token, "POST", "/meshes/home/web%2dlinks%0a") in (403, 405)
+    assert home.status(home.api_token, "DELETE", "/web/sign-ins/no%2Fbody") == 404
     assert home.status(token, "POST", "/sign-in", body={"secret": token}) == 403
     curl = home.stream(token)
     assert home.status(token, "DELETE", "/sign-in") == 200
