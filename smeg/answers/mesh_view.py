@@ -28,7 +28,7 @@ from smeg.model.former_members import FormerMembers
 from smeg.model.interface import InterfaceState, PeerStats, Quality
 from smeg.model.members import Members
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, unknown_node
+from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, names_of, unknown_node
 from smeg.model.path_state import PathState
 from smeg.model.settings.rules_value import summary
 from smeg.paths.relays import Relays
@@ -333,7 +333,8 @@ def find_memberships(views: Mapping[str, MeshView], text: str) -> list[tuple[Mes
     matches = {key: everybody[key] for key in found if key in everybody}
     if not matches:
         no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
-        unknown = unknown_node(text) if everybody else unknown_node(text, no_mesh)
+        names = (name for member in everybody.values() for name in names_of(member))
+        unknown = unknown_node(text, names=names) if everybody else unknown_node(text, no_mesh)
         raise next(filter(None, (view.gone.explain(text, view.name) for view in views.values())), unknown)
     living = {key: member for key, member in matches.items() if key not in dead}
     key, *others = first = name_keepers(everybody, living or matches)

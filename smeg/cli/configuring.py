@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from smeg.cli.parameters import output_option
+from smeg.cli.parameters import FileOrText, output_option
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import show_rows
@@ -51,7 +51,7 @@ def _created_message(output: Path) -> str:
 
 
 @config.command()
-@click.argument("file", required=False)
+@click.argument("file", type=FileOrText(), required=False)
 @with_settings
 def check(settings: CliSettings, file: str | None) -> int:
     """Check FILE for mistakes, and name the line of each.

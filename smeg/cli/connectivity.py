@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import click
 
-from smeg.cli.parameters import NODE, mesh_argument
+from smeg.cli.parameters import NODE_OR_DEVICE, mesh_argument
 from smeg.cli.program import FAILED, UNHEALTHY, report, with_settings
 from smeg.cli.routes import show_path
 from smeg.cli.settings import CliSettings
@@ -27,7 +27,7 @@ MAX_PINGED = 8
 
 
 @click.command()
-@click.argument("node", type=NODE)
+@click.argument("node", type=NODE_OR_DEVICE)
 @click.option("-c", "--count", type=Whole(1, 10000), default=3, show_default=True, help="How many packets to send.")
 @with_settings
 def ping(settings: CliSettings, node: str, count: int) -> int:

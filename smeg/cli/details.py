@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import click
 
 from smeg.cli.members import path_fields, presence_text
-from smeg.cli.parameters import MESH, NODE
+from smeg.cli.parameters import MESH, NODE_OR_DEVICE
 from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import ago, local_time, show_fields, size_text
@@ -31,7 +31,7 @@ _mesh_option = click.option("--mesh", type=MESH, metavar="MESH", help="Look only
 
 
 @click.command()
-@click.argument("name", type=NODE, required=False)
+@click.argument("name", type=NODE_OR_DEVICE, required=False)
 @click.option("-4", "--ipv4", "only_ipv4", is_flag=True, help="Print the IPv4 address, or fail.")
 @click.option("-6", "--ipv6", "only_ipv6", is_flag=True, help="Print the IPv6 address, or fail.")
 @_mesh_option
@@ -54,7 +54,7 @@ def ip(settings: CliSettings, name: str | None, only_ipv4: bool, only_ipv6: bool
 
 
 @click.command()
-@click.argument("name", type=NODE, required=False)
+@click.argument("name", type=NODE_OR_DEVICE, required=False)
 @_mesh_option
 @with_settings
 def show(settings: CliSettings, name: str | None, mesh: str | None) -> None:

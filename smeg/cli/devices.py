@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 import click
 import msgspec
 
-from smeg.cli.parameters import NODE, Duration, mesh_argument, output_option
+from smeg.cli.parameters import DEVICE, NODE, Duration, mesh_argument, output_option
 from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
@@ -113,7 +113,7 @@ def add(settings: CliSettings, **options: Any) -> None:
 
 @devices_group.command()
 @mesh_argument
-@click.argument("name")
+@click.argument("name", type=DEVICE)
 @_file_options
 @click.option("--no-spare", is_flag=True, help="Remove the spare peer, and make no second file.")
 @with_settings
@@ -281,7 +281,7 @@ _RARE_COLUMNS = {"SPARE": "spare", "EXIT": "uses_exit", "TAGS": "tags", "RECEIVE
 
 @devices_group.command()
 @mesh_argument
-@click.argument("name")
+@click.argument("name", type=DEVICE)
 @with_settings
 def remove(settings: CliSettings, mesh: str, name: str) -> None:
     """Remove the device called NAME.
@@ -298,7 +298,7 @@ def remove(settings: CliSettings, mesh: str, name: str) -> None:
 
 @devices_group.command()
 @mesh_argument
-@click.argument("name")
+@click.argument("name", type=DEVICE)
 @with_settings
 def disable(settings: CliSettings, mesh: str, name: str) -> None:
     """Suspend the device called NAME.
@@ -313,7 +313,7 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
 
 @devices_group.command()
 @mesh_argument
-@click.argument("name")
+@click.argument("name", type=DEVICE)
 @with_settings
 def enable(settings: CliSettings, mesh: str, name: str) -> None:
     """Let a disabled device connect again, with the file that it has."""

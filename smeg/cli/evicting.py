@@ -12,7 +12,7 @@ from typing import Literal
 import click
 
 from smeg.cli.losses import warn_of_losses, yes_option
-from smeg.cli.parameters import MESH, NODE, Duration, mesh_argument, only_mesh
+from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, Duration, MeshArgument, mesh_argument, only_mesh
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import name_and_id, names_of, short_id
@@ -32,7 +32,7 @@ _NOT_APPLIED: Mapping[Literal["waiting", "unreached", "unknown"], str] = {
 
 @click.command()
 @mesh_argument
-@click.argument("node", type=NODE)
+@click.argument("node", type=NODE_OR_DEVICE)
 @click.option("--reason", default="", help="The reason for the eviction, which every member can read.")
 @click.option(
     "--with-guests", is_flag=True, help="Also evict the members that NODE admitted, directly or through others."
@@ -103,7 +103,7 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
 
 
 @click.command()
-@click.argument("mesh", type=MESH, required=False)
+@click.argument("mesh", cls=MeshArgument, type=MESH, required=False)
 @click.argument("node", type=NODE, required=False)
 @click.option(
     "--dead-for",

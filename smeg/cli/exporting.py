@@ -13,7 +13,7 @@ from pathlib import Path
 import click
 
 from smeg.cli.network_parameters import address
-from smeg.cli.parameters import FILE, Duration, mesh_argument, output_option
+from smeg.cli.parameters import DEVICE, FILE, Duration, mesh_argument, output_option
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
@@ -122,7 +122,7 @@ def _export_static(
 
 @click.command("delete-static")
 @mesh_argument
-@click.argument("name")
+@click.argument("name", type=DEVICE)
 @with_settings
 def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
     """Remove a device that `export --static` has added."""

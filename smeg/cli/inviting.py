@@ -12,7 +12,7 @@ import click
 from click.core import ParameterSource
 
 from smeg.cli.network_parameters import prefix, tag
-from smeg.cli.parameters import Duration, mesh_argument, one_of, output_option
+from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, output_option
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
@@ -149,7 +149,7 @@ def _show_tokens(result: Tokens) -> None:
 
 @click.command()
 @mesh_argument
-@click.argument("token", metavar="ID")
+@click.argument("token", type=TOKEN_ID, metavar="ID")
 @with_settings
 def cancel_token(settings: CliSettings, mesh: str, token: str) -> None:
     """Cancel the token with this ID, as `list-tokens` shows it.

@@ -19,6 +19,7 @@ import click
 
 from smeg.cli.kept_tokens import forget_token, kept_or_new_arguments, token_kept_on_failure
 from smeg.cli.meshes import show_membership
+from smeg.cli.parameters import FileOrText
 from smeg.cli.program import report, with_settings
 from smeg.cli.same_name import check_same_name
 from smeg.cli.settings import CliSettings
@@ -49,7 +50,7 @@ _LOCAL_MODES = 3
 
 
 @click.command("join-mesh")
-@click.argument("file", required=False)
+@click.argument("file", type=FileOrText(), required=False)
 @with_settings
 def join_mesh(settings: CliSettings, file: str | None) -> None:
     """Join a mesh with a short code, or the token in FILE.

@@ -93,17 +93,65 @@ COMMANDS = {
     ),
     "Shell": (
         Listed("completion", "shells", "Print a script for tab completion in SHELL."),
-        Listed("manual", "shells", "Print the manual page, or a PAGE of the documentation, such as dns."),
+        Listed("manual", "shells", "Show the manual, or a PAGE of the documentation, such as dns."),
     ),
 }
+
+EVERYDAY = {
+    "up [CODE]": "Connect this machine; at first, create or join a mesh.",
+    "down": "Disconnect this machine until `up`.",
+    "status": "Show the state of this machine, and its problems.",
+    "members": "List the machines, and whether they are online.",
+    "ip [NAME]": "Print the address of this machine, or of NAME.",
+    "show NAME": "Show all about a machine.",
+    "ping NAME": "Test the connection to a machine.",
+    "doctor": "Find out why something does not work.",
+    "web": "Print a link to the web page.",
+    "add HOST": "Install smegmesh on a machine over ssh, and let it join.",
+    "invite --code": "Print a code with which another machine can join.",
+    "device add NAME": "Add a phone, a Mac or Windows, with the WireGuard app.",
+    "evict NAME": "Remove a machine from the mesh permanently.",
+    "rename NAME": "Give this machine another name.",
+    "grant NAME --tag T": "Give a machine a tag.",
+    "rules edit": "Say who may reach whom.",
+    "share NETWORK": "Let the others reach a network through this machine.",
+    "exit list": "List the machines that offer a way to the internet.",
+    "exit use [NAME]": "Reach the internet through an exit, until `exit off`.",
+    "exit offer": "Let the others reach the internet through this machine.",
+}
+"""The commands of `--help`, which has to fit a terminal with 24 lines of 80 characters."""
+_MORE = """
+`smeg-cli COMMAND --help` explains a command and its options, such as --json.
+`smeg-cli --help-all` lists all commands.
+"""
 
 
 class SmegCli(OnDemand, Program):
     table = COMMANDS
 
+    def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        self.format_usage(ctx, formatter)
+        with formatter.indentation():
+            formatter.write_dl(list(EVERYDAY.items()))
+        formatter.write(_MORE)
+
+    def whole_help(self, ctx: click.Context) -> str:
+        formatter = ctx.make_formatter()
+        super().format_help(ctx, formatter)
+        return formatter.getvalue()
+
+
+def _show_whole_help(context: click.Context, parameter: click.Parameter, is_given: bool) -> None:
+    if is_given and not context.resilient_parsing:
+        assert isinstance(context.command, SmegCli)
+        click.echo(context.command.whole_help(context), nl=False)
+        context.exit()
+
 
 @click.group(cls=SmegCli, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(__version__, prog_name="smeg-cli")
+@click.option("--help-all", is_flag=True, is_eager=True, expose_value=False, callback=_show_whole_help,
+              help="List all commands and exit.")  # fmt: skip
 @shared_options
 def main() -> None:
     """Create, join and inspect WireGuard meshes, through smeg-node on this machine.

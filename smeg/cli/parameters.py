@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from functools import wraps
+from functools import partial, wraps
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
@@ -17,8 +17,8 @@ import click
 from smeg import notation
 from smeg.cli.settings import AsksDaemon, CliSettings
 from smeg.commands.declaration import Call, R
-from smeg.commands.members import MEMBERS
-from smeg.commands.meshes import LIST_MESHES
+from smeg.commands.members import MEMBERS, MemberList
+from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import ID_SHOWN
 from smeg.dns_labels import LABEL_RULE, label
@@ -30,6 +30,9 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 FILE = click.Path(path_type=Path)
 _COMPLETION_TIMEOUT_SECONDS = 1.0
 _MAX_COMPLETIONS = 200
+_MIN_ID_TYPED = 4
+"""During completion, a shorter word does not count as the beginning of a mesh's id."""
+_TYPED = click.core.ParameterSource.COMMANDLINE
 
 
 def config_option(command: _F) -> _F:
@@ -111,9 +114,36 @@ def _mesh_names(context: click.Context) -> list[str]:
     return [row["name"] for row in _ask_briefly(context, LIST_MESHES({}))["meshes"]]
 
 
+def _chosen_meshes(context: click.Context) -> list[str]:
+    return [mesh] if isinstance(mesh := context.params.get("mesh"), str) else _mesh_names(context)
+
+
+def _member_lists(context: click.Context) -> list[MemberList]:
+    return [_ask_briefly(context, MEMBERS({"mesh": mesh})) for mesh in _chosen_meshes(context)]
+
+
 def _member_names(context: click.Context) -> list[str]:
-    meshes = [str(context.params["mesh"])] if context.params.get("mesh") else _mesh_names(context)
-    return [row["name"] for mesh in meshes for row in _ask_briefly(context, MEMBERS({"mesh": mesh}))["members"]]
+    return [row["name"] for listed in _member_lists(context) for row in listed["members"]]
+
+
+def _device_names(context: click.Context) -> list[str]:
+    return [row["name"] for listed in _member_lists(context) for row in listed.get("statics", ())]
+
+
+def _token_ids(context: click.Context) -> list[str]:
+    # Only completion needs this module here.
+    from smeg.steps.inviting import tokens_of
+
+    ask = partial(_ask_briefly, context)
+    return [row["id"] for mesh in _chosen_meshes(context) for row in tokens_of(ask, mesh, False)["tokens"]]
+
+
+def _known_meshes(context: click.Context) -> list[MeshRow]:
+    """Empty if the daemon does not answer."""
+    try:
+        return _ask_briefly(context, LIST_MESHES({}))["meshes"]
+    except SmegError:
+        return []
 
 
 def _ask_briefly(context: click.Context, call: Call[R]) -> R:
@@ -122,6 +152,18 @@ def _ask_briefly(context: click.Context, call: Call[R]) -> R:
 
 MESH = KnownName(_mesh_names)
 NODE = KnownName(_member_names)
+DEVICE = KnownName(_device_names)
+NODE_OR_DEVICE = KnownName(lambda context: _member_names(context) + _device_names(context))
+TOKEN_ID = KnownName(_token_ids)
+
+
+class FileOrText(click.types.StringParamType):
+    """Any text, unchanged. A shell completes it as the name of a file."""
+
+    def shell_complete(
+        self, ctx: click.Context, param: click.Parameter, incomplete: str
+    ) -> list[click.shell_completion.CompletionItem]:
+        return FILE.shell_complete(ctx, param, incomplete)
 
 
 class MeshArgument(click.Argument):
@@ -133,14 +175,38 @@ class MeshArgument(click.Argument):
     def handle_parse_result(
         self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
     ) -> tuple[Any, list[str]]:
-        names = [str(each.name) for each in ctx.command.params if isinstance(each, click.Argument)]
+        names = [str(each.name) for each in _arguments(ctx)]
         values = [opts.get(name) for name in names]
-        # During completion, the last arguments are still missing. Then the first word is MESH.
-        one_is_missing = not isinstance(values[-1], str) and all(isinstance(each, str) for each in values[:-1])
-        if one_is_missing and not ctx.resilient_parsing:
+        if not isinstance(values[-1], str) and self._is_left_out(ctx, values[:-1]):
             # click passes the same dictionary to all parameters.
             cast("dict[str, Any]", opts).update(zip(names, [values[-1], *values[:-1]], strict=True))
         return super().handle_parse_result(ctx, opts, args)
+
+    def _is_left_out(self, ctx: click.Context, values: Sequence[object]) -> bool:
+        """`values` are those of all arguments but the last, which has none."""
+        if not ctx.resilient_parsing:
+            return _arguments(ctx)[-1].required and all(isinstance(each, str) for each in values)
+        # During completion, the last words are still missing. So only the first word itself can tell.
+        if self.type is not MESH or not values or not isinstance(word := values[0], str):
+            return False
+        return not any(
+            word == mesh["name"] or (len(word) >= _MIN_ID_TYPED and mesh.get("id", "").startswith(word))
+            for mesh in _known_meshes(ctx)
+        )
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[click.shell_completion.CompletionItem]:
+        """Where MESH is or can be left out, this completes the next argument instead."""
+        later = _arguments(ctx)[1:] if self.type is MESH else []
+        missing = [each for each in later if ctx.get_parameter_source(str(each.name)) is not _TYPED]
+        if len(missing) < len(later):
+            return missing[0].shell_complete(ctx, incomplete) if missing else []
+        if missing and len(_known_meshes(ctx)) <= 1 and (items := missing[0].shell_complete(ctx, incomplete)):
+            return items
+        return super().shell_complete(ctx, incomplete)
+
+
+def _arguments(context: click.Context) -> list[click.Argument]:
+    return [each for each in context.command.params if isinstance(each, click.Argument)]
 
 
 def mesh_argument(command: _F) -> _F:

@@ -21,8 +21,9 @@ import click
 from click.exceptions import NoArgsIsHelpError
 
 from smeg.cli.old_names import modernised
+from smeg.cli.other_words import meant_by
 from smeg.cli.parameters import one_of
-from smeg.cli.sections import Sections
+from smeg.cli.sections import Sections, refuse_command
 from smeg.cli.settings import FORMATS, MACHINES, CliSettings, write_json, write_yaml
 from smeg.cli.tables import print_labelled
 from smeg.edges.system.argument_types import seconds
@@ -39,31 +40,6 @@ INTERRUPTED = 130
 _COLOURS = {"error": "red", "hint": "cyan", "done": "green"}
 _DEFAULT_HINT = "`smeg-cli status` shows whether smeg-node has a problem"
 """The hint for errors of the daemon that have none."""
-_SYNONYMS = {
-    "up": "start init create new",
-    "up CODE": "join connect",
-    "invite --code": "code",
-    "upgrade --all": "update",
-    "rename NAME": "hostname",
-    "name list": "names dns",
-    "device add NAME": "phone add-phone qr",
-    "evict": "remove kick ban",
-    "forget": "prune tidy cleanup",
-    "device list": "devices phones",
-    "members": "list ls peers nodes",
-    "ip": "address",
-    "status": "info",
-    "watch": "log logs events",
-    "web": "page ui dashboard",
-    "service allow": "allow",
-    "down": "stop disconnect",
-    "service restart": "restart",
-    "--help": "help",
-    "--version": "version",
-}
-_COMMAND_BY_SYNONYM = {word: command for command, synonyms in _SYNONYMS.items() for word in synonyms.split()}
-"""Words that other programs use for a command, with the equivalent here."""
-
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -98,8 +74,12 @@ def with_settings(command: Callable[..., Any], formats: Sequence[str] = FORMATS)
 class Program(Sections):
     """A group of commands with the exit status and the errors described above."""
 
-    def similar_commands(self, ctx: click.Context, word: str) -> list[str]:
-        return [_COMMAND_BY_SYNONYM[word]] if word in _COMMAND_BY_SYNONYM else super().similar_commands(ctx, word)
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        if not ctx.resilient_parsing and (meant := meant_by(args)):
+            refuse_command(ctx, *meant)
+        return super().resolve_command(ctx, args)
 
     def main(
         self,

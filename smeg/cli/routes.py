@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from smeg.cli.members import path_fields
-from smeg.cli.parameters import MESH, NODE, MeshArgument, mesh_argument
+from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, MeshArgument, mesh_argument
 from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import Cell, ago, cell_text, clean, labelled_fields, print_labelled, show_fields, show_rows
@@ -89,8 +89,8 @@ def show_changes(result: InterfacePlan) -> None:
 
 
 @click.command()
-@click.argument("source", type=NODE, cls=MeshArgument, required=False)
-@click.argument("destination", type=NODE)
+@click.argument("source", type=NODE_OR_DEVICE, cls=MeshArgument, required=False)
+@click.argument("destination", type=NODE_OR_DEVICE)
 @click.option("--port", help="Check this port, such as 443, 53/udp or ssh.")
 @with_settings
 def why(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:

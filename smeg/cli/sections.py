@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Mapping
-from typing import ClassVar
+from collections.abc import Mapping, Sequence
+from typing import ClassVar, NoReturn
 
 import click
 
@@ -32,7 +32,7 @@ class Sections(click.Group):
         word = args[0]
         is_unknown = word not in self.list_commands(ctx) and not word.startswith("-")
         if is_unknown and not ctx.resilient_parsing and (similar := self.similar_commands(ctx, word)):
-            ctx.fail(f"No such command {word!r}. Did you mean {' or '.join(map(repr, similar))}?")
+            refuse_command(ctx, word, similar)
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -42,6 +42,10 @@ class Sections(click.Group):
         for heading, names in sections.items():
             with formatter.section(heading):
                 formatter.write_dl([(name.ljust(width), self.summary(ctx, name)) for name in names], col_max=width)
+
+
+def refuse_command(ctx: click.Context, typed: str, similar: Sequence[str]) -> NoReturn:
+    ctx.fail(f"No such command {typed!r}. Did you mean {' or '.join(map(repr, similar))}?")
 
 
 def first_sentence(command: click.Command) -> str:

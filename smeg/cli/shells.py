@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import inspect
 import re
+import sys
 from collections.abc import Iterator
 from importlib import resources
+from importlib.resources.abc import Traversable
 
 import click
 from click.shell_completion import ShellComplete, get_completion_class
 
 from smeg import __version__
+from smeg.cli.parameters import KnownName
 from smeg.cli.program import with_settings
 from smeg.cli.sections import first_sentence, subcommands
 from smeg.cli.settings import CliSettings
@@ -48,26 +51,57 @@ def completion(settings: CliSettings, shell: str) -> None:
     settings.show_text("script", text)
 
 
+def _pages() -> dict[str, Traversable]:
+    """The pages of the folder docs by name. Installed packages have that folder as `smeg/pages`."""
+    top = resources.files("smeg") / "pages"
+    files = (file for folder in (top, *top.iterdir()) if folder.is_dir() for file in folder.iterdir())
+    return {file.name.removesuffix(".md"): file for file in files if file.name.endswith(".md")}
+
+
 @click.command()
-@click.argument("page", required=False)
+@click.argument("page", type=KnownName(lambda _: sorted(_pages())), required=False)
 @with_settings
 @click.pass_context
 def manual(context: click.Context, settings: CliSettings, page: str | None) -> None:
-    """Print the manual page, or a PAGE of the documentation, such as dns.
+    """Show the manual, or a PAGE of the documentation, such as dns.
 
-    To read the manual page, run `smeg-cli manual | man -l -`.
+    In a pipe or a file, the manual is a page for man: `smeg-cli manual | man -l -`.
     """
     root = context.find_root().command
     assert isinstance(root, click.Group)
-    text = manual_page(root, _PROGRAM) if page is None else _documentation(page)
-    settings.show_text("manual", text)
+    if settings.machine_format is None and sys.stdout.isatty():
+        click.echo_via_pager(_manual_text(root) if page is None else _documentation(page))
+    else:
+        settings.show_text("manual", manual_page(root, _PROGRAM) if page is None else _documentation(page))
+
+
+def _manual_text(program: click.Group) -> str:
+    """The help of all commands as plain text. The shared options are listed only once."""
+    formatter = click.HelpFormatter()
+
+    def write(command: click.Command, context: click.Context) -> None:
+        with formatter.section(context.command_path):
+            formatter.write_usage(context.command_path, " ".join(command.collect_usage_pieces(context)))
+            command.format_help_text(context, formatter)
+            options = command.params if command is program else _own_options(command)
+            if records := [record for option in options if (record := option.get_help_record(context))]:
+                with formatter.section("Options"):
+                    formatter.write_dl(records)
+        for name, inner in subcommands(command).items() if isinstance(command, click.Group) else ():
+            write(inner, click.Context(inner, info_name=name, parent=context))
+
+    write(program, click.Context(program, info_name=_PROGRAM))
+    formatter.write_paragraph()
+    formatter.write_text(f"`{_PROGRAM} manual PAGE` shows one of these pages: {', '.join(sorted(_pages()))}.")
+    return formatter.getvalue()
+
+
+def _own_options(command: click.Command) -> list[click.Parameter]:
+    return [p for p in command.params if isinstance(p, click.Option) and p.name not in _SHARED_OPTIONS and not p.hidden]
 
 
 def _documentation(page: str) -> str:
-    """A page of the folder docs. Installed packages have it as `smeg/pages`."""
-    top = resources.files("smeg") / "pages"
-    files = (file for folder in (top, *top.iterdir()) if folder.is_dir() for file in folder.iterdir())
-    pages = {file.name.removesuffix(".md"): file for file in files if file.name.endswith(".md")}
+    pages = _pages()
     if page not in pages:
         raise click.BadParameter(f"there is no page {page!r}; the pages are {', '.join(sorted(pages))}")
     return pages[page].read_text(encoding="utf-8")
@@ -107,7 +141,7 @@ def _command_lines(command: click.Command, context: click.Context, name: str) ->
             yield from _command_lines(inner, inner_context, f"{name} {inner_name}")
         return
     arguments = [p.make_metavar(context) for p in command.params if isinstance(p, click.Argument)]
-    own = [p for p in command.params if isinstance(p, click.Option) and p.name not in _SHARED_OPTIONS and not p.hidden]
+    own = _own_options(command)
     options = " [\\fIOPTIONS\\fR]" if own else ""
     yield f".SS {_escaped(' '.join([name, *arguments]))}{options}"
     yield from _paragraph_lines(_paragraphs(command))

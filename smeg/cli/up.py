@@ -24,8 +24,8 @@ from smeg.cli.entering import DEFAULT_MESH, check_not_evicted, find_or_create_me
 from smeg.cli.joining import read_invitation, report_other_tags
 from smeg.cli.kept_tokens import forget_token
 from smeg.cli.names_ready import await_names
+from smeg.cli.parameters import FileOrText, one_of
 from smeg.cli.parameters import name as name_type
-from smeg.cli.parameters import one_of
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
@@ -65,7 +65,7 @@ def _endpoint(text: str) -> str:
 
 
 @click.command()
-@click.argument("invitation", required=False, metavar="[CODE|FILE]")
+@click.argument("invitation", type=FileOrText(), required=False, metavar="[CODE|FILE]")
 @click.option(
     "--mesh", type=name_type, metavar="NAME", help=f"The name of the mesh to create. Default: {DEFAULT_MESH}."
 )

@@ -98,7 +98,9 @@ def _check_unique(
     directory: MemberDirectory, text: str, found: Collection[NodeKey | IPv6Address], devices: Devices
 ) -> None:
     if not found:
-        raise directory.former_members.explain(text, directory.mesh_name) or unknown_node(text)
+        known = (*named_members(directory.members), *named_devices(devices, directory.members))
+        names = (name for each in known for name in each.names)
+        raise directory.former_members.explain(text, directory.mesh_name) or unknown_node(text, names=names)
     if len(found) > 1:
         nodes = {**directory.forgotten, **directory.everybody()}
         raise ambiguous(text, [_describe(directory, nodes, devices, each) for each in found])

@@ -15,6 +15,7 @@ import re
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from difflib import get_close_matches
 from typing import Generic, NamedTuple, TypeVar
 
 from smeg.commands.values import ID_SHOWN
@@ -28,6 +29,9 @@ MIN_BEGINNING = 4
 """Characters from which the beginning of an id competes with names. Many ids begin like a shorter name by chance."""
 MAX_CANDIDATES = 5
 """Meanings of an ambiguous text that an error lists."""
+_MAX_COMPARED = 64
+_MIN_LIKENESS = 0.65
+"""From 0 to 1. This is enough for two swapped letters in a name of three."""
 _WHOLE_ID = re.compile(r"[a-z2-7]{52}")
 T_co = TypeVar("T_co", covariant=True)
 
@@ -107,7 +111,14 @@ def describe_member(member: Member, is_dead: bool) -> str:
     return f"{member.record.name} {node_id(member.key)[:ID_SHOWN]} ({'dead' if is_dead else 'alive'})"
 
 
-def unknown_node(text: str, hint: str = "`smeg-cli members MESH` lists them") -> LocalError:
+def unknown_node(text: str, hint: str = "`smeg-cli members` lists them", names: Iterable[str] = ()) -> LocalError:
+    """The hint suggests the one of `names` that is most like the text."""
     if not text:
         return LocalError("bad-argument", "no node was named", "give its name or the start of its id")
-    return LocalError("unknown-node", f"no member is called {label_or_text(text)!r}", hint)
+    return LocalError("unknown-node", f"no member is called {label_or_text(text)!r}", suggestion(text, names) + hint)
+
+
+def suggestion(text: str, names: Iterable[str]) -> str:
+    """The beginning of a hint, if one of the names is like a mistyped name. Otherwise empty."""
+    near = get_close_matches(text.lower()[:_MAX_COMPARED], set(names) - {text}, 1, _MIN_LIKENESS)
+    return f"did you mean {near[0]}? " if near else ""

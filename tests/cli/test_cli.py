@@ -53,11 +53,13 @@ SLOW = (
 )
 
 
-@pytest.mark.parametrize(("words", "group"), [([], main), (["service"], service)], ids=["smeg-cli", "service"])
+@pytest.mark.parametrize(
+    ("words", "group"), [(["--help-all"], main), (["service", "--help"], service)], ids=["smeg-cli", "service"]
+)
 def test_the_help_lists_every_command_with_the_first_sentence_of_its_own_help(
     words: list[str], group: click.Group
 ) -> None:
-    shown = " ".join(CliRunner().invoke(main, [*words, "--help"], terminal_width=80).stdout.split())
+    shown = " ".join(CliRunner().invoke(main, words, terminal_width=80).stdout.split())
     for name, command in subcommands(group).items():
         assert f" {name} {first_sentence(command)}" in shown
 

@@ -50,6 +50,36 @@ def test_meshes_and_members_are_completed_by_asking_the_daemon(daemon: CannedDae
     assert completed("smeg-cli --socket SOCKET ping t", 4, daemon.path) == ["two"]
 
 
+@pytest.mark.parametrize(
+    ("typed", "expected"),
+    [
+        ("evict ", ["one", "other", "phone"]),
+        ("evict par", ["paris"]),
+        ("evict paris p", ["phone"]),
+        ("evict one ", []),
+        ("forget ot", ["other"]),
+        ("grant ", ["one", "other"]),
+        ("name add wiki ot", ["other"]),
+        ("device renew ", ["phone"]),
+        ("cancel-token ", ["mfrggzdfmztw"]),
+        ("members ", ["paris"]),
+        ("rules apply pa", ["pa"]),
+        ("up ho", ["ho"]),
+        ("manual trou", ["troubleshooting"]),
+    ],
+)
+def test_the_only_mesh_can_be_left_out(daemon: CannedDaemon, typed: str, expected: list[str]) -> None:
+    """For a file, the shell gets the typed text back, and completes it itself."""
+    daemon.answers["list-meshes"] = {"meshes": [{"name": "paris"}]}
+    daemon.answers["members"] = {"members": [{"name": "one"}, {"name": "other"}], "statics": [{"name": "phone"}]}
+    daemon.answers["list-tokens"] = {"tokens": [{"id": "mfrggzdfmztw", "state": "valid"}]}
+    assert completed(f"smeg-cli --socket SOCKET {typed}", 2 + len(typed.split(" ")), daemon.path) == expected
+
+
+def test_with_several_meshes_the_mesh_comes_first(daemon: CannedDaemon) -> None:
+    assert completed("smeg-cli --socket SOCKET evict ", 4, daemon.path) == ["paris", "lyon"]
+
+
 @pytest.mark.parametrize("shell", SHELLS)
 def test_the_script_is_one_that_the_shell_takes(shell: str, tmp_path: Path) -> None:
     script = CliRunner().invoke(main, ["completion", shell]).stdout

@@ -13,7 +13,7 @@ from tests.machines.user import ANYBODY, form_mesh, install, mesh_name, ping
 def check_is_down(machine: Machine) -> None:
     assert "smeg-home" not in machine.run("ip link")
     assert machine.run("systemctl show --property=ActiveState --value smeg-node").strip() == "inactive"
-    assert "this machine is down" in machine.run(f"! {ANYBODY} smeg-cli status 2>&1")
+    assert "this machine is down" in machine.run(f"! HOME=/nonexistent {ANYBODY} smeg-cli status 2>&1")
 
 
 def test_only_up_connects_a_machine_again(bed: Bed) -> None:

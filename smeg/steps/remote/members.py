@@ -22,7 +22,7 @@ def members_called(rows: Sequence[MemberRow], texts: Sequence[str]) -> list[Memb
     for text in texts:
         found = naming.meanings(text)
         if not found:
-            raise unknown_node(text)
+            raise unknown_node(text, names=naming.names())
         if len(found) > 1:
             raise ambiguous(text, [f"{row['name']} {row['node'][:ID_SHOWN]}" for row in found])
         chosen[found[0]["node"]] = found[0]

@@ -155,3 +155,12 @@ def test_a_node_admitted_by_a_removed_admin_learns_that_it_is_no_member() -> Non
     late.ask("leave-mesh", mesh="demo")
     late.ask("join-mesh", token=token)
     assert world.run(30.0, lambda: "host4" in first.members("demo"))
+
+
+def test_a_mistyped_member_gets_a_suggestion_and_is_not_guessed() -> None:
+    _, (first, *_) = mesh_of(3)
+    for ask in (lambda text: first.ask("evict", mesh="demo", node=text), lambda text: first.dashboard.why(text, 0)):
+        for text, is_near in (("hots2", True), ("printer", False)):
+            with pytest.raises(LocalError) as raised:
+                ask(text)
+            assert raised.value.problem.hint.startswith("did you mean host2?") is is_near
