@@ -9,6 +9,7 @@ from smeg.config.yaml_causes import BREAK
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_prefix
 from smeg.errors import LocalError
+from smeg.model.naming import suggestion
 from smeg.rules.entities import Entity, Kind, as_network, naming_of_hosts
 from smeg.rules.reading import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.services import EVERYTHING, listed, read_service
@@ -75,7 +76,8 @@ class Question:
             raise LocalError(
                 "unknown-node", message, "for another mesh, ask on one of its members: its own rules decide"
             )
-        hint = "`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"
+        near = suggestion(name, naming_of_hosts(self._access.entities).names())
+        hint = f"{near}`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"
         raise LocalError("unknown-node", f"no member of {self._mesh} is called {name!r}", hint)
 
     def _ends(self, judge: Judge, name: str, is_source: bool) -> list[End]:

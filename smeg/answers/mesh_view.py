@@ -333,7 +333,8 @@ def find_memberships(views: Mapping[str, MeshView], text: str) -> list[tuple[Mes
     matches = {key: everybody[key] for key in found if key in everybody}
     if not matches:
         no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
-        names = (name for member in everybody.values() for name in names_of(member))
+        names = [name for member in everybody.values() for name in names_of(member)]
+        names += [device.name for view in views.values() for _, device in view.facts.devices.values()]
         unknown = unknown_node(text, names=names) if everybody else unknown_node(text, no_mesh)
         raise next(filter(None, (view.gone.explain(text, view.name) for view in views.values())), unknown)
     living = {key: member for key, member in matches.items() if key not in dead}
