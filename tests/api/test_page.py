@@ -87,7 +87,7 @@ def test_twenty_nodes_are_shown_with_their_states_and_events(
         assert page.locator("#meshes button").all_inner_texts() == ["All20", "europe14", "asia9"]
         chips = page.locator("#chips button").all_inner_texts()
         words = [" ".join(chip.split()) for chip in chips]
-        assert words == ["online 20", "daemon-down 1", "offline 1", "quarantined 1"]
+        assert words == ["online 17", "daemon-down 1", "offline 1", "quarantined 1"]
         page.locator("#search").fill("laptop-ada")
         row(page, "laptop-ada").click()
         page.get_by_role("heading", name="laptop-ada").wait_for()

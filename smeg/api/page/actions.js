@@ -21,9 +21,12 @@ export function actions(node, { client, world, changed, refresh, toast, showPath
     button("Ping", () => ping(client, node, toast)),
     button("Path from here", () => showPath(world.self?.id, node.id)),
   ];
-  if (node.marks.has("phone")) return [...tests, ...deviceActions(node.first, { client, world, changed, refresh, toast })];
+  if (node.marks.has("phone"))
+    return [...tests, ...deviceActions(node.first, { client, world, changed, refresh, toast })];
   const meshes = world.meshesOf(node);
-  const offline = meshes.map((mesh) => ({ mesh, row: node.rows.get(mesh.id) })).filter(({ row }) => row.status === "offline");
+  const offline = meshes
+    .map((mesh) => ({ mesh, row: node.rows.get(mesh.id) }))
+    .filter(({ row }) => row.status === "offline");
   return [
     ...tests,
     dialog("Tags and rights…", members.rights),
@@ -39,7 +42,9 @@ function deviceActions(device, { client, world, changed, refresh, toast }) {
   const line = { row: device, mesh: world.meshes.find((mesh) => mesh.id === device.mesh) };
   const tags = button("Tags…", () => tag(client, [line], (done, text) => changed(text)));
   if (!device.added_here) return [tags, button("Evict…", () => members.evictDevice(client, device, changed), "danger")];
-  const [label, method, outcome] = device.disabled ? ["Enable", "DELETE", "may connect again"] : ["Disable", "PUT", "is disabled"];
+  const [label, method, outcome] = device.disabled
+    ? ["Enable", "DELETE", "may connect again"]
+    : ["Disable", "PUT", "is disabled"];
   const toggle = () =>
     client.request(method, `/meshes/${device.mesh}/devices/${device.label}/disabled`).then(
       () => changed(`${device.name} ${outcome}`),

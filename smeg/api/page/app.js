@@ -305,7 +305,9 @@ byId("search").addEventListener("input", (event) => {
 });
 byId("theme").addEventListener("click", switchTheme);
 byId("help").addEventListener("click", dialogs.keys);
-byId("skip").addEventListener("click", () => byId({ machines: "table", map: "graph" }[currentTab().name] ?? "panel").focus());
+byId("skip").addEventListener("click", () =>
+  byId({ machines: "table", map: "graph" }[currentTab().name] ?? "panel").focus(),
+);
 byId("close-detail").addEventListener("click", () => choose(null));
 byId("invite").addEventListener("click", () => world.meshes.length && invite());
 byId("add-phone").addEventListener("click", addPhone);

@@ -24,7 +24,10 @@ export const errorBox = () => h("p", { class: "wrong error", role: "alert", hidd
 // Opens a form in the dialog.
 export function open(title, fields, button, done, dangerous = false) {
   const cancel = h("button", { type: "button", class: "cancel", onclick: close }, button ? "Cancel" : "Close");
-  const element = form([h("h2", { id: "dialog-title" }, title), ...fields], button, done, { dangerous, beside: [cancel] });
+  const element = form([h("h2", { id: "dialog-title" }, title), ...fields], button, done, {
+    dangerous,
+    beside: [cancel],
+  });
   dialogElement().removeAttribute("closedby");
   dialogElement().replaceChildren(element);
   if (!dialogElement().open) dialogElement().showModal();

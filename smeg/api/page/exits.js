@@ -48,9 +48,15 @@ function exitList({ client, changed }, present, own) {
     offers && stop(`Stop offering ${own}`, "/exits/own", `${own} is no longer an exit`),
   ].filter(Boolean);
   return [
-    h("p", {}, "An exit carries a machine's traffic to the internet. While it is unreachable, that traffic is blocked."),
+    h(
+      "p",
+      {},
+      "An exit carries a machine's traffic to the internet. While it is unreachable, that traffic is blocked.",
+    ),
     rows.length
-      ? table(rows, ["name", "mesh", "state", "IPv4", "used"], (row) => (row.state === stateWord("self") ? null : use(row)))
+      ? table(rows, ["name", "mesh", "state", "IPv4", "used"], (row) =>
+          row.state === stateWord("self") ? null : use(row),
+        )
       : hint("No member is an exit."),
     withheld.length ? [h("p", {}, "Not offered at the moment:"), table(withheld, ["name", "mesh", "reason"])] : null,
     hasOthers && [
@@ -65,7 +71,9 @@ function exitList({ client, changed }, present, own) {
 
 function offerForm({ client, world, changed }) {
   const machine = machineField(world, "Machine that becomes an exit", (other) => {
-    element.querySelector("[type=submit]").textContent = other ? "Allow, and show the command" : `Make ${world.ownName} an exit`;
+    element.querySelector("[type=submit]").textContent = other
+      ? "Allow, and show the command"
+      : `Make ${world.ownName} an exit`;
   });
   const element = form([machine.element], "Make it an exit", async () => {
     const other = machine.other();

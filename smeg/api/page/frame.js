@@ -31,9 +31,9 @@ export function showLive(connected, why = "") {
 export function showChips(world, mesh, pressed, toggle) {
   const found = new Map(Object.keys(STATES).map((state) => [state, 0]));
   for (const node of world.nodes.values()) {
-    for (const [id, row] of node.rows) {
-      if (!mesh || id === mesh) found.set(row.status, found.get(row.status) + 1);
-    }
+    // A node in several meshes is counted once for each state that it has.
+    const rows = [...node.rows.values()].filter((row) => !mesh || row.mesh === mesh);
+    for (const status of new Set(rows.map((row) => row.status))) found.set(status, found.get(status) + 1);
   }
   const chip = ([state, number]) => {
     const on = String(pressed.has(state));

@@ -42,7 +42,11 @@ function nameList({ client, world, mesh, changed }, { names, accepted, notes, wa
       () => changed(`${name} was removed`),
     );
   return [
-    h("p", {}, "Every machine has its own name. Admins can give further names to members, and to machines in shared networks."),
+    h(
+      "p",
+      {},
+      "Every machine has its own name. Admins can give further names to members, and to machines in shared networks.",
+    ),
     rows.length ? table(rows, ["name", "target", "site", "here"], removeButton) : hint("No names have been given."),
     accepted.length && hint(`${world.ownName} accepts names in ${accepted.join(", ")}.`),
     older.length && hint(`The older version of smegmesh on ${older.join(", ")} does not know these names.`),

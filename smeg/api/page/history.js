@@ -47,6 +47,8 @@ function matching(entries, text) {
 
 const entryList = ([missing, rows]) => [
   missing && h("p", { class: "wrong" }, `An admin has listed entries that this node lacks: ${count(missing)}`),
-  rows.length ? table(rows.slice(0, SHOWN), ["time", "what", "who", "signed_by", "detail"]) : hint("No change matches."),
+  rows.length
+    ? table(rows.slice(0, SHOWN), ["time", "what", "who", "signed_by", "detail"])
+    : hint("No change matches."),
   rows.length > SHOWN && hint(`These are the latest ${SHOWN} of ${count(rows.length)} changes. Search for older ones.`),
 ];

@@ -24,7 +24,13 @@ export function removeDevice(client, device, changed) {
 export function evictDevice(client, device, changed) {
   open(
     `Evict ${device.name}?`,
-    [h("p", {}, `It loses its connection through ${device.via[0].name} within seconds. Its key can never be used again.`)],
+    [
+      h(
+        "p",
+        {},
+        `It loses its connection through ${device.via[0].name} within seconds. Its key can never be used again.`,
+      ),
+    ],
     "Evict",
     async () => {
       await client.request("POST", `/meshes/${device.mesh}/evictions`, { node: device.address });
@@ -102,12 +108,15 @@ async function followEviction(client, mesh, name, tunnels, changed) {
 
 // The admins of a mesh, for the tab "Settings".
 export function adminList(client, world, mesh, { admins, root }, changed) {
-  const remove = (row) => (admins.length > 1 ? button("Remove…", () => removeAdmin(client, mesh, row, changed), "danger") : null);
+  const remove = (row) =>
+    admins.length > 1 ? button("Remove…", () => removeAdmin(client, mesh, row, changed), "danger") : null;
   const buttons = [
     button("Add an admin…", () => makeAdmin(client, world, [mesh], changed, null, admins)),
     admins.length > 1 && button("Delete the root key…", () => forgetRoot(client, world, mesh, changed)),
   ];
-  const noRootKey = `The root key, which appoints admins, is not on ${world.ownName}. Change admins where the mesh was created, or run \`smeg-cli root use FILE\` on ${world.ownName} first.`;
+  const noRootKey =
+    `The root key, which appoints admins, is not on ${world.ownName}. ` +
+    "Change admins where the mesh was created, or first run `smeg-cli root use FILE` on this machine.";
   return [
     h("p", {}, "Admins can invite and evict. A mesh should have two, in case one is lost."),
     table(admins, ["name", "since", "expires"], remove),
@@ -117,7 +126,8 @@ export function adminList(client, world, mesh, { admins, root }, changed) {
 
 // Appoints the member `chosen`, or lets the user choose a member that is not among `admins`.
 export function makeAdmin(client, world, meshes, changed, chosen, admins = []) {
-  const isCandidate = ({ id, rows }) => (chosen ? id === chosen : rows.has(meshes[0].id) && !admins.some((row) => row.node === id));
+  const isCandidate = ({ id, rows }) =>
+    chosen ? id === chosen : rows.has(meshes[0].id) && !admins.some((row) => row.node === id);
   const candidates = world.members.filter(isCandidate).map((node) => [node.id, node.name]);
   if (!candidates.length) return open("Add an admin", [hint("All members are admins.")], null);
   const fields = [

@@ -3,7 +3,7 @@
 import { choice, close, dialogElement, field, open } from "./dialog.js";
 import { readable } from "./names.js";
 import { hint } from "./panel.js";
-import { byId, commands, count, errorText, h, plural, sleep, splitWords } from "./words.js";
+import { byId, collator, commands, count, errorText, h, plural, sleep, splitWords } from "./words.js";
 
 const PAUSE = 40; // milliseconds between two machines, to stay below the API's limit of 50 requests a second
 
@@ -52,9 +52,16 @@ function evict(client, lines, finish) {
   const number = String(lines.length);
   const fields = [
     names(lines),
-    h("p", {}, "Evicted machines lose their connections, and can never come back with their keys. You cannot undo this."),
+    h(
+      "p",
+      {},
+      "Evicted machines lose their connections, and can never come back with their keys. You cannot undo this.",
+    ),
     field("Reason (every member can read it)", h("input", { name: "reason", maxlength: 200, placeholder: "lost" })),
-    field(`Type the number of machines, ${number}`, h("input", { name: "number", required: true, autocomplete: "off" })),
+    field(
+      `Type the number of machines, ${number}`,
+      h("input", { name: "number", required: true, autocomplete: "off" }),
+    ),
   ];
   const evictOne = async ({ row }, reason) => {
     if (row.self) throw new Error("This machine serves the page. It can leave the mesh under Settings");
@@ -107,7 +114,10 @@ async function forEach(lines, form, verb, finish, act) {
   }
   const isComplete = done.length === lines.length;
   const summary = `${verb} ${isComplete ? subject(lines) : `${count(done.length)} of ${plural(lines.length, "machine")}`}`;
-  const report = [failures.length ? h("ul", { class: "failures wrong", role: "alert" }, failures) : null, [...remarks].map(hint)];
+  const report = [
+    failures.length ? h("ul", { class: "failures wrong", role: "alert" }, failures) : null,
+    [...remarks].map(hint),
+  ];
   if (failures.length || remarks.size) open(summary, report, null);
   else if (isOpen()) close();
   finish(done, summary);
@@ -120,5 +130,13 @@ const nameOf = ({ row, mesh }, lines) =>
 
 const subject = (lines) => (lines.length === 1 ? nameOf(lines[0], lines) : plural(lines.length, "machine"));
 
-const names = (lines) =>
-  lines.length > 1 ? h("p", { class: "names", tabindex: "0" }, lines.map((line) => nameOf(line, lines)).join(", ")) : null;
+// The names of several machines, with a paragraph for each mesh.
+function names(lines) {
+  if (lines.length < 2) return null;
+  const meshes = new Map(lines.map(({ mesh }) => [mesh.id, mesh.name]));
+  const paragraphs = [...meshes].map(([id, name]) => {
+    const inMesh = lines.filter((line) => line.mesh.id === id).map((line) => readable(line.row.name));
+    return h("p", {}, meshes.size > 1 ? h("b", {}, `In ${name}: `) : null, inMesh.sort(collator.compare).join(", "));
+  });
+  return h("div", { class: "names", tabindex: "0" }, paragraphs);
+}

@@ -51,6 +51,10 @@ function thisMachine({ client, world, mesh, changed, signOut }) {
       mesh && button("Leave a mesh…", () => dialogs.leave(client, world, mesh.id, changed), "danger"),
     ),
     hint("Signing out makes this browser forget its token."),
-    h("p", { class: "beside" }, button("Sign out", () => client.signOut().then(signOut))),
+    h(
+      "p",
+      { class: "beside" },
+      button("Sign out", () => client.signOut().then(signOut)),
+    ),
   ];
 }

@@ -28,13 +28,22 @@ function shareList({ client, changed }, { shares, withheld = [], meshes }) {
   const ipv4Button = (mesh) =>
     mesh.ipv4_for_all
       ? button(`Take back the IPv4 addresses of ${mesh.name}…`, () => takeIpv4Back(client, mesh, changed))
-      : request(`Give all members of ${mesh.name} IPv4 addresses`, "PUT", `/meshes/${mesh.id}/ipv4`, "All members get IPv4 addresses");
+      : request(
+          `Give all members of ${mesh.name} IPv4 addresses`,
+          "PUT",
+          `/meshes/${mesh.id}/ipv4`,
+          "All members get IPv4 addresses",
+        );
   const stopButton = ({ network, name, isOwn }) =>
     isOwn
       ? request("Stop sharing", "DELETE", `/shares?network=${encodeURIComponent(network)}`, `${network} is not shared`)
-      : button("Stop…", () => showCommand(name, ["unshare", network], `Only ${name} itself can stop sharing ${network}.`));
+      : button("Stop…", () =>
+          showCommand(name, ["unshare", network], `Only ${name} itself can stop sharing ${network}.`),
+        );
   const inWords = (rows) => rows.map((row) => ({ ...row, isOwn: row.state === "self", state: stateWord(row.state) }));
-  const columns = ["network", "range", "name", "site", "mesh", "state"].filter((name) => shares.some((row) => row[name]));
+  const columns = ["network", "range", "name", "site", "mesh", "state"].filter((name) =>
+    shares.some((row) => row[name]),
+  );
   return [
     h("p", {}, "All members can reach these networks, such as an office, through the machine that shares them."),
     shares.length ? table(inWords(shares), columns, stopButton) : hint("No member shares a network."),
@@ -49,7 +58,9 @@ function shareList({ client, changed }, { shares, withheld = [], meshes }) {
 function shareForm({ client, world, changed }) {
   const input = (name, placeholder, required) => h("input", { name, placeholder, required, autocomplete: "off" });
   const machine = machineField(world, "Machine in that network", (other) => {
-    element.querySelector("[type=submit]").textContent = other ? "Allow, and show the command" : `Share from ${world.ownName}`;
+    element.querySelector("[type=submit]").textContent = other
+      ? "Allow, and show the command"
+      : `Share from ${world.ownName}`;
   });
   const fields = [
     field("Network address", input("network", "192.168.1.0/24", true)),
@@ -68,7 +79,12 @@ function shareForm({ client, world, changed }) {
         input("site"),
         "A name for the location. Machines that share the same network at the same site take over from each other.",
       ),
-      h("label", { class: "check" }, h("input", { name: "both_ways", type: "checkbox" }), "Let machines there begin connections to members"),
+      h(
+        "label",
+        { class: "check" },
+        h("input", { name: "both_ways", type: "checkbox" }),
+        "Let machines there begin connections to members",
+      ),
     ),
   ];
   const element = form(fields, "Share", async (values) => {

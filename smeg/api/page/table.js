@@ -67,7 +67,10 @@ export class Table {
     }
     this.columns = COLUMNS.filter((column) => column.isWanted?.(this.lines) ?? true);
     for (const [column, header] of this.headers) header.hidden = !this.columns.includes(column);
-    this.container.classList.toggle("has-ipv6", this.lines.some((line) => !line.row.ipv4));
+    this.container.classList.toggle(
+      "has-ipv6",
+      this.lines.some((line) => !line.row.ipv4),
+    );
     this.selected = new Set(this.selectedLines.map((line) => line.key));
     this.arrange();
   }
@@ -179,7 +182,12 @@ export class Table {
       return h("div", attributes, column.cell?.(line) ?? value);
     });
     const isSelected = this.selected.has(line.key);
-    const box = h("input", { type: "checkbox", tabindex: "-1", checked: isSelected, "aria-label": `Select ${line.row.name}` });
+    const box = h("input", {
+      type: "checkbox",
+      tabindex: "-1",
+      checked: isSelected,
+      "aria-label": `Select ${line.row.name}`,
+    });
     const attributes = {
       id: `line-${index}`,
       class: `row ${line.row.status}`,
@@ -225,7 +233,8 @@ const searchable = (text) => (text.includes("xn--") ? `${text}\n${readable(text)
 function filterFor(word) {
   const [, field, value] = word.match(/^(state|role|mesh|is|tag):(.+)$/) ?? [];
   if (field === "is") return (line) => line.marks.includes(value);
-  if (field === "state") return ({ row }) => [row.status, row.presence, row.condition].some((one) => one.startsWith(value));
+  if (field === "state")
+    return ({ row }) => [row.status, row.presence, row.condition].some((one) => one.startsWith(value));
   if (field === "tag") return (line) => line.row.tags.map(comparable).includes(comparable(value));
   if (field === "mesh") return (line) => comparable(line.mesh.name).startsWith(comparable(value));
   if (field) return (line) => line.row[field].startsWith(value);
