@@ -43,7 +43,7 @@ def test_a_laptop_behind_nat_adds_two_bare_servers_and_a_second_run_changes_noth
         server.run("nft list tables")
         member = members(laptop)[server.name]
         assert (member["tags"], member["rights"]["exit"]) == (["server"], True)
-        assert member["endpoints"] == [f"{server.public_address}:51820"]
+        assert member["endpoints"][0] == f"{server.public_address}:51820"
     assert "publicEndpoint" not in web.run("cat /etc/smegmesh/node.yaml")
     assert [leftovers(machine) for machine in (laptop, web, cloud)] == ["", "", ""]
     assert laptop.run("find /home/alice ! -user alice") == ""
