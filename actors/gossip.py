@@ -201,6 +201,7 @@ class GossipActor(Actor):
                 return self._listen(message)
             case m.MeshStopped(mesh):
                 self._send_all(now)
+                self.outbox.mesh_stopped(mesh)
                 self._catch_ups.mesh_stopped(mesh)
                 self._switchboard.mesh_stopped(mesh)
                 self._watched.mesh_stopped(mesh)

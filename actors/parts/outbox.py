@@ -41,6 +41,10 @@ class HeldMessages:
         while len(self.messages) > MAX_HELD_MESSAGES or self._bytes > MAX_HELD_BYTES:
             self._bytes -= len(self.messages.popleft().payload)
 
+    def drop(self, mesh: str, channel: m.Channel) -> None:
+        self.messages = deque(each for each in self.messages if (each.mesh, each.channel) != (mesh, channel))
+        self._bytes = sum(len(each.payload) for each in self.messages)
+
 
 class Outbox:
     """Nodes are named by their CURVE keys. Times are monotonic seconds."""
@@ -117,6 +121,11 @@ class Outbox:
         """A connection is being made, and may take until this time on a slow link. Hold its messages until then."""
         if held := self._held.get(curve):
             held.until = max(held.until, until)
+
+    def mesh_stopped(self, mesh: str) -> None:
+        """Drop the requests of a join that has failed. The next join would take their refusal for its own."""
+        for held in self._held.values():
+            held.drop(mesh, m.Channel.JOIN)
 
     def expire(self, schedule: Schedule) -> None:
         for curve in [curve for curve, held in self._held.items() if schedule.is_due(held.until)]:

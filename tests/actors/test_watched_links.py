@@ -134,6 +134,22 @@ def test_a_held_message_is_sent_over_a_new_inbound_connection(processes: Process
     assert observer.count("messages-out") == 2
 
 
+@pytest.mark.parametrize(("channel", "late_messages"), [(m.Channel.JOIN, 0), (m.Channel.MEMBERSHIP, 1)])
+def test_a_held_request_to_join_ends_with_its_mesh_but_a_farewell_is_still_sent(
+    processes: Processes, port: int, channel: m.Channel, late_messages: int
+) -> None:
+    observer, curve = processes.observer({PEER: at(port)}), x25519_public(PEER.curve)
+    observer.stop_clock()
+    observer.handle(m.Dial("other", curve, at(port)))
+    observer.handle(m.SendStranger("other", channel, curve, b"held"))
+    observer.handle(m.MeshStopped("other"))
+
+    processes.daemon(PEER, free_port(), calls=observer.port)
+    assert observer.until(lambda: observer.reaches(PEER))
+    observer.write_to(PEER)
+    assert observer.count("messages-out") == late_messages + 1
+
+
 def test_a_single_report_of_this_hosts_address_makes_it_dial_another_peer(processes: Processes, port: int) -> None:
     other = HOME.founder("other")
     observer = processes.observer({PEER: at(port), other: at(free_port())})
