@@ -70,3 +70,15 @@ def test_a_name_without_an_address_says_why(hosts: list[Host], name: str, reason
 def test_each_kind_is_printed(hosts: list[Host], name: str | None, line: str, capsys) -> None:
     show_details(show(hosts[0], name))
     assert line in " ".join(capsys.readouterr().out.split())
+
+
+def test_an_admin_of_one_mesh_cannot_take_the_name_of_a_member_of_another_mesh() -> None:
+    world = formed_mesh(2)
+    bridge, other = world.hosts
+    bridge.ask("new-mesh", name="alpha")
+    bridge.ask("add-name", mesh="alpha", name=other.name, target=bridge.name)
+    world.run(3)
+    assert show(bridge, other.name)["member"]["name"] == other.name
+    assert show(bridge, f"{other.name}.alpha.smeg")["member"]["name"] == bridge.name
+    with pytest.raises(LocalError, match="several meshes"):
+        show(bridge, None)

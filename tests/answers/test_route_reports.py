@@ -8,7 +8,9 @@ from ipaddress import IPv4Network, IPv6Network
 import pytest
 
 from smeg import messages as m
+from smeg.answers.exits import exit_status
 from smeg.answers.forecast import forecast
+from smeg.answers.members import own_offers
 from smeg.answers.why import Tracer
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.errors import LocalError
@@ -244,3 +246,16 @@ def test_every_exit_with_a_shard_of_the_default_route_is_chosen() -> None:
     assert {row["via"] for row in rows} == {exit_.label for exit_ in exits}
     assert {row["state"] for row in rows} == {"chosen"}
     assert sum(len(row["parts"]) for row in rows) == 1 + 2**5
+    user = world.daemons["keen"]
+    status = exit_status(views(world, user).values(), user.key, keen)
+    assert status is not None
+    assert status["used"] == [exit_.label for exit_ in exits]
+
+
+def test_an_own_offer_is_active_only_while_it_is_advertised() -> None:
+    world = Meshes("a")
+    server = world.add("server", "a", RoutePolicy(behind=frozenset({DEFAULT})))
+    world.settle()
+    wanted = RoutePolicy(behind=frozenset({DEFAULT, IPv6Network("2001:db8::/64")}))
+    offers = own_offers(views(world, server).values(), server.key, wanted)
+    assert offers == [{"network": "::/0", "active": True}, {"network": "2001:db8::/64", "active": False}]
