@@ -17,7 +17,8 @@ def test_a_device_is_suspended_on_both_peers_until_it_is_enabled():
     assert not has_tunnel(mesh.first)
     (stored,) = mesh.first.disk.load().meshes
     assert parse(encode(stored), stored.id).statics == stored.statics
-    assert mesh.founder.dashboard.members("demo")["statics"] == [{**before, "disabled": True, "spare": None}]
+    disabled = {**before, "disabled": True, "presence": "disabled", "spare": None}
+    assert mesh.founder.dashboard.members("demo")["statics"] == [disabled]
     assert "is disabled" in str(mesh.founder.dashboard.why("phone", mesh.founder.runtime.wall()))
     assert refusal(mesh.first, "add-device", name="phone", wireguard=wireguard_text(b"x" * 32)).code == "name-taken"
 
