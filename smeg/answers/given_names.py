@@ -39,7 +39,7 @@ _FAILURES = {
     CheckResult.NO_ANSWER: ("a lookup through its resolver got an error or no answer", "no_answer"),
     CheckResult.NOT_FOUND: ("a lookup of a name in /etc/hosts did not give its address", "hosts"),
 }
-"""What was seen, and the name of the remedy."""
+"""The words for each result, and the name of its remedy."""
 
 
 class NamesReport:

@@ -47,7 +47,7 @@ class NameList(TypedDict):
     """Members with a release that does not know these names."""
     notes: list[ProblemRow]
     warnings: list[str]
-    """What members of an older release do differently with the forwarded domains."""
+    """Says how members of an older release treat the forwarded domains differently."""
 
 
 LIST_NAMES = Command(

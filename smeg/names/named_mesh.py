@@ -104,6 +104,10 @@ class NamedMesh:
             return any(each.site == target.site and target.address in each.network for each in self.routes.shares)
         return target in self.index.members and str(self.index.members[target].address) == self.own_address
 
+    def is_own_name(self, label: str) -> bool:
+        here = filter(self.is_here, self.index.called(label))
+        return any(self.index.members[key].record.name == label for key in here)
+
     def is_asked_at(self, target: NodeKey | Machine) -> bool:
         """Whether the programs that get the answers reach the target without the mesh."""
         return not self._for_devices and self.is_here(target)

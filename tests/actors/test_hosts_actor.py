@@ -84,3 +84,12 @@ def test_the_meaning_of_a_name_is_forgotten_although_nothing_else_happens(names:
     for _ in range(round(FORGET_AFTER / CHECK_INTERVAL) + 1):
         names.check()
     assert "peer" not in names.meanings.read_text()
+
+
+def test_the_own_name_is_no_clash_so_that_a_rename_leaves_no_note(names: Names) -> None:
+    own = members(HOME, {OBSERVER: ()}).members[OBSERVER.key].address
+    names.actor.handle(m.MeshStarted(HOME.id, "home", str(own), "smeg-home"), names.now)
+    names.file.write_text("127.0.1.1 observer\n192.0.2.1 peer\n")
+    sent = names.actor.settle(names.now + CHECK_INTERVAL)
+    (decided,) = (each for each in sent if isinstance(each, m.ShortNamesDecided))
+    assert ([clash.label for clash in decided.clashes], decided.in_force) == (["peer"], {})
