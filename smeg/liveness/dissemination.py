@@ -92,7 +92,7 @@ class Dissemination:
         for raw in items:
             if self._states.is_duplicate(raw):
                 continue
-            update = read_update(raw)
+            update = self._states.with_known_incarnation(read_update(raw))
             self._refresh.check(update.epoch)
             if (refutation := self._states.refutation_of(update)) is not None:
                 missed_refutations.append(refutation)

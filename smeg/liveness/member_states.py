@@ -146,6 +146,16 @@ class MemberStates:
             return None
         return newest if update.incarnation < newest.incarnation else None
 
+    def with_known_incarnation(self, update: StateUpdate) -> StateUpdate:
+        """An observer that has restarted knows no incarnations. If it reports a death two epochs or more after the
+        newest update, that update cannot refute the report, so the report gets the incarnation of that update."""
+        newest = self._newest.get(update.member)
+        if newest is None or update.state is MemberState.ALIVE or update.incarnation >= newest.incarnation:
+            return update
+        if update.epoch < newest.epoch + 2:
+            return update
+        return StateUpdate(update.member, newest.incarnation, update.epoch, update.state)
+
     def incarnation(self, key: NodeKey) -> int:
         newest = self._newest.get(key)
         return newest.incarnation if newest is not None else 0

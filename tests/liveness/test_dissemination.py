@@ -9,7 +9,7 @@ from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.variations import long_cases
-from tests.liveness.liveness_bench import FAST, SECOND, Bench, OneCore, members
+from tests.liveness.liveness_bench import FAST, SECOND, Bench, OneCore, members, refresh
 
 FORTY = members(40)
 NEAR = FORTY.rings.neighbours(SECOND)
@@ -87,3 +87,20 @@ def warned(seconds: float) -> int:
 
 def test_a_member_is_asked_to_refute_at_most_once_a_second() -> None:
     assert warned(3.0) == 3
+
+
+# An observer that has restarted knows no incarnations.
+
+
+@pytest.mark.parametrize("earlier", [MemberState.ALIVE, MemberState.DEAD])
+@pytest.mark.parametrize(("epoch", "is_new"), [(2, False), (3, True)])
+def test_a_death_counts_with_a_low_incarnation_if_it_is_epochs_newer_than_the_last_update(earlier, epoch, is_new):
+    node, member = OneCore(SECOND, FORTY), next(key for key in FORTY if key not in {*NEAR, SECOND})
+    node.receive(refresh(1, {1: FORTY}, FORTY), NEAR[0])
+    node.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(member, 3, 1, earlier).raw]), NEAR[0])
+    node.receive(refresh(2, {2: FORTY}, FORTY), NEAR[0])
+    node.pass_time(0.2)
+    assert not node.pruned
+    node.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(member, 0, epoch, MemberState.DEAD).raw]), NEAR[0])
+    node.pass_time(0.2)
+    assert node.pruned == ({member} if is_new else set())
