@@ -13,7 +13,7 @@ from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
 from smeg.model.advertised_routes import may_advertise
 from smeg.model.exit_chains import ExitChain, chain_of
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.load_sharing import DEFAULT, is_part_of_default
 from smeg.model.route_policy import RoutePolicy
 from smeg.routing.advertisement_labels import advertised
 
@@ -29,7 +29,7 @@ def exits(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> Exi
         "or_direct": policy.or_direct,
         "local_names": policy.local_names,
         "offers": policy.is_exit,
-        "exits": [row for view in views for row in _exits(view, chains[view.id], own, _routed_to(view, policy))],
+        "exits": [row for view in views for row in _exits(view, chains[view.id], own, _routed_to(view))],
         "withheld": [row for view in views for row in _withheld(view, chains[view.id], own)],
         "meshes": [{**view.reference, "may_offer": own in view.table and _may_be_exit(view, own)} for view in views],
     }
@@ -39,7 +39,7 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
     """None if this node is not set to use an exit."""
     if not policy.uses_exit and not policy.paused_until:
         return None
-    used = {view.display_name(each) for view in views for each in _routed_to(view, policy)}
+    used = {view.display_name(each) for view in views for each in _routed_to(view)}
     return {
         "chosen": sorted({name for view in views for name in names_of_used_exits(view, own, policy)}),
         "used": sorted(used),
@@ -62,9 +62,9 @@ def _chains(view: MeshView) -> Chains:
     return {key: chain_of(annexes[key]) for key in sorted(keys)}
 
 
-def _routed_to(view: MeshView, policy: RoutePolicy) -> set[NodeKey]:
+def _routed_to(view: MeshView) -> set[NodeKey]:
     """The exits that get the default route, or a part of it."""
-    return {route.via for route in view.chosen_routes if route.prefix.prefixlen <= policy.shard_bits}
+    return {route.via for route in view.chosen_routes if is_part_of_default(route.prefix)}
 
 
 def _exits(view: MeshView, chains: Chains, own: NodeKey, used: Collection[NodeKey]) -> Iterator[ExitRow]:
