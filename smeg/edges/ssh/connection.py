@@ -241,7 +241,9 @@ def first_accepted(accounts: Sequence[Account], connect: Callable[[Account], Con
 def _lines_within(pipe: IO[bytes], seconds: float) -> Iterator[str]:
     """The lines of an unbuffered pipe. Raises `LocalError` if the pipe is still open after this time."""
     deadline, unfinished = time.monotonic() + seconds, b""
-    while (left := deadline - time.monotonic()) > 0 and select.select([pipe], [], [], left)[0]:
+    waiting = select.poll()
+    waiting.register(pipe, select.POLLIN)
+    while (left := deadline - time.monotonic()) > 0 and waiting.poll(1000 * left):
         block = pipe.read(_BLOCK_BYTES)
         *lines, unfinished = (unfinished + block).split(b"\n")
         yield from (line.decode(errors="replace") for line in lines)
