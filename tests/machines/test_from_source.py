@@ -34,7 +34,9 @@ def test_the_check_says_what_is_missing_and_changes_nothing(bed: Bed, tmp_path: 
     assert one.run(f"{SCRIPT} check").startswith("missing=Python 3.11 or later is not installed")
 
     # Debian's Python has neither pip nor certificates, and apt's lists are empty on a new machine.
-    one.run("apt-get update; apt-get install -qq --no-install-recommends python3; rm -r /var/lib/apt/lists/*")
+    one.run("apt-get update; apt-get install -qq --no-install-recommends python3")
+    assert "the package ca-certificates" in one.run(f"{SCRIPT} check | grep ^missing=")
+    one.run("apt-get install -qq --no-install-recommends ca-certificates; rm -r /var/lib/apt/lists/*")
     use_index(one)
     before = one.changed_files()
     assert "Connection refused" in one.run(f"{SCRIPT} check | grep ^missing=")

@@ -17,9 +17,9 @@ SERVER = "203.0.113.9"
 INSTALLED = ["smegmesh", "smegmesh.versions"]
 
 
-def preinstall(machine: Machine, package: str) -> None:
+def preinstall(machine: Machine, packages: str) -> None:
     """As in an image of a cloud, apt has no lists afterwards."""
-    machine.run(f"apt-get update; apt-get install -y --no-install-recommends {package}; rm -r /var/lib/apt/lists/*")
+    machine.run(f"apt-get update; apt-get install -y --no-install-recommends {packages}; rm -r /var/lib/apt/lists/*")
 
 
 def clone(machine: Machine) -> None:
@@ -44,7 +44,7 @@ def test_two_commands_on_a_laptop_lead_to_a_ping_of_a_server(bed: Bed) -> None:
     serve_index(bed)
     use_index(laptop, web)
     clone(laptop)
-    preinstall(web, "python3")
+    preinstall(web, "python3 ca-certificates")
     assert not web.succeeds("python3 -m ensurepip --version || which cc || which make || which nft")
     block, *_ = recipes("README.md")["Start"]
 

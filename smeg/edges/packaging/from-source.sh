@@ -103,38 +103,30 @@ has_built_folder() {
   return 1
 }
 
-# Unpacks Debian's packages in $work, with new lists of apt in $work if the machine's lists will not do.
-unpack_packages() (
-  packages=$*
+# Unpacks a Debian package in $work, with new lists of apt in $work if the machine's lists will not do.
+unpack_package() (
+  package=$1
   cd "$work" && mkdir -p lists/partial || exit
   set -- timeout --verbose 120 apt-get -qq -o Dir::Cache="$work" -o APT::Sandbox::User="$(id -un)"
-  # shellcheck disable=SC2086
-  "$@" download $packages 2>/dev/null || {
+  "$@" download "$package" 2>/dev/null || {
     # The commands that apt runs after an update would change files of the machine.
     echo '#clear APT::Update;' >apt.conf
     set -- "$@" -c apt.conf -o Dir::State::Lists="$work/lists" -o Acquire::Languages=none
     "$@" update
-    "$@" download $packages
+    "$@" download "$package"
   } || exit
-  for file in *.deb; do dpkg-deb --extract "$file" . || exit; done
+  dpkg-deb --extract "$package"_*.deb .
 )
 
 # Only pip knows this machine's package index. Debian's Python comes without pip, so pip is then unpacked in $work.
-# Prints a path from which Python can import pip.
+# Prints a path from which Python can import pip. Returns 2 without the certificates that Debian's pip needs.
 find_pip() {
   $python -IBc 'import ensurepip, glob, sysconfig
 folders = sysconfig.get_config_var("WHEEL_PKG_DIR"), ensurepip.__path__[0] + "/_bundled"
 print([wheel for each in folders if each for wheel in glob.glob(each + "/pip-*.whl")][0])' 2>/dev/null && return
-  certificates=/etc/ssl/certs/ca-certificates.crt
-  set -- python3-pip-whl
-  [ -e $certificates ] || set -- "$@" ca-certificates
-  unpack_packages "$@" >&2 && $python -IBm zipfile --extract "$work"/usr/share/python-wheels/pip-*.whl "$work/pip" || return
-  # Debian's pip needs that file whatever its options say. The build will install the certificates together with pip.
-  if [ ! -e $certificates ]; then
-    awk 1 "$work"/usr/share/ca-certificates/*/*.crt >"$work/certificates" &&
-      grep -rlF $certificates "$work/pip" | xargs sed -i "s|$certificates|$work/certificates|" || return
-  fi
-  echo "$work/pip"
+  [ -e /etc/ssl/certs/ca-certificates.crt ] || return 2
+  unpack_package python3-pip-whl >&2 || return 1
+  echo "$work"/usr/share/python-wheels/pip-*.whl
 }
 
 # Prints the last errors in one line, without the names of Python's objects, which pip's errors contain.
@@ -142,11 +134,11 @@ errors() { grep . "$work/errors" | tail -n 3 | sed 's/<[^>]* object at [^>]*>[:,
 
 check_index() {
   make_work_folder /var/tmp
-  if ! pip_path=$(find_pip 2>"$work/errors"); then
-    echo "missing=$python has no pip, and apt cannot fetch pip: $(errors)"
-    return
-  fi
   status=0
+  pip_path=$(find_pip 2>"$work/errors") || status=$?
+  [ $status != 1 ] || echo "missing=$python has no pip, and apt cannot fetch pip: $(errors)"
+  [ $status != 2 ] || echo "missing=pip needs the package ca-certificates, which is not installed"
+  [ $status = 0 ] || return 0
   PYTHONPATH=$pip_path timeout 180 "$python" -BPs -m pip download --quiet --no-cache-dir --retries 1 --timeout 20 \
     --dest "$work" --require-hashes -r "$scripts/locks/build-requirements.txt" >"$work/errors" 2>&1 || status=$?
   [ $status != 124 ] || echo "pip has not finished within three minutes" >>"$work/errors"
