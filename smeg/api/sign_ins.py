@@ -7,6 +7,7 @@ only with the API token that it was written with. So a new API token ends all si
 from __future__ import annotations
 
 import hmac
+import os
 import secrets
 from collections.abc import Callable, Collection
 from pathlib import Path
@@ -25,6 +26,8 @@ SIGN_IN_SECONDS = 30 * 86400
 MAX_LINKS = 16
 """A further link ends the oldest link."""
 MAX_SIGN_INS = 64
+_READ = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
+"""Another user may own the folder, and put a link or a pipe in the place of the file."""
 
 
 class SignIn(Struct, frozen=True):
@@ -69,7 +72,8 @@ class SignIns:
     def load(self) -> None:
         """Raises `LocalError` (`sign-ins-unreadable`). Nobody is signed in then."""
         try:
-            saved = msgspec.json.decode(self._file.read_bytes(), type=_Saved)
+            with open(os.open(self._file, _READ), "rb") as file:
+                saved = msgspec.json.decode(file.read() or b"", type=_Saved)
         except FileNotFoundError:
             return
         except (OSError, ValueError, msgspec.DecodeError) as error:

@@ -102,3 +102,10 @@ def test_links_and_sign_ins_are_limited(place):
     for _ in range(MAX_SIGN_INS):
         redeem(sign_ins)
     assert refuses(sign_ins, sign_ins.new_link("home")) == "too-many-sign-ins"
+
+
+def test_a_link_in_the_place_of_the_file_is_not_followed(place):
+    redeem(place.start())
+    place.file.symlink_to(place.file.rename(place.file.with_name("elsewhere")))
+    with pytest.raises(LocalError, match="no browser is signed in"):
+        place.start()

@@ -46,7 +46,7 @@ def _files_in_manual() -> list[str]:
 
 @as_root
 def test_root_refuses_a_link_without_a_target_at_each_file_that_it_would_open(state: Path) -> None:
-    never_followed = re.compile(r".*\.key|lock|api\.token|state\.db\.version-1|copy-1/")
+    never_followed = re.compile(r".*\.key|lock|api\.token.*|state\.db\.version-1|copy-1/")
     for name in filterfalse(never_followed.fullmatch, _files_in_manual()):
         copy = shutil.copytree(state, state.with_name(name.replace("/", "-")))
         (link := copy / name).unlink(missing_ok=True)
