@@ -17,7 +17,8 @@ from smeg.errors import LocalError
 _MESH_ID = "[a-z2-7]" * 32
 _OPENED = (
     *("state.db", "state.db-wal", "last-host", "stays-out.*", "ended.json", "renamed", "name", "accepted-names"),
-    *("exit.json", "exit.nft", "shares.json", "short-names.json", "short-names-dns.json", "sysctls.json"),
+    *("exit.json", "exit.nft", "exit.nft.lifted"),
+    *("shares.json", "short-names.json", "short-names-dns.json", "sysctls.json"),
     *("meshes", f"meshes/{_MESH_ID}", "meshes/*/mesh.json", "meshes/*/endpoints"),
     *(".restoring", ".restored", ".restored/*", ".restored/meshes/*", ".restored/meshes/*/*"),
 )
