@@ -1,4 +1,4 @@
-"""What a person sees in `status`, `members`, `ip` and `exit list`, and what a script goes on seeing."""
+"""The output of `status`, `members`, `ip` and `exit list`, on a terminal and in a pipe."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who answers a query, by its name and by who asks."""
+"""The name in a query and its asker decide which server answers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What becomes of the answers of other DNS servers."""
+"""The daemon corrects the answers of other DNS servers."""
 
 from __future__ import annotations
 

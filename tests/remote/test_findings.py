@@ -1,4 +1,4 @@
-"""What `add` says about the problems and notes of the two daemons."""
+"""`add` reports the problems and notes of the two daemons."""
 
 from __future__ import annotations
 

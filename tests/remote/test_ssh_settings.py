@@ -1,4 +1,4 @@
-"""What people type, and what they have written in `~/.ssh/config`, becomes the right settings of ssh."""
+"""A typed destination and `~/.ssh/config` lead to the right settings of ssh."""
 
 from __future__ import annotations
 
