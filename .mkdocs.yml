@@ -97,6 +97,7 @@ nav:
           - internals/formats.md
       - Tests and releases:
           - internals/testing.md
+          - internals/tried.md
           - internals/simulator.md
           - internals/scenarios.md
           - internals/test-kernel.md
