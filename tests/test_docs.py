@@ -82,3 +82,12 @@ def test_every_page_is_in_the_menu_of_the_site_and_has_a_name_of_its_own() -> No
     pages = sorted(str(page.relative_to(ROOT / "docs")) for page in (ROOT / "docs").rglob("*.md"))
     assert sorted(re.findall(r"\S+\.md", (ROOT / ".mkdocs.yml").read_text())) == pages
     assert len({Path(page).name for page in pages}) == len(pages)
+
+
+def test_each_release_in_the_changelog_begins_with_the_upgrade_and_has_at_most_30_entries() -> None:
+    _, *later_releases, first_release = (ROOT / "CHANGELOG.md").read_text().split("\n## ")
+    assert first_release.startswith("Release 1\n")
+    for release in later_releases:
+        title = release.partition("\n")[0]
+        assert re.findall(r"^### (.+)", release, re.MULTILINE)[:2] == ["Upgrading", "New"], title
+        assert release.count("\n- ") <= 30, title
