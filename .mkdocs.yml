@@ -86,6 +86,7 @@ nav:
       - architecture.md
       - internals/actors.md
       - internals/lifecycle.md
+      - internals/host-setup.md
       - Protocols and formats:
           - internals/membership.md
           - internals/liveness.md
@@ -95,6 +96,7 @@ nav:
           - internals/tokens.md
           - internals/codes.md
           - internals/formats.md
+          - internals/older-releases.md
       - Tests and releases:
           - internals/testing.md
           - internals/tried.md

@@ -36,7 +36,7 @@ from smeg.rules.services import ICMP
 
 RECONNECT_DELAY = 2.0
 """Seconds until a client has noticed that a connection was lost, and has made another (see
-`docs/reference/roles.md`)."""
+`docs/internals/paths.md`)."""
 
 
 @dataclass(slots=True)
