@@ -43,7 +43,6 @@ nav:
   - Reference:
       - reference/glossary.md
       - reference/commands.md
-      - reference/command-line.md
       - reference/configuration.md
       - reference/problems.md
       - reference/limits.md

@@ -288,8 +288,8 @@ def metrics_page(daemon: Readings) -> str:
 
 def table() -> str:
     """All metrics as a Markdown table."""
-    lines = ["| Metric | Type | Unit | Labels | Meaning |", "|---|---|---|---|---|"]
+    lines = ["| Metric | Type | Labels | Meaning |", "|---|---|---|---|"]
     for family in FAMILIES:
         labels = ", ".join(f"`{label}`" for label in family.labels)
-        lines.append(f"| `{family.name}` | {family.kind} | {family.unit} | {labels} | {family.meaning} |")
+        lines.append(f"| `{family.name}` | {family.kind} | {labels} | {family.meaning} |")
     return "\n".join(lines) + "\n"

@@ -189,10 +189,11 @@ def default_text(key: Key) -> str:
 
 def table() -> str:
     """All keys as a Markdown table."""
-    lines = ["| Key | Value | Unit | Default | Meaning |", "|---|---|---|---|---|"]
+    lines = ["| Key | Value | Default | Meaning |", "|---|---|---|---|"]
     for key in KEYS:
         name = f"`{key.name}`{' *' if key.each_mesh else ''}"
-        lines.append(f"| {name} | {key.type.expected} | {key.type.unit} | {default_text(key)} | {key.meaning} |")
+        default = f"{default_text(key)} {key.type.unit}".strip()
+        lines.append(f"| {name} | {key.type.expected} | {default} | {key.meaning} |")
     return "\n".join(lines) + "\n"
 
 

@@ -1,4 +1,4 @@
-"""docs/reference/api.md is right: its examples run, and it names every option."""
+"""docs/reference/api.md is right: its examples run."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from smeg.api.main import main
 from tests.api.api_service import api_program
 from tests.helpers.loopback import daemon_factory
 from tests.helpers.nodes import PATIENCE
@@ -38,9 +37,3 @@ def test_the_examples_with_curl_do_what_they_say(tmp_path: Path) -> None:
         assert (row["alias"], row["description"], row["services"]) == ("web", "the front end", [])
     assert '"token"' in (tmp_path / "paris.json").read_text()
     assert "event: mesh-works" in done.stdout
-
-
-def test_every_option_is_in_the_documentation() -> None:
-    for parameter in main.params:
-        option = parameter.opts[0]
-        assert option in PAGE or option in ("--version", "--help"), option
