@@ -95,6 +95,7 @@ nav:
           - internals/tokens.md
           - internals/codes.md
           - internals/formats.md
+          - internals/state-files.md
           - internals/older-releases.md
       - Tests and releases:
           - internals/testing.md

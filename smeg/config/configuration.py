@@ -31,6 +31,8 @@ from smeg.replacing import replace
 
 __all__ = ["KEYS", "Config", "PublicEndpoint", "control_socket", "default_text", "defaults", "parse", "table"]
 
+_SHORT_TYPE_CHARACTERS = 40
+
 
 @with_former_orders
 @dataclass(frozen=True, slots=True)
@@ -188,12 +190,16 @@ def default_text(key: Key) -> str:
 
 
 def table() -> str:
-    """All keys as a Markdown table."""
+    """All keys as a Markdown table. A long description of a type is given only for the first key of that type."""
     lines = ["| Key | Value | Default | Meaning |", "|---|---|---|---|"]
+    first_of_type: dict[str, str] = {}
     for key in KEYS:
         name = f"`{key.name}`{' *' if key.each_mesh else ''}"
+        first = first_of_type.setdefault(key.type.expected, key.name)
+        is_repeated = first != key.name and len(key.type.expected) > _SHORT_TYPE_CHARACTERS
+        value = f"as for `{first}`" if is_repeated else key.type.expected
         default = f"{default_text(key)} {key.type.unit}".strip()
-        lines.append(f"| {name} | {key.type.expected} | {default} | {key.meaning} |")
+        lines.append(f"| {name} | {value} | {default} | {key.meaning} |")
     return "\n".join(lines) + "\n"
 
 

@@ -1,4 +1,5 @@
-"""The state folder on disk. `docs/reference/state-folder.md` lists its files, and says what happens when one is lost.
+"""The state folder on disk. `docs/internals/state-files.md` lists its files, and `docs/reference/state-folder.md`
+says what happens when a file is lost.
 
 A node joins a mesh, and the power fails meanwhile:
 
