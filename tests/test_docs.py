@@ -1,4 +1,4 @@
-"""Every link in the documentation works, and every file, module and test that it names exists."""
+"""Every link in the documentation works, every file, module and test that it names exists, and it stays short."""
 
 from __future__ import annotations
 
@@ -91,3 +91,9 @@ def test_each_release_in_the_changelog_begins_with_the_upgrade_and_has_at_most_3
         title = release.partition("\n")[0]
         assert re.findall(r"^### (.+)", release, re.MULTILINE)[:2] == ["Upgrading", "New"], title
         assert release.count("\n- ") <= 30, title
+
+
+def test_the_pages_for_users_have_fewer_than_74_800_words() -> None:
+    """Before you add to a full manual, look for what it says twice, and for details that belong in docs/internals."""
+    pages = [page for page in (ROOT / "docs").rglob("*.md") if page.parent.name != "internals"]
+    assert sum(len(page.read_text().split()) for page in pages) < 74_800
