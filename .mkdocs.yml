@@ -9,6 +9,7 @@ nav:
   - Start:
       - start/tutorial.md
       - start/ideas.md
+      - start/can-it.md
   - Guides:
       - guides/recipes.md
       - guides/troubleshooting.md

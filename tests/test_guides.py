@@ -13,6 +13,7 @@ LIST = ROOT / "docs/guides/recipes.md"
 GUIDES = sorted(set(LIST.parent.glob("*.md")) - {LIST})
 TASKS = [page for page in GUIDES if page.name != "troubleshooting.md"]
 START = sorted((ROOT / "docs/start").glob("*.md"))
+QUESTIONS = ROOT / "docs/start/can-it.md"
 SOURCE_FILE = re.compile(r"\w+\.py\b|(?<![\w./-])(?:smeg|actors|scenarios|tests)/\w+")
 RELEASE_NUMBER = re.compile(
     r"\b(?:releases?|versions?|smegmesh):?\s+\d|(?<![\d.])\d+\.\d+\.\d+(?!\.?\d)", re.IGNORECASE
@@ -38,6 +39,17 @@ def test_a_guide_has_commands_then_a_check_then_two_or_three_failures(page: Path
 def test_a_page_names_no_source_file_and_no_release(page: Path) -> None:
     assert SOURCE_FILE.findall(page.read_text()) == []
     assert RELEASE_NUMBER.findall(page.read_text()) == []
+
+
+def test_each_question_has_a_short_answer_that_begins_with_yes_or_no_and_has_a_link() -> None:
+    sections = re.findall(r"^### (.+)\n\n([\s\S]+?)\n(?=\n#|\Z)", QUESTIONS.read_text(), re.MULTILINE)
+    assert len(sections) == QUESTIONS.read_text().count("\n### ") > 0
+    for question, answer in sections:
+        lines = answer.splitlines()
+        assert re.match(r"(Yes|No)[,.]", answer), question
+        assert "](" in answer, question
+        assert len(lines) <= 3, question
+        assert max(map(len, lines)) <= 120, question
 
 
 def test_the_list_has_every_guide() -> None:
