@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from ipaddress import IPv4Address
 
 from smeg.answers.dashboard import Dashboard
@@ -10,6 +9,7 @@ from smeg.answers.lookup import Host
 from smeg.answers.members import member_rows, static_client_rows
 from smeg.answers.mesh_view import MeshView
 from smeg.commands.details import Details
+from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
 
@@ -25,9 +25,11 @@ def details(board: Dashboard, text: str | None, mesh: str | None, now: float, wa
     if given is None:
         return _of_host(board, lookup.host(text), now, wall)
     answer = _empty(given.view)
-    # The state of the name says why it has no target.
-    with suppress(LocalError):
+    try:
         target = lookup.target(given)
+    except LocalError as error:
+        answer["problem"] = problem_row(error.problem)
+    else:
         if isinstance(target, IPv4Address):
             answer["ipv4"] = str(target)
         else:
@@ -49,4 +51,6 @@ def _of_host(board: Dashboard, host: Host, now: float, wall: int) -> Details:
 
 
 def _empty(view: MeshView) -> Details:
-    return Details(mesh=view.reference, address=None, ipv4=None, member=None, device=None, given_name=None, names=[])
+    return Details(
+        mesh=view.reference, address=None, ipv4=None, member=None, device=None, given_name=None, names=[], problem=None
+    )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
 
 import click
@@ -45,10 +46,12 @@ def ip(settings: CliSettings, name: str | None, only_ipv4: bool, only_ipv6: bool
     if only_ipv4 and only_ipv6:
         raise click.UsageError("give either -4 or -6")
     found = settings.ask(SHOW({"name": name, "mesh": mesh}))
+    if problem := found.get("problem"):
+        raise LocalError(problem["code"], problem["message"], problem["hint"])
     address = (None if only_ipv6 else found["ipv4"]) or (None if only_ipv4 else found["address"])
     if address is None:
-        kind = "IPv4 address" if only_ipv4 else "IPv6 address" if only_ipv6 else "address"
-        command = f"smeg-cli show {name}" if name else "smeg-cli show"
+        kind = "IPv4 address" if only_ipv4 else "IPv6 address"
+        command = f"smeg-cli show {shlex.quote(name)}" if name else "smeg-cli show"
         raise LocalError("no-address", f"{name or 'this node'} has no {kind}", f"see `{command}`")
     settings.show({"address": address}, lambda _: click.echo(address))
 
@@ -66,13 +69,14 @@ def show(settings: CliSettings, name: str | None, mesh: str | None) -> None:
 
 
 def show_details(found: Details) -> None:
-    given, row = found["given_name"], found["member"] or found["device"]
+    given, row, problem = found["given_name"], found["member"] or found["device"], found["problem"]
     fields = {
         **(_name_fields(given) if given else {}),
         **({"name": row["name"], "state": presence_text(row)} if row else {}),
         "mesh": found["mesh"]["name"],
         "ipv4": found["ipv4"],
         "ipv6": found["address"],
+        "no address": f"{problem['message']}; {problem['hint']}" if problem else None,
         "given names": ", ".join(found["names"]),
         **(_member_fields(found["member"]) if found["member"] else {}),
         **(_device_fields(found["device"]) if found["device"] else {}),

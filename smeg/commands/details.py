@@ -5,7 +5,7 @@ from typing import Annotated, NotRequired, TypedDict
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import DeviceRow, MemberRow
 from smeg.commands.names import NameRow
-from smeg.commands.values import InAnyMesh, MeshName, Value
+from smeg.commands.values import InAnyMesh, MeshName, ProblemRow, Value
 
 
 class Showing(InAnyMesh):
@@ -25,6 +25,8 @@ class Details(TypedDict):
     """Set if an admin has given the name. If the name leads to a member, `member` is set as well."""
     names: list[str]
     """All given names that lead to the member."""
+    problem: ProblemRow | None
+    """Why a given name leads to no address."""
 
 
 SHOW = Command(
