@@ -14,7 +14,7 @@ from actors.runtimes.base import Actor
 from smeg import messages as m
 from smeg.edges.dns.host_resolver import addresses_of, name_sources, settings_fingerprint
 from smeg.edges.dns.local_servers import dns_sockets
-from smeg.names.checks import Checks, dns_failure, hosts_file_failure
+from smeg.names.checks import RANDOM_BYTES, Checks, dns_failure, hosts_file_failure
 from smeg.names.dns_messages import asked_name
 from smeg.names.zone_meshes import CHECK, dotted
 from smeg.schedule import Schedule
@@ -102,7 +102,7 @@ class NameCheck:
 
     def _start(self, domain: str, probe: Probe) -> None:
         # The final dot keeps the resolver from trying its search domains.
-        name = probe.name_in_file or f"{CHECK}{secrets.token_hex(3)}.{domain}."
+        name = probe.name_in_file or f"{CHECK}{secrets.token_hex(RANDOM_BYTES)}.{domain}."
         lookup = self._running = _Lookup(domain, probe, name)
 
         def look_up() -> None:

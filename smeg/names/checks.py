@@ -10,14 +10,18 @@ from collections.abc import Collection
 
 from msgspec import Struct
 
-from smeg.domains import closest
+from smeg.domains import MAX_LENGTH, closest
 from smeg.messages import CheckResult
+from smeg.names.zone_meshes import CHECK
 
 FIRST_RETRY = 4.0
 """Seconds from the first failure until the next lookup. Each further wait is four times as long."""
 LONGEST_RETRY = 24 * 3600.0
 FAILURES_THAT_COUNT = 2
 SILENCES_THAT_COUNT = 3
+RANDOM_BYTES = 3
+"""The label of a check ends with so many bytes in hexadecimal."""
+_LONGEST_DOMAIN = MAX_LENGTH - len(f"{CHECK}.") - 2 * RANDOM_BYTES
 _MOST_STEPS = 20
 """After this many steps, a growing wait is longer than `LONGEST_RETRY`."""
 
@@ -40,7 +44,9 @@ class Checks:
         """By domain. A domain is missing until its first result counts, and keeps a result until the next counts."""
 
     def set_domains(self, domains: Collection[str], now: float) -> None:
-        self._domains = {domain: self._domains.get(domain) or _Domain(now) for domain in domains}
+        """A domain that leaves no room for the label of a check never gets a result."""
+        checked = (domain for domain in domains if len(domain) <= _LONGEST_DOMAIN)
+        self._domains = {domain: self._domains.get(domain) or _Domain(now) for domain in checked}
         self.results = {domain: result for domain, result in self.results.items() if domain in domains}
 
     def restart(self, now: float) -> None:

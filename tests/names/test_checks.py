@@ -94,3 +94,11 @@ def test_nsswitch_is_blamed_only_if_it_lacks_the_source(tmp_path, text, of_file,
 @pytest.mark.parametrize("has_arrived", [False, True])
 def test_silence_names_no_cause(has_arrived: bool) -> None:
     assert dns_failure(["dns"], False, has_arrived) is CheckResult.NO_ANSWER
+
+
+@pytest.mark.parametrize(("length", "is_checked"), [(234, True), (235, False)])
+def test_a_domain_without_room_for_a_further_label_is_not_checked(length: int, is_checked: bool) -> None:
+    """The lookup of a name with more than 253 characters would fail on every host."""
+    checks = Checks()
+    checks.set_domains([("a" * 49 + ".") * 4 + "b" * (length - 200)], 0.0)
+    assert (checks.upcoming() is not None) is is_checked
