@@ -100,7 +100,8 @@ def _names(graph: Graph) -> dict[str, str]:
 
 def _lines(node: Node) -> list[str]:
     """The lines of text in a node: its name, then its marks and its state."""
-    details = [*node.marks, *([node.state] if node.state not in ("", "alive", "online") else [])]
+    state = "offline" if node.state == "pruned" else node.state
+    details = [*node.marks, *([state] if state not in ("", "alive", "online") else [])]
     return [node.label, *([f"({', '.join(details)})"] if details else [])]
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+import sys
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 
@@ -10,7 +11,7 @@ import click
 
 from smeg.cli.parameters import NODE_OR_DEVICE, mesh_argument
 from smeg.cli.program import FAILED, UNHEALTHY, report, with_settings
-from smeg.cli.routes import show_path
+from smeg.cli.routes import show_path, show_path_briefly
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import names_of
 from smeg.commands.meshes import CONVERGE, Convergence
@@ -33,12 +34,12 @@ MAX_PINGED = 8
 def ping(settings: CliSettings, node: str, count: int) -> int:
     """Ping a member or address, and show the path to it.
 
-    NODE can also be a device, or a name from `smeg-cli name add`. The path is shown as by `smeg-cli why`. The exit
+    NODE can also be a device, or a name from `smeg-cli name add`. `smeg-cli why` explains the path. The exit
     status is 1 if there is no answer.
     """
     path = settings.ask(WHY({"destination": node}))
     if settings.machine_format is None:
-        show_path(path)
+        (show_path_briefly if sys.stdout.isatty() else show_path)(path)
         command = ping_command(path, count)
         click.echo()
         return FAILED if subprocess.run(command, check=False).returncode else 0

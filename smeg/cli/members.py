@@ -82,7 +82,7 @@ def _show_overview(result: MemberList) -> None:
     heading = f"{'STATE':{width}}  PATH"
     lines = [
         [
-            cell_text(row, "name"),
+            cell_text(row, "name") + ("" if "node" in row else " (device)"),
             cell_text(row, address),
             state if row.get("presence") in ("offline", "disabled") else f"{state:{width}}  {path}".rstrip(),
             _tags(row),

@@ -107,10 +107,24 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
     settings.show(try_port(settings.ask, connection, settings.ask(ALLOWED(connection))), _show_tried)
 
 
-def show_path(result: Trace) -> None:
-    """Print the hops in an answer of `why`."""
+def show_path_briefly(result: Trace) -> None:
+    """Like `show_path`, but without the explanations if a member is reached and nothing is unusual."""
+    fields = path_fields(result)
+    if result.get("reached") is True and fields["path"] and not (result.get("hint") or result.get("notes")):
+        _show_destination(result)
+        show_fields([(label, fields[label]) for label in ("path", "lost earlier") if fields[label]])
+    else:
+        show_path(result)
+
+
+def _show_destination(result: Trace) -> None:
     name = f" ({cell_text(result, 'name')})" if result.get("name") else ""
     click.echo(f"to {clean(cell_text(result, 'destination') + name)}")
+
+
+def show_path(result: Trace) -> None:
+    """Print the hops in an answer of `why`."""
+    _show_destination(result)
     steps = result.get("steps", [])
     if not steps and result.get("reached") is True:
         click.echo("this is the node itself")

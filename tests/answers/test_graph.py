@@ -71,8 +71,8 @@ def test_a_client_is_drawn_at_its_relay_and_dead_members_are_marked() -> None:
     graph = drawn([])
     assert links(graph, Link.RELAYED) == {("node phone", "node one")}
     assert graph.nodes["node dead"].state == "pruned"
-    assert "(pruned)" in dot(graph)
-    assert "pruned" in mermaid(graph)
+    assert "(offline)" in dot(graph)
+    assert "(offline)" in mermaid(graph)
 
 
 def test_a_route_is_drawn_from_bridge_to_bridge_to_distant_meshes() -> None:

@@ -69,7 +69,7 @@ def test_members_on_a_terminal_says_who_is_online(daemon: CannedDaemon) -> None:
         "lyon 10.219.116.203 online direct web,db",
         "nas 10.219.116.203 unreachable none",
         "old 10.219.116.203 offline web,db",
-        "phone 10.9.0.9 disabled",
+        "phone (device) 10.9.0.9 disabled",
     ]
     head, laptop, *_ = run(daemon, "members", "paris", "--state", "offline").stdout.splitlines()
     assert (head.split()[-1], laptop.split()[4], laptop.split()[-1]) == ("TAGS", "pruned", "web,db")
@@ -107,6 +107,24 @@ def test_ip_prints_one_address_or_nothing(daemon: CannedDaemon, ipv4, options, s
     daemon.answers["show"] = {"address": "fd00::1", "ipv4": ipv4}
     result = run(daemon, "ip", *options)
     assert (result.exit_code, result.stdout) == (status, printed)
+
+
+def test_ip_says_why_a_given_name_has_no_address(daemon: CannedDaemon) -> None:
+    problem = {"code": "unknown-node", "message": "nas leads to a node that is no longer a member", "hint": "remove it"}
+    daemon.answers["show"] = {"address": None, "ipv4": None, "problem": problem}
+    result = run(daemon, "ip", "nas")
+    assert (result.exit_code, result.stderr) == (1, f"error: {problem['message']}\nhint: remove it\n")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("notes", "is_short"), [([], True), (["its clock is wrong"], False)])
+def test_ping_on_a_terminal_explains_only_an_unusual_path(daemon: CannedDaemon, tmp_path, notes, is_short) -> None:
+    (tmp_path / "ping").write_text("#!/bin/sh\necho reply\n")
+    (tmp_path / "ping").chmod(0o755)
+    daemon.answers["why"] = {**WHY, "path": "direct", "round_trip_ms": 3, "reason": "it is a peer", "notes": notes}
+    shown = words(on_terminal(daemon, "ping lyon", PATH=str(tmp_path)))
+    assert (shown == ["to fd00::7", "path: direct 3 ms", "", "reply"]) is is_short
+    assert ("note: its clock is wrong" in shown) is not is_short
 
 
 def test_exit_list_shows_which_exit_is_used_and_which_cannot_be(daemon: CannedDaemon) -> None:
