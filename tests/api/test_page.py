@@ -535,6 +535,9 @@ def test_an_exit_is_used_with_local_names_and_paused(browser: Browser, real: tup
         press(page, "Use on ada")
         wait_for_message(page, "The internet traffic of ada goes through cy")
         assert ada.ask("exits")["local_names"]
+        open_tab(page, "Machines")
+        row(page, "cy").get_by_text("in use").wait_for()
+        open_tab(page, "Networks and exits")
         page.reload()
         assert page.get_by_label("local network's DNS server").is_checked()
         press(page, "Pause for 5 minutes")

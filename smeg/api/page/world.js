@@ -48,6 +48,7 @@ export const marksOf = (row) =>
     self: row.self,
     leader: row.leader,
     exit: row.exit,
+    "in use": row.isExitInUse,
     sharing: row.shares.length,
     phone: row.role === "phone",
   }).flatMap(([mark, has]) => (has ? [mark] : []));
@@ -75,6 +76,7 @@ export class World {
       const { members, statics = [] } = lists[index];
       const devices = statics.map((one) => deviceRow(one, mesh.id, members));
       for (const row of [...members.map((one) => memberRow(one, mesh.id)), ...devices]) {
+        row.isExitInUse = row.exit && status.exit?.used.includes(row.name);
         const node = nodes.get(row.node) ?? { id: row.node, name: row.name, rows: new Map(), marks: new Set() };
         node.rows.set(mesh.id, row);
         for (const mark of marksOf(row)) node.marks.add(mark);
