@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import errno
 import socket
-from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
@@ -24,8 +23,7 @@ from smeg.core import Message
 from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_refused, is_resolved
 from smeg.edges.dns.nameservers import Server, program_resolvers
 from smeg.edges.serving.dns_server import ReceivedQuery
-from smeg.edges.serving.exit_dns import ExitDnsListener
-from smeg.edges.serving.tcp_server import Address
+from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries
 from smeg.errors import Problem
 from smeg.model.exits import CONTAINER_DNS, DNS_PORT
 from smeg.names.choice import Container, FromZone, Reply, choose_answerer
@@ -41,8 +39,6 @@ RETRY_INTERVAL = 2.0
 RATE, BURST = 4000.0, 8000.0
 """Queries per second that are answered, and in a row after a pause."""
 RATE_OF_CONTAINER, BURST_OF_CONTAINER = 2000.0, 4000.0
-MAX_PENDING, MAX_PENDING_OF_CONTAINER = 512, 192
-"""Queries that wait for another server: in all, and from one address. Any more get no answer."""
 _MAX_CONTAINERS = 4096
 """Addresses whose rate is remembered."""
 
@@ -74,7 +70,7 @@ class ContainerDnsActor(Actor):
         """None at first: after a restart, the Host actor names the bridges only when the meshes are known."""
         self._unusable: Problem | None = None
         self._allowance = TokenBuckets(RATE_OF_CONTAINER, BURST_OF_CONTAINER, TokenBucket(RATE, BURST), _MAX_CONTAINERS)
-        self._pending: Counter[Address] = Counter()
+        self._pending = PendingQueries()
         self._waiting: dict[tuple[bytes, bool], list[OnAnswer]] = {}
         """The receivers of each answer that another server owes: by the query without its id, and whether it is TCP."""
 
@@ -139,20 +135,18 @@ class ContainerDnsActor(Actor):
         self.address.watch((self._forwarder.descriptor, *(each.descriptor for each in self._listeners.values())))
 
     def _answer(self, received: ReceivedQuery, now: float) -> None:
-        raw, tcp, client, reply = received.raw, received.tcp, received.client, partial(self._reply, received)
+        raw, tcp, client, reply = received.raw, received.tcp, received.client, partial(self._pending.reply, received)
         asker = Container(self._zone, has_upstream=bool(self._upstream))
         match choice := choose_answerer(raw, asker) if self._allowance.take(client.packed, now) else Reply(None):
             case Reply(answer):
                 received.reply(answer)
             case FromZone():
                 received.reply(with_recursion_available(self._responder.answer(raw, tcp, now)))
-            case _ if self._pending.total() >= MAX_PENDING or self._pending[client] >= MAX_PENDING_OF_CONTAINER:
+            case _ if not self._pending.admit(received):
                 received.reply(None)
             case ToOffice():
-                self._pending[client] += 1
                 self._forwarder.ask_office(choice, raw, tcp, reply, now)
             case ToResolvers() | ToUpstream():
-                self._pending[client] += 1
                 self._ask(choice, raw, tcp, lambda answer: reply(choice.corrected(answer)), now)
 
     def _ask(self, to: ToResolvers | ToUpstream, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
@@ -174,9 +168,3 @@ class ContainerDnsActor(Actor):
             self._forwarder.ask_by_links(self._upstream, to.query, raw, tcp, finish, now)
         else:
             self._forwarder.ask(to.query, raw, tcp, finish, now)
-
-    def _reply(self, received: ReceivedQuery, answer: bytes) -> None:
-        self._pending[received.client] -= 1
-        if not self._pending[received.client]:
-            del self._pending[received.client]
-        received.reply(answer)

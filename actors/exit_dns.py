@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import errno
 import socket
-from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -34,7 +33,7 @@ from smeg.documents.keys import node_key
 from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_refused, is_resolved
 from smeg.edges.dns.nameservers import PORT, Server, program_resolvers
 from smeg.edges.netlink.route_lookup import look_up
-from smeg.edges.serving.exit_dns import ExitDnsListener, RedirectedQuery
+from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries, RedirectedQuery
 from smeg.edges.serving.tcp_server import Address
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
@@ -60,8 +59,6 @@ RATE, BURST = 2000.0, 4000.0
 """Queries per second that are answered, and in a row after a pause."""
 RATE_OF_USER, BURST_OF_USER = 500.0, 1000.0
 """The same for one address."""
-MAX_PENDING, MAX_PENDING_OF_USER = 512, 192
-"""Queries that wait for a resolver: in all, and from one address. Any more get no answer."""
 _MAX_USERS = 4096
 """Addresses whose rate is remembered."""
 
@@ -111,7 +108,7 @@ class ExitDnsActor(Actor):
         self._served: dict[int, _Served] = {}
         """By the index of the interface, which differs when the interface has been made again."""
         self._allowance = TokenBuckets(RATE_OF_USER, BURST_OF_USER, TokenBucket(RATE, BURST), _MAX_USERS)
-        self._pending: Counter[Address] = Counter()
+        self._pending = PendingQueries()
         self._check_at = 0.0
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
@@ -216,10 +213,9 @@ class ExitDnsActor(Actor):
             case FromZone():
                 assert isinstance(asker, Device), "an exit's user has no zone"
                 received.reply(asker.names.answer(received.raw, received.tcp, now))
-            case _ if self._forwarder.pending >= MAX_PENDING or self._pending[received.client] >= MAX_PENDING_OF_USER:
+            case _ if not self._pending.admit(received):
                 received.reply(None)
             case _:
-                self._pending[received.client] += 1
                 self._pass_on(choice, received, now)
 
     def _asker(self, received: RedirectedQuery, mesh: str, now: float) -> Device | ExitUser | None:
@@ -233,10 +229,10 @@ class ExitDnsActor(Actor):
             return None
         hidden = self._other_meshes(*(each.mesh for each in names.meshes))
         host = self._hosts.get(mesh) or m.HostForDevices(mesh)
-        return Device(names, hidden, self._node, host, has_exit, self._device_server)
+        return Device(names, hidden, self._node, host, has_exit, self._device_server is not None)
 
     def _pass_on(self, to: PassedOn, received: RedirectedQuery, now: float) -> None:
-        raw, tcp, reply = received.raw, received.tcp, partial(self._reply, received)
+        raw, tcp, reply = received.raw, received.tcp, partial(self._pending.reply, received)
         if isinstance(to, ToOffice):
             self._forwarder.ask_office(to, raw, tcp, reply, now)
             return
@@ -268,12 +264,6 @@ class ExitDnsActor(Actor):
         if visible not in self._hidden:
             self._hidden[visible] = other_meshes(self._zone, *visible)
         return self._hidden[visible]
-
-    def _reply(self, received: RedirectedQuery, answer: bytes) -> None:
-        self._pending[received.client] -= 1
-        if not self._pending[received.client]:
-            del self._pending[received.client]
-        received.reply(answer)
 
     def _record(self, query: dns.message.Message, asked_at: float, answer: bytes | None) -> None:
         self._silence.record(query, is_resolved(answer), asked_at, self.runtime.now(), is_refused(answer))

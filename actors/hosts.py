@@ -56,7 +56,7 @@ class HostsActor(Actor):
             serves_dns=lambda: is_of_host and serves_dns_to_network(),
         )  # fmt: skip
         self._check = NameCheck(self) if is_of_host else None
-        """The resolver of this process does not read any other file."""
+        """None for any file but /etc/hosts, because the C library reads only that file."""
         self._given: frozenset[tuple[str, GivenName]] = frozenset()
         """The given names that the file is known to have."""
         self._undecided: frozenset[str] = frozenset()

@@ -17,7 +17,7 @@ from smeg.edges.dns.nameservers import Server
 from smeg.edges.dns.upstream import Upstream, UpstreamReader, is_on_this_host, is_upstream_known
 from smeg.edges.serving.dns_server import ReceivedQuery
 from smeg.errors import Problem
-from smeg.names.dns_messages import empty_response, labels_of
+from smeg.names.dns_messages import empty_response, labels_of, rcode_of
 from smeg.names.forwarding import ToOffice, ToUpstream
 from smeg.names.scopes import Scope, scopes_for
 from smeg.names.zone_meshes import dotted
@@ -149,4 +149,4 @@ def _question(query: dns.message.Message) -> tuple[str, int]:
 
 
 def _has_name(answer: bytes | None) -> bool:
-    return answer is not None and dns.rcode.from_flags(int.from_bytes(answer[2:4]), 0) is dns.rcode.NOERROR
+    return answer is not None and rcode_of(answer) is dns.rcode.NOERROR

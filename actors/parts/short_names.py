@@ -56,7 +56,7 @@ class ShortNameKeeper:
         clashes, given = tuple(clashes), self._last[1].given if self._last is not None else {}
         lost = {clash.long for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
         in_force = {label: name.mesh for label, name in given.items() if name.long not in lost}
-        # This node's own name means this host anyway. Just after a rename, `status` could not recognise that name.
+        # A clash of this node's own name is harmless. Only the zone can tell which name that is just after a rename.
         meshes = self._zone.started.values()
         of_others = tuple(clash for clash in clashes if not any(mesh.is_own_name(clash.label) for mesh in meshes))
         return [m.ShortNamesDecided(self._source, of_others, self._unsaved, in_force)]

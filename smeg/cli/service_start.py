@@ -12,6 +12,7 @@ import click
 from smeg.cli.daemon_process import NOT_AT_BOOT, daemon_answers, ensure_running, require_root, restart_daemon
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.commands.web import API_PORT
 from smeg.edges.serving.control_group import VIEWERS, is_listed
 from smeg.edges.system.down_marker import is_down
 from smeg.edges.system.service import API_TOKEN_FILE, add_to_group, api_service, make_api_user
@@ -81,7 +82,7 @@ def serve_api(settings: CliSettings) -> dict[str, str]:
         # The daemon looks up the group of smeg-api only when it starts.
         restart_daemon(settings)
     manager.start()
-    return {"page": "http://localhost:51880/", "token_file": str(API_TOKEN_FILE)}
+    return {"page": f"http://localhost:{API_PORT}/", "token_file": str(API_TOKEN_FILE)}
 
 
 def _show_installed(result: Mapping[str, Any]) -> None:

@@ -181,7 +181,7 @@ def _redirect_containers(layout: Layout) -> Chains:
         yield "container_queries", "nat hook prerouting priority dstnat - 10", arriving
         # Containers that use the host's network get the same DNS server from Docker.
         yield "own_container_queries", "nat hook output priority -110", [to_daemon]
-        # A bridge may be too new for this table. The container asks again.
+        # A query from a bridge that this table does not list yet must not leave the host. The container asks again.
         yield "stray_container_queries", "filter hook forward priority filter - 20", [f"{_FOR_CONTAINER_DNS} drop"]
 
 

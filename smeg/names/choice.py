@@ -73,7 +73,8 @@ class Device(Struct, frozen=True):
     host: m.HostForDevices
     has_exit: bool
     """Whether the device sends all its traffic to this host."""
-    device_dns: tuple[str, int] | None = None
+    has_device_dns: bool = False
+    """Whether the key `deviceDns` is set."""
 
 
 class ExitUser(Struct, frozen=True):
@@ -129,7 +130,7 @@ def _for_container(raw: bytes, container: Container) -> Choice:
     if not isinstance(query, dns.message.Message):
         return Reply(query)
     name = labels_of(query.question[0].name)
-    # The host's resolver may be a container.
+    # The daemon's checks arrive here if the host's resolver runs in a container.
     choice = None if is_check(name) else _in_accepted_domain(query, container.zone)
     if isinstance(choice, Reply | ToOffice) or (choice is not None and container.has_upstream):
         return choice
@@ -155,8 +156,8 @@ def _for_device(raw: bytes, device: Device) -> Choice:
         if not host.exit_interface:
             return Reply(final_answer(query, None, hidden))
         return ToExit(query, hidden, is_given, interface=host.exit_interface)
-    if device.device_dns is not None:
-        return ToDeviceDns(query, hidden, is_given, server=device.device_dns)
+    if device.has_device_dns:
+        return ToDeviceDns(query, hidden, is_given)
     return ToResolvers(query, hidden, is_given)
 
 

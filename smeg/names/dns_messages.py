@@ -224,6 +224,11 @@ def empty_response(query: dns.message.Message, rcode: dns.rcode.Rcode) -> dns.me
     return response
 
 
+def rcode_of(answer: bytes) -> dns.rcode.Rcode:
+    """The response code in the header."""
+    return dns.rcode.from_flags(int.from_bytes(answer[2:4]), 0)
+
+
 def with_recursion_available(answer: bytes | None) -> bytes | None:
     """Some resolvers distrust a server that says that it finds no other names."""
     return answer and answer[:3] + bytes([answer[3] | _RECURSION_AVAILABLE]) + answer[4:]

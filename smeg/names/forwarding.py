@@ -28,7 +28,7 @@ from dns.rdtypes.svcbbase import MandatoryParam, ParamKey, SVCBBase
 from msgspec import Struct
 
 from smeg.model.settings.given_names import GivenName
-from smeg.names.dns_messages import empty_response, max_answer_size
+from smeg.names.dns_messages import empty_response, max_answer_size, rcode_of
 from smeg.names.exit_queries import OtherMeshes, final_answer
 from smeg.names.named_mesh import NamedMesh
 
@@ -52,7 +52,7 @@ class ToUpstream(Struct, frozen=True):
 
 
 class _ForGuest(Struct, frozen=True):
-    """The query of a device or of an exit's user, who must not learn of this host's other meshes."""
+    """The query of a container, a device or an exit's user. The answer reveals nothing of the `hidden` meshes."""
 
     query: dns.message.Message
     hidden: OtherMeshes = OtherMeshes()
@@ -67,8 +67,8 @@ class ToResolvers(_ForGuest, frozen=True):
     """The servers that the programs of this host ask."""
 
 
-class ToDeviceDns(_ForGuest, frozen=True, kw_only=True):
-    server: tuple[str, int]
+class ToDeviceDns(_ForGuest, frozen=True):
+    """The server in the key `deviceDns`."""
 
 
 class ToExit(_ForGuest, frozen=True, kw_only=True):
@@ -83,8 +83,7 @@ class ToNamedServer(_ForGuest, frozen=True, kw_only=True):
 
 def _without_denial(query: dns.message.Message, answer: bytes) -> bytes:
     """A resolver would conclude from NXDOMAIN that a given name has no addresses, either."""
-    is_denied = dns.rcode.from_flags(int.from_bytes(answer[2:4]), 0) == dns.rcode.NXDOMAIN
-    return empty_response(query, dns.rcode.NOERROR).to_wire() if is_denied else answer
+    return empty_response(query, dns.rcode.NOERROR).to_wire() if rcode_of(answer) is dns.rcode.NXDOMAIN else answer
 
 
 class ToOffice(Struct, frozen=True):

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
+from smeg.answers.wording import first_few
 from smeg.commands.members import MemberList
-
-_MAX_NAMED = 5
 
 
 def dependents(listed: MemberList) -> Iterator[str]:
@@ -19,21 +18,15 @@ def dependents(listed: MemberList) -> Iterator[str]:
     if clients := [row["name"] for row in others if own["node"] in (peer["node"] for peer in row["via"][:1])]:
         has_other_peer = any(row["role"] == "peer" and row["state"] == "alive" for row in others)
         outlook = "they have to move to another peer" if has_other_peer else "no other peer is online"
-        yield f"clients in {mesh} use this machine as their relay, and {outlook}: {_listed(clients)}"
+        yield f"clients in {mesh} use this machine as their relay, and {outlook}: {first_few(clients)}"
     devices = [row for row in listed["statics"] if row["peer"] == own["node"] and not row["disabled"]]
     if alone := [row["name"] for row in devices if not row["spare"]]:
-        yield f"devices reach {mesh} only through this machine: {_listed(alone)}"
+        yield f"devices reach {mesh} only through this machine: {first_few(alone)}"
     if with_spare := [row["name"] for row in devices if row["spare"]]:
-        yield f"devices in {mesh} have to switch to their other file: {_listed(with_spare)}"
+        yield f"devices in {mesh} have to switch to their other file: {first_few(with_spare)}"
     shared_by_others = {network for row in others for network in row["shares"]}
     if networks := set(own["shares"]) - shared_by_others:
-        yield f"{mesh} reaches networks only through this machine: {_listed(networks)}"
+        yield f"{mesh} reaches networks only through this machine: {first_few(networks)}"
     if own["exit"]:
         users = "members that have chosen it" if any(row["exit"] for row in others) else "its users"
         yield f"this machine is an exit of {mesh}, and {users} lose the internet unless they have set --or-direct"
-
-
-def _listed(names: Iterable[str]) -> str:
-    ordered = sorted(names)
-    more = len(ordered) - _MAX_NAMED
-    return ", ".join(ordered[:_MAX_NAMED]) + (f" and {more} more" if more > 0 else "")

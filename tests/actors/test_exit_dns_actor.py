@@ -11,13 +11,14 @@ import dns.query
 import dns.rcode
 import pytest
 
-from actors.exit_dns import MAX_PENDING, ExitDnsActor
+from actors.exit_dns import ExitDnsActor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.threads import ThreadedRuntime
 from actors.runtimes.wiring import LISTENERS, Directory
 from smeg import messages as m
 from smeg.core import Message
+from smeg.edges.serving.exit_dns import MAX_PENDING
 from tests.edges.resolvers import giving, records, resolver_factory, silent
 from tests.edges.transports import free_port
 from tests.helpers.loopback import fresh_address

@@ -35,11 +35,11 @@ def answerer(asker: Asker, name: str, kind: str = "A", flags: int = dns.flags.RD
     return type(choice).__name__
 
 
-def device(host: m.HostForDevices = DIRECT, has_exit: bool = False, device_dns=None) -> Device:
+def device(host: m.HostForDevices = DIRECT, has_exit: bool = False, has_device_dns=False) -> Device:
     names = NamesForDevices(APEX)
     for message in snapshots(*GIVEN, accepted=ACCEPTED):
         names.update(message)
-    return Device(names.visible_from(HOME.id), OtherMeshes(), "peer", host, has_exit, device_dns)
+    return Device(names.visible_from(HOME.id), OtherMeshes(), "peer", host, has_exit, has_device_dns)
 
 
 @pytest.mark.parametrize(
@@ -112,7 +112,7 @@ def test_nobody_is_asked_while_the_mesh_is_loading() -> None:
     ],
 )
 def test_the_public_queries_of_a_device_with_exit_take_the_way_of_its_traffic(host, has_exit, expected) -> None:
-    assert answerer(device(host, has_exit, SERVER), "example.com") == expected
+    assert answerer(device(host, has_exit, has_device_dns=True), "example.com") == expected
 
 
 @pytest.mark.parametrize(

@@ -31,6 +31,7 @@ from smeg.model.exits import ANY_DNS_SERVER
 from smeg.model.interface import DIRECT_MARK, EXIT_MARK
 from smeg.model.kernel_routing import Packet
 from smeg.model.settings.given_names import DnsServer
+from smeg.names.dns_messages import rcode_of
 from smeg.names.forwarding import ToOffice
 from smeg.names.office_silence import OfficeSilence, Suspect
 from smeg.schedule import Schedule
@@ -313,11 +314,11 @@ def _addresses(office: ToOffice, server: DnsServer) -> list[Server]:
 
 def is_resolved(answer: bytes | None) -> bool:
     """Whether the result of `DnsForwarder.ask` says anything about the name, even that it does not exist."""
-    return answer is not None and dns.rcode.from_flags(int.from_bytes(answer[2:4]), 0) not in _FAILURES
+    return answer is not None and rcode_of(answer) not in _FAILURES
 
 
 def is_refused(answer: bytes | None) -> bool:
-    return answer is not None and dns.rcode.from_flags(int.from_bytes(answer[2:4]), 0) is dns.rcode.REFUSED
+    return answer is not None and rcode_of(answer) is dns.rcode.REFUSED
 
 
 def _rcode(query: dns.message.Message, answer: bytes) -> dns.rcode.Rcode | None:

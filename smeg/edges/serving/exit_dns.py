@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import select
 import socket
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -25,6 +26,8 @@ from smeg.edges.serving.dns_server import (
 )
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, bind_to_interface, source_address
 
+MAX_PENDING, MAX_PENDING_OF_CLIENT = 512, 192
+"""Queries that wait for another server: in all, and from one address."""
 _ANY = IPv6Address("::")
 _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
 """Bytes of a `struct in6_pktinfo` as ancillary data."""
@@ -33,6 +36,24 @@ _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
 class RedirectedQuery(ReceivedQuery, frozen=True):
     named_server: Callable[[], Address]
     """Finds the address to which the client has sent the query. Raises `OSError`."""
+
+
+class PendingQueries:
+    """Counts the queries that wait for another server, so that no client can crowd out the others."""
+
+    def __init__(self) -> None:
+        self._by_client: Counter[Address] = Counter()
+
+    def admit(self, query: ReceivedQuery) -> bool:
+        """False if too many queries wait. Otherwise the query counts until `reply`."""
+        if self._by_client.total() >= MAX_PENDING or self._by_client[query.client] >= MAX_PENDING_OF_CLIENT:
+            return False
+        self._by_client[query.client] += 1
+        return True
+
+    def reply(self, query: ReceivedQuery, answer: bytes) -> None:
+        self._by_client -= Counter([query.client])
+        query.reply(answer)
 
 
 class ExitDnsListener(TcpServer):

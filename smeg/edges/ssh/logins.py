@@ -60,7 +60,7 @@ class Login:
     accepted_port: int | None
     """The port of sshd as the machine sees it. A router may have forwarded another port to it."""
     fingerprint: str | None
-    """Of the host key that ssh has verified."""
+    """The fingerprint of the host key that ssh has verified."""
 
 
 def read_login(connection: Connection) -> Login:

@@ -28,8 +28,8 @@ from smeg.errors import LocalError, Problem
 
 NAME = "smeg-node"
 API = "smeg-api"
-API_TOKEN_FILE = Path("/var/lib/smeg-api/token")
 """The program, and also its user and group."""
+API_TOKEN_FILE = Path("/var/lib/smeg-api/token")
 _COMPANIONS = {NAME: ("smeg-exit",)}
 """The units that are installed, enabled and removed together with that of a program."""
 _ADDITIONS = {NAME: {"nftables.service.d/smeg-exit.conf": "nftables.conf"}}

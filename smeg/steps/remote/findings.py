@@ -14,9 +14,9 @@ from smeg.errors import LocalError
 from smeg.problems.tunnels import ALONE, NO_PEER, NOT_ALIVE, NOT_REACHED, UDP_BLOCKED, UNREACHABLE
 
 MAX_FINDINGS = 10
-"""Of the problems of one machine, and again of its notes. A daemon lists the causes first."""
+"""The most problems of one machine that are shown, and the most notes. A daemon lists the causes first."""
 MAX_CHARACTERS = 1000
-"""Of one message or hint."""
+"""A longer message or hint is cut off."""
 _SYMPTOMS = frozenset(kind.code for kind in (NO_PEER, UNREACHABLE, NOT_REACHED, UDP_BLOCKED, ALONE, NOT_ALIVE))
 
 
