@@ -193,7 +193,7 @@ class InterfaceController:
         if not key_is_published:
             # Get the interface ready, because the members will send packets as soon as they know the key.
             state = second_interface(state, self._mesh, interface.public_key, state.listen_port, is_preferred=False)
-        self._monitor.handshakes.change_relays(relays_before, state.peers)
+        self._monitor.handshakes.change_relays(relays_before, state.peers, now)
         try:
             operations, added = interface.apply(state)
         except LocalError as error:

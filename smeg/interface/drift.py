@@ -13,6 +13,38 @@ from smeg.documents.keys import NodeKey
 from smeg.model.interface import PeerStats, WgPeer
 from smeg.model.path_state import LOCALHOST
 from smeg.paths.view import View
+from smeg.relaying.table import MOVE_GRACE
+
+WATCH_AFTER_MOVE = MOVE_GRACE + 1.0
+"""Seconds after a tunnel has left its relay in which that relay's last packets may still arrive."""
+
+
+class LeftRelays:
+    """The tunnels that have just moved from a relay to a direct path."""
+
+    def __init__(self) -> None:
+        self._relays: dict[bytes, tuple[Endpoint, float]] = {}
+        """For each tunnel, the endpoint of its former relay, and until when the tunnel is watched."""
+
+    def add(self, before: WgPeer, now: float) -> None:
+        """`before`: the tunnel as it was planned with its relay."""
+        if before.endpoint is not None:
+            self._relays[before.public_key] = before.endpoint, now + WATCH_AFTER_MOVE
+
+    def is_watched(self, now: float) -> bool:
+        """Whether any tunnel is still watched."""
+        return any(now < until for _, until in self._relays.values())
+
+    def drawn_back(
+        self, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer], now: float
+    ) -> dict[bytes, Endpoint]:
+        """The tunnels that send to their former relay again, each with the right endpoint."""
+        self._relays = {key: (relay, until) for key, (relay, until) in self._relays.items() if now < until}
+        drawn = {
+            key: relay for key, (relay, _) in self._relays.items() if key in stats and stats[key].endpoint == relay
+        }
+        right = {key: planned[key].endpoint for key in drawn if key in planned}
+        return {key: endpoint for key, endpoint in right.items() if endpoint is not None and endpoint != drawn[key]}
 
 
 def answered_through_relay(

@@ -14,6 +14,7 @@ from collections.abc import Collection, Container, Iterable, Mapping
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
+from smeg.interface.drift import LeftRelays
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.model.interface import PeerStats, has_session
@@ -53,6 +54,7 @@ class HandshakeStarter:
         self._keepalive_after_plan: set[bytes] = set()
         self._moved: set[bytes] = set()
         """Tunnels in use that the next plan gives another path."""
+        self.left_relays = LeftRelays()
 
     def send_keepalives(self, keys: Iterable[bytes], now: float) -> None:
         self._keepalives |= dict.fromkeys(keys, now)
@@ -62,7 +64,7 @@ class HandshakeStarter:
         self._interface.reset_peers(keys)
         self._keepalive_after_plan.update(keys)
 
-    def change_relays(self, before: Mapping[NodeKey, NodeKey], peers: Container[bytes]) -> None:
+    def change_relays(self, before: Mapping[NodeKey, NodeKey], peers: Container[bytes], now: float) -> None:
         """Call this before a plan is applied. It restarts the tunnels that the plan gives another relay, because that
         relay does not know their sessions. `before`: member → its relay until now. `peers`: those of the plan."""
         planner = self._planner
@@ -82,9 +84,11 @@ class HandshakeStarter:
             relay_died = planner.is_client() and before[member] in planner.view.pruned
             if key in stats and stats[key].sent and (relay_died or not has_session(stats[key])):
                 self._moved.add(key)
-            elif has_session(stats.get(key)) and not planner.is_client():
-                # The other end may have moved first, and then have followed a last packet back to the relay.
-                self._keepalive_after_plan.add(key)
+            elif has_session(stats.get(key)):
+                self.left_relays.add(self._interface.planned[key], now)
+                if not planner.is_client():
+                    # The other end may have moved first, and then have followed a last packet back to the relay.
+                    self._keepalive_after_plan.add(key)
         self._interface.reset_peers((*rerouted, *self._moved))
         self._searches.forget((*rerouted, *direct.values()))
 

@@ -164,8 +164,8 @@ class TunnelMonitor:
                 stats = self._interface.read_stats()
                 self.handshakes.send_keepalives([key for key in stats if has_session(stats[key])], now)
                 self.poll_soon(now)
-            case m.PairMoved():
-                self.port.end_sessions(*self._planner.wireguard_keys((message.one, message.other)).values())
+            case m.PairMoved() if len(ends := self._planner.wireguard_keys((message.one, message.other))) == 2:
+                self.port.end_sessions(ends[message.one], ends[message.other], now)
             case m.HostProbeNeeded():
                 self._meter.ping_host(message.member, now)
             case m.TestStepReceived():
@@ -270,7 +270,8 @@ class TunnelMonitor:
         """Both ends wait for the handshake of a new path, which takes only a round trip."""
         report, by_tcp = self._reports.seen, self._planner.view.by_tcp
         dialling = self._planner.view.dialled.keys() - report.direct_works
-        is_expected = dialling or now < self._returning_until or self._devices.is_connecting(now)
+        is_moving = dialling or self.handshakes.left_relays.is_watched(now)
+        is_expected = is_moving or now < self._returning_until or self._devices.is_connecting(now)
         if is_expected or by_tcp.keys() & report.silent.keys() or (report.udp_blocked and not by_tcp):
             self._poll_by(now + FAST_POLL)
         elif self._devices.stands_by and not self.port.is_usable:
@@ -319,7 +320,8 @@ class TunnelMonitor:
         self._udp_tester.send_due(stats, now)
         for key in self._udp.answering_by_udp - answering:
             self._begin_large_probes(key, now)
-        interface.send_keepalives(answered_through_relay(view, planner.relayed, stats, interface.planned))
+        drawn_back = self.handshakes.left_relays.drawn_back(stats, interface.planned, now)
+        interface.send_keepalives(drawn_back | answered_through_relay(view, planner.relayed, stats, interface.planned))
         # Only a handshake makes the other end accept packets by TCP again.
         interface.send_keepalives(drawn_from_tcp(view, stats), restart=True)
         devices = self._devices.update(stats, now)

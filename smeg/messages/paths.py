@@ -99,7 +99,7 @@ class PathStates(Struct, frozen=True):
 
 
 class PairMoved(Struct, frozen=True):
-    """Two members have agreed that their packets do not use this node as a relay any more."""
+    """Two members have agreed to move their packets from this relay to a direct path."""
 
     mesh: str
     one: NodeKey

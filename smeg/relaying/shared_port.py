@@ -16,7 +16,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
 from smeg.model.interface import PeerStats
 from smeg.relaying.port import WireGuardPort
-from smeg.relaying.table import COOKIE, DATA, INITIATION, RESPONSE, Flow, RelayTable
+from smeg.relaying.table import COOKIE, DATA, INITIATION, MOVE_GRACE, RESPONSE, Flow, RelayTable
 from smeg.schedule import Schedule
 
 REFRESH_FOR_HANDSHAKE = 1.0
@@ -64,6 +64,8 @@ class SharedPort:
         """The packets that the kernel passes on."""
         self._offload_at = inf
         self._offloaded_at = -inf
+        self._moves_end_at: deque[float] = deque()
+        """When the sessions of each pair that has moved to a direct path end."""
         self._answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=MAX_ANSWERS)
         self._awaited_initiations: frozenset[bytes] = frozenset()
         self.arrived_initiations: set[bytes] = set()
@@ -150,6 +152,12 @@ class SharedPort:
     def act(self, schedule: Schedule) -> None:
         if self._port is None:
             return
+        if self._moves_end_at and schedule.is_due(self._moves_end_at[0]):
+            self._moves_end_at.popleft()
+            self._table.expire(schedule.now)
+            self._update_filter(self._port)
+            if self._flows:
+                self._offload(self._port)
         paused_until = self._offloaded_at + (1 + PAUSE_FACTOR) * self._port.last_offload.seconds
         if schedule.is_due(max(self._offload_at, paused_until)):
             self._offload_at = inf
@@ -169,13 +177,10 @@ class SharedPort:
             self._sessions = sessions
             port.receive_sessions(sessions)
 
-    def end_sessions(self, one: bytes, other: bytes) -> None:
-        """The packets between these two members take another path from now on."""
-        self._table.end(one, other)
-        if self._port is not None:
-            self._update_filter(self._port)
-            if self._flows:
-                self._offload(self._port)
+    def end_sessions(self, one: bytes, other: bytes, now: float) -> None:
+        """These two members have agreed on a direct path. Stop passing on their packets after `MOVE_GRACE`."""
+        self._table.end(one, other, now + MOVE_GRACE)
+        self._moves_end_at.append(now + MOVE_GRACE)
 
     def take_answers(self) -> list[tuple[Endpoint, bytes]]:
         """The answers to this node's own handshakes since the last call, each with its source."""

@@ -36,6 +36,10 @@ CROSSING_WINDOW = 1.0
 other."""
 FORMER_RELAY_GRACE = 10.0
 """Seconds for which a member may go on sending to its former relay. The members do not all change it at once."""
+MOVE_GRACE = 2.0
+"""Seconds for which the packets of two members are still passed on after they have agreed on a direct path. Both ends
+need time to change their tunnels. Later packets are dropped, because WireGuard answers to where the last packet came
+from, and so a busy tunnel would never leave the relay."""
 RELAYED_SESSION_LIFETIME = SESSION_LIFETIME + RESPONSE_TIMEOUT
 EXPIRE_EVERY = 0.25
 """The least seconds between two searches for expired sessions, which look at all sessions."""
@@ -193,7 +197,8 @@ class RelayTable:
         member = self._receiver(packet)
         if member is None:
             return None
-        self._expire(now)
+        if now >= self._expired_at + EXPIRE_EVERY:
+            self.expire(now)
         neighbour = self._next_hops[member]
         request = neighbour, packet[4:8]
         # A packet that comes again is in a loop of relays that disagree about the path. A copied number would end
@@ -244,9 +249,8 @@ class RelayTable:
                 number = flow.session.to_bytes(4, "little")
                 self._sessions[sender, number] = _Session(to, frozenset({sender, to}), now + RELAYED_SESSION_LIFETIME)
 
-    def _expire(self, now: float) -> None:
-        if now < self._expired_at + EXPIRE_EVERY:
-            return
+    def expire(self, now: float) -> None:
+        """Forget the sessions and initiations whose time is over."""
         self._expired_at = now
         self._sessions = {key: session for key, session in self._sessions.items() if now < session.until}
         senders = {sender for sender, _ in self._sessions}
@@ -256,11 +260,12 @@ class RelayTable:
             key: initiation for key, initiation in self._initiations.items() if now < initiation.at + RESPONSE_TIMEOUT
         }
 
-    def end(self, one: bytes, other: bytes) -> None:
-        """The packets between two members take another path from now on. Later packets are dropped, because
-        WireGuard would answer to where the last packet came from."""
+    def end(self, one: bytes, other: bytes, at: float) -> None:
+        """Let the present sessions between two members expire at this time."""
         ends = frozenset({one, other})
-        self._sessions = {key: session for key, session in self._sessions.items() if session.ends != ends}
+        for session in self._sessions.values():
+            if session.ends == ends:
+                session.until = min(session.until, at)
 
     def session_numbers(self) -> frozenset[int]:
         """The numbers of all sessions."""

@@ -12,7 +12,7 @@ from smeg import messages as m
 from smeg.errors import Problem
 from smeg.model.enforced_rules import Instead, not_enforced
 from smeg.relaying.port import OffloadResult
-from smeg.relaying.table import Flow
+from smeg.relaying.table import MOVE_GRACE, Flow
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, B, data
 from tests.relaying.port_bench import Bench
 
@@ -69,5 +69,6 @@ def test_a_relay_whose_kernel_refuses_has_a_note_while_it_relays(world: World) -
     status = status_with(world, bench.relay.problems)
     assert status["healthy"]
     assert "slow-relay" in [note["code"] for note in status["notes"]]
-    bench.relay.end_sessions(KEYS[ALICE], KEYS[BOB])
+    bench.relay.end_sessions(KEYS[ALICE], KEYS[BOB], 1.0)
+    bench.passed(1.0 + MOVE_GRACE)
     assert bench.relay.problems == ()

@@ -5,9 +5,11 @@ import pytest
 from actors.runtimes.address import ActorKind
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
+from smeg.interface.monitor import FAST_POLL
 from smeg.model.path_state import LOCALHOST, is_by_tcp
+from smeg.relaying.table import MOVE_GRACE
 from tests.paths.random_networks import started_stage
-from tests.paths.talking import talk
+from tests.paths.talking import STEP, talk
 
 
 def tunnel(stage, host, to):
@@ -32,6 +34,28 @@ def test_a_relayed_tunnel_follows_the_tunnel_with_its_relay_to_the_other_address
     pairs = [(sender, "hotel-1")]
     assert talk(stage, pairs, 0.0) == pairs
     assert talk(stage, pairs, 5.0) == []
+
+
+@pytest.mark.slow_variations
+@pytest.mark.parametrize("ends", [("home-1", "home-2"), ("open-1", "open-2")], ids=["clients", "peers after a detour"])
+def test_tunnels_that_late_packets_draw_back_to_their_relay_return_to_the_direct_path_at_once(ends):
+    stage = started_stage({"open": 3, "home": 2}, seed=0)
+    stage.internet.blocked.add(frozenset(ends))
+    assert talk(stage, [ends], 10.0) == []
+    relays = [tunnel(stage, *ends).endpoint, tunnel(stage, *reversed(ends)).endpoint]
+    stage.internet.blocked.clear()
+    deadline = stage.now + 120.0
+    while any(each.endpoint in relays for each in (tunnel(stage, *ends), tunnel(stage, *reversed(ends)))):
+        assert stage.now < deadline
+        talk(stage, [ends], STEP)
+    talk(stage, [ends], MOVE_GRACE - STEP)
+
+    both = [tunnel(stage, *ends), tunnel(stage, *reversed(ends))]
+    direct = [each.endpoint for each in both]
+    for each, relay in zip(both, relays, strict=True):
+        each.endpoint = relay
+    stage.run(FAST_POLL + 0.05)
+    assert [each.endpoint for each in both] == direct
 
 
 def test_a_tunnel_that_has_chosen_tcp_returns_there_after_a_late_packet_by_udp():

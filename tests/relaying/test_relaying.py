@@ -163,13 +163,18 @@ def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
         (answer(3, 13, CAROL), A),
     ):
         assert table.pass_on(packet, source, 0.0)
-    table.end(KEYS[BOB], KEYS[ALICE])
+
+    def end(one: bytes, other: bytes) -> None:
+        table.end(one, other, at=0.5)
+        table.expire(0.5)
+
+    end(KEYS[BOB], KEYS[ALICE])
     assert table.session_numbers() == {2, 12, 3, 13}
     assert [table.pass_on(data(number), A, 1.0) for number in (11, 12, 13)] == [None, at, at]
     assert [table.pass_on(data(number), at, 1.0) for number in (1, 2, 3)] == [None, A, A]
-    table.end(KEYS[ALICE], KEYS[SECOND])
+    end(KEYS[ALICE], KEYS[SECOND])
     assert table.session_numbers() == {2, 12, 3, 13}, "Carol's session only passes that relay"
-    table.end(KEYS[ALICE], KEYS[CAROL])
+    end(KEYS[ALICE], KEYS[CAROL])
     assert table.session_numbers() == set()
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from smeg.documents.endpoints import Endpoint
 from smeg.relaying.port import OffloadResult
 from smeg.relaying.shared_port import PAUSE_FACTOR, REFRESH_FOR_STRANGER
-from smeg.relaying.table import TRANSFER_PACKETS, Flow
+from smeg.relaying.table import MOVE_GRACE, TRANSFER_PACKETS, Flow
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, TWO, A, B, answer, data, initiate
 from tests.relaying.port_bench import Bench, Port
 
@@ -19,6 +19,26 @@ def test_a_session_goes_on_when_a_nat_changes_the_port_of_one_end() -> None:
     bench.endpoints[KEYS[ALICE]] = MOVED
     assert bench.passed(1.0 + REFRESH_FOR_STRANGER, (MOVED, data(TWO)), (B, data(ONE))) == [B, MOVED]
     assert bench.port.flows == {Flow(B, ONE, MOVED), Flow(MOVED, TWO, B)}
+
+
+def test_packets_are_passed_on_while_the_ends_move_to_a_direct_path_and_then_no_more() -> None:
+    bench = Bench()
+    both_ways = (A, data(TWO)), (B, data(ONE))
+    bench.relay.end_sessions(KEYS[ALICE], KEYS[BOB], 1.0)
+    assert bench.passed(1.0, *both_ways) == bench.passed(0.9 + MOVE_GRACE, *both_ways) == [B, A]
+    assert bench.port.flows
+    bench.passed(1.0 + MOVE_GRACE)
+    assert not bench.port.flows
+    assert not bench.port.sessions
+    assert bench.passed(1.0 + MOVE_GRACE, *both_ways) == []
+
+
+def test_ends_that_return_to_the_relay_just_after_their_move_keep_their_new_session() -> None:
+    bench = Bench()
+    bench.relay.end_sessions(KEYS[ALICE], KEYS[BOB], 1.0)
+    assert bench.passed(1.5, (A, initiate(BOB, 5)), (B, answer(6, 5))) == [B, A]
+    bench.passed(1.0 + MOVE_GRACE)
+    assert bench.port.sessions == {5, 6}
 
 
 def test_a_port_that_is_opened_again_receives_the_sessions_of_the_former_one() -> None:

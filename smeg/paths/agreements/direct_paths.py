@@ -3,7 +3,7 @@
 1. The client sends `DIAL`, and the other end answers `AGREED`. The relays that pass on these messages add the endpoints
    from which they see each end's packets come.
 2. Both ends send probes there (`smeg/paths/evidence/path_probes.py`), and so open their NATs to each other.
-3. When a probe is answered, the end with the lower key sends `DIRECT`. Both ends switch, and the relay stops.
+3. When a probe is answered, the end with the lower key sends `DIRECT`. Both ends switch, and then the relay stops.
 4. When the path falls silent or is idle, `DERIVED` takes both ends back to the relay.
 
 The other member may also be a peer that cannot be dialled, even if the client's record names that peer.
