@@ -9,6 +9,8 @@
 # make test-machines   whole Debian machines with systemd; needs root. SMOKE=1 runs the quickest
 # make test-versions   the quick tests in a new environment: with another PYTHON=..., or with LOWEST=1 for the oldest
 #                      Python packages that setup.cfg allows
+# make test-all        all of the above, `make scenarios` and `make soak`, with a table; needs root, and takes hours.
+#                      It skips what has passed on the same code. ONLY='hosts soak' chooses suites
 # make soak            one mesh with all features on, and one mishap after another for MINUTES=30; SEED=2 draws others.
 #                      CLOCK=quick runs it in a guest whose clock jumps over waits; PAUSE=600 puts seconds between mishaps
 # make soak-day        two daemons live for HOURS=24 in such a guest, and must not keep growing
@@ -63,7 +65,7 @@ need = sh $(packaging)/needs.sh programs $(1) || exit
 need_python = sh $(packaging)/needs.sh python $(PYTHON)
 kernel_wireguard = sh $(packaging)/needs.sh kernel-wireguard
 
-.PHONY: docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines test-versions soak soak-day week fuzz check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go python-packages demo-packages test-packages
+.PHONY: docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines test-versions test-all soak soak-day week fuzz check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go python-packages demo-packages test-packages
 
 demo: .venv/installed | demo-packages
 	@KEEP='$(KEEP)' REAL='$(REAL)' $(bin)/python -m scenarios.demo
@@ -107,6 +109,11 @@ test-versions: | test-packages
 	$(versions)/bin/pip install --quiet --disable-pip-version-check uv
 	$(versions)/bin/uv pip install --quiet --python $(versions) $(if $(LOWEST),--resolution lowest-direct) --editable '.[dev]'
 	$(versions)/bin/python -m pytest -m 'not kernel and not long and not machines' $(PYTEST_FLAGS) $(TESTS)
+
+test-all: .venv/installed-dev
+	@[ "$$(id -u)" = 0 ] || { echo 'Only root can run all tests. Use `sudo make test-all`.' >&2; exit 1; }
+	@$(call need,git:git)
+	@$(bin)/python -m tests.all_suites $(ONLY)
 
 soak: .venv/installed-dev | test-packages $(if $(CLOCK),kernel-packages)
 	$(if $(filter-out quick,$(CLOCK)),$(error CLOCK is either `quick` or not set))
