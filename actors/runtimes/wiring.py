@@ -218,7 +218,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.ContactReached: (ActorKind.MESH,),
     m.LinkAccepted: (ActorKind.MESH,),
     m.LinesMeasured: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.HEARTBEAT, ActorKind.MESH),
-    m.HostsReached: (ActorKind.WIREGUARD_DEVICE,),
+    m.HostsReached: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS),
 }
 
 BY_CHANNEL: Mapping[m.Channel, ActorKind] = {

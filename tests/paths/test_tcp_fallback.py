@@ -14,6 +14,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.edges.gossip.datagrams import SERVED_FOR
+from smeg.interface.handshakes import HIGHER_KEY_WAIT
 from smeg.model.interface import PeerStats, Quality
 from smeg.model.path_state import LOCALHOST, Agreement
 from smeg.paths.evidence.endpoint_search import AFTER_RETURN
@@ -101,6 +102,19 @@ def test_a_node_without_udp_asks_for_tcp_at_once() -> None:
     mesh = Mesh({KEYS[2]})
     mesh.run(2 * DELAY + 0.1)
     assert mesh.reports[KEYS[2]].by_tcp
+
+
+@pytest.mark.parametrize(("hosts", "waits"), [({LOCALHOST}, True), ({LOCALHOST, "203.0.113.7"}, False)])
+def test_a_node_that_has_joined_through_a_forwarded_port_first_waits_for_the_handshakes_of_the_others(
+    hosts: set[str], waits: bool
+) -> None:
+    mesh = Mesh({KEYS[1]}, nodes=2)
+    mesh.unaware = {KEYS[0]}
+    mesh.send(KEYS[1], m.HostsReached(MESH.id, frozenset(hosts)))
+    mesh.run(2 * HIGHER_KEY_WAIT)
+    assert mesh.tunnels() == (0 if waits else 1)
+    mesh.run(5.0)
+    assert mesh.tunnels() == 1
 
 
 def test_where_udp_gets_through_nobody_uses_tcp() -> None:

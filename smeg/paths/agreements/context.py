@@ -58,6 +58,8 @@ class PathContext:
         """The members to which only small packets get through."""
         self.udp_blocked = False
         """Whether no member answers by UDP. Then a tunnel that is not reported as silent is only idle."""
+        self.has_dialled_only_localhost = False
+        """Whether this node has reached its mesh only through a forwarded port, as after `smeg-cli add`."""
 
     def update(self, message: Message) -> None:
         match message:
@@ -82,6 +84,8 @@ class PathContext:
                 self.stats = message.stats
             case m.PathsMeasured():
                 self.small_packets_only = frozenset(key for key, path in message.paths.items() if path.size < MIN_MTU)
+            case m.HostsReached():
+                self.has_dialled_only_localhost = message.hosts == {LOCALHOST}
             case m.TcpTunnels():
                 self.tcp = message
 

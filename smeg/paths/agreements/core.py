@@ -102,6 +102,8 @@ class Paths(Scheduled):
                 self._context.update(message)
             case m.LinesMeasured() | m.PeersLate() | m.TunnelsSeen() | m.TcpTunnels() | m.PathsMeasured():
                 self._context.update(message)
+            case m.HostsReached():
+                self._context.update(message)
             case m.PeerStatsRead():
                 self._context.update(message)
                 self._preshared.stats_changed(now)

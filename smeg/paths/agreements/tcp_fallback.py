@@ -239,7 +239,9 @@ class TcpFallback:
     def _asks_at(self, key: NodeKey) -> float:
         """The time from which a tunnel by TCP may be asked for."""
         paused_until = self._pauses.until(key)
-        if self._context.udp_blocked or key not in self._context.silent:
+        # A node that dials no member directly may have only members behind NAT, whose own handshakes come later.
+        is_urgent = self._context.udp_blocked and not self._context.has_dialled_only_localhost
+        if is_urgent or key not in self._context.silent:
             return paused_until
         longest = min(DELAY + JITTER_PER_PEER * len(self._context.members.rings.peers), LONGEST_DELAY)
         delay = self._delays.setdefault(key, self._random.uniform(DELAY, longest))
