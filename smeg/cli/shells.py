@@ -19,6 +19,8 @@ from smeg.cli.sections import first_sentence, subcommands
 from smeg.cli.settings import CliSettings
 
 SHELLS = ("bash", "zsh", "fish")
+_FORMER_PAGES = {"command-line": "commands"}
+"""The pages of earlier releases, each with the page that has replaced it."""
 _PROGRAM = "smeg-cli"
 _COMPLETION_VARIABLE = "_SMEG_CLI_COMPLETE"
 _SHARED_OPTIONS = ("socket", "json", "format", "timeout", "help")
@@ -101,7 +103,7 @@ def _own_options(command: click.Command) -> list[click.Parameter]:
 
 
 def _documentation(page: str) -> str:
-    pages = _pages()
+    pages, page = _pages(), _FORMER_PAGES.get(page, page)
     if page not in pages:
         raise click.BadParameter(f"there is no page {page!r}; the pages are {', '.join(sorted(pages))}")
     return pages[page].read_text(encoding="utf-8")
