@@ -133,8 +133,19 @@ def evict(pair: Pair) -> None:
     wait_for("it is a member again", lambda: "peer" in pair.admin.members(MESH), 30)
 
 
+def rotate_key_again(pair: Pair) -> dict[str, Any]:
+    """The new daemon may complete the killed daemon's rotation. That restarts the mesh once, and ends its commands."""
+    try:
+        return pair.ask("rotate-key", overlap=0)
+    except LocalError as error:
+        if error.problem.code != "interrupted":
+            raise
+    wait_for("the mesh works", lambda: pair.admin.meshes()[MESH]["state"] == "active", 30)
+    return pair.ask("rotate-key", overlap=0)
+
+
 def rotate_key(pair: Pair) -> None:
-    answer = pair.killed("rotate-key", overlap=0) or pair.ask("rotate-key", overlap=0)
+    answer = pair.killed("rotate-key", overlap=0) or rotate_key_again(pair)
     for daemon in (pair.admin, pair.peer):
         wait_for("the key is another", lambda: daemon.members(MESH)["admin"]["address"] == answer["address"], 30)  # noqa: B023
 
