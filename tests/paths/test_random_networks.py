@@ -6,6 +6,7 @@ The long tests try more networks. With `SMEG_NETWORKS=1000` they try 1000.
 from __future__ import annotations
 
 import os
+from collections.abc import Iterable
 
 import pytest
 
@@ -22,19 +23,19 @@ def seeds_by_suite(in_ci: int, total: int) -> list:
     return [
         pytest.param(range(1), id="quick"),
         pytest.param(range(1, in_ci), id="slow", marks=pytest.mark.slow),
-        pytest.param(range(in_ci, total), id="long", marks=pytest.mark.long),
+        *(pytest.param([seed], id=f"long {seed}", marks=pytest.mark.long) for seed in range(in_ci, total)),
     ]
 
 
 @pytest.mark.parametrize("seeds", seeds_by_suite(NETWORKS_IN_CI, NETWORKS))
-def test_everybody_reaches_everybody_directly_where_the_networks_allow_it(seeds: range) -> None:
+def test_everybody_reaches_everybody_directly_where_the_networks_allow_it(seeds: Iterable[int]) -> None:
     mistakes = {seed: RandomNetwork(seed).play() for seed in seeds}
     assert {seed: each for seed, each in mistakes.items() if each} == {}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seeds", seeds_by_suite(NETWORKS_IN_CI // 3, NETWORKS // 4))
-def test_members_of_an_older_version_are_reached_too(seeds: range, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_members_of_an_older_version_are_reached_too(seeds: Iterable[int], monkeypatch: pytest.MonkeyPatch) -> None:
     """Relays have to decrypt their packets."""
     old = frozenset[str]()
     made = MeshSettings.own_record
