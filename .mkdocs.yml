@@ -20,10 +20,13 @@ nav:
           - guides/web-ports.md
           - guides/add-a-phone.md
           - guides/join-a-fleet.md
+          - guides/unprivileged-container.md
+          - guides/from-wireguard.md
           - guides/remove-a-machine.md
       - Networks:
           - guides/share-a-network.md
           - guides/use-an-exit.md
+          - guides/publish-a-service.md
           - guides/bridge-meshes.md
       - Names:
           - guides/name-a-service.md

@@ -17,6 +17,7 @@ from tests.daemons.lans import plug
 from tests.daemons.machines import Machines, serve_names, use_resolver
 from tests.daemons.natted import Nat
 from tests.daemons.phones import Phone
+from tests.daemons.plain_wireguard import SERVER, start_plain_wireguard
 from tests.helpers.nodes import make_world, wait_for, wait_for_value
 from tests.helpers.pasting import EXAMPLE, blocks, recipes, with_code
 
@@ -144,6 +145,36 @@ def test_devices_are_added_renewed_and_removed(world: World) -> None:
         reader.check("server", "CONNECTED")
         reader.paste("server", "server")
     assert [device["name"] for device in machines.ask("server", "members", mesh="home")["statics"]] == ["mac"]
+
+
+@pytest.mark.parametrize("allowed", ["0.0.0.0/0", "10.8.0.0/24"])
+def test_the_old_vpn_works_until_all_have_moved_to_the_mesh(world: World, allowed: str) -> None:
+    machines, phone = Machines(world), Phone(world, "phone")
+    server, laptop = machines["server"], machines["laptop"]
+    server.run(["sh", "-ec", "ip address flush dev eth0 scope global; ip address add 203.0.113.7/24 dev eth0"])
+    for number, nat in enumerate((Nat(world, 1, laptop), phone.nat), 21):
+        nat.router.run(["ip", "address", "add", f"203.0.113.{number}/24", "dev", "eth0"])
+    for host in (server, laptop):
+        use_resolver(host, "127.0.0.1")
+    start_plain_wireguard(server, "203.0.113.7", [laptop, phone.host], allowed)
+    assert machines.pings("laptop", str(SERVER))
+
+    with reading(machines, "from-wireguard") as reader:
+        assert "@203.0.113.7:51830" in reader.paste("server")
+        reader.output = reader.output.replace(":51830", "")  # The guide's command has the port.
+        reader.paste("laptop")
+        assert machines.pings("laptop", "server.home.smeg")
+        assert machines.pings("laptop", str(SERVER))
+        reader.paste("laptop")
+        reader.check("laptop", "1 received")
+
+        wait_for("the phone still has the old VPN", lambda: phone.pings(str(SERVER)), 10)
+        machines.paste("server", "smeg-cli device add phone --output phone.conf")
+        phone.host.run(["wg-quick", "down", "wg0"])
+        phone.up((server.folder / "phone.conf").read_text())
+        reader.paste("server")
+    wait_for("the phone reaches the laptop", lambda: phone.pings("laptop.home.smeg"), 20)
+    assert machines.pings("server", "laptop.home.smeg")
 
 
 def test_a_machine_of_a_fleet_joins_with_its_tag(alone: Machines) -> None:
