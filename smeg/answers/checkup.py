@@ -15,6 +15,7 @@ from smeg.config.configuration import Config
 from smeg.config.keys import MAX_MTU, MIN_MTU
 from smeg.errors import Problem
 from smeg.problems.host import NO_FORWARDING
+from smeg.problems.interfaces import NO_BACKEND
 from smeg.public_addresses import is_public
 
 __all__ = ["CHECKS", "OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "State", "findings"]
@@ -75,7 +76,8 @@ def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
                       "set `backend: auto` in the configuration")  # fmt: skip
         return
     kernel = facts.module is not None
-    userspace = facts.program is not None and facts.tun is not None
+    is_tun_closed = facts.root and bool(facts.tun)
+    userspace = facts.program is not None and facts.tun is not None and not is_tun_closed
     if config.backend in ("auto", "kernel") and kernel:
         detail = "has WireGuard" if facts.module == "loaded" else "can load WireGuard when needed"
         yield Finding("wireguard", State.GOOD, f"kernel {facts.release} {detail}")
@@ -95,7 +97,10 @@ def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
         missing = [] if kernel else [f"kernel {facts.release} has no WireGuard"]
         missing += [] if facts.program else [f"{config.wireguard_program} is not installed"]
         missing += [] if facts.tun is not None else ["there is no /dev/net/tun"]
+        missing += [f"root cannot open /dev/net/tun: {facts.tun}"] if is_tun_closed else []
         hint = "run `modprobe wireguard`, or install wireguard-go and run `modprobe tun`"
+        if facts.program and not userspace and config.backend != "kernel":
+            hint = NO_BACKEND.hint("closed_tun" if is_tun_closed else "tun")
         yield Finding("wireguard", State.WRONG, "; ".join(missing), hint)
     if facts.daemon is None and not facts.access_denied and not facts.net_admin:
         yield Finding("permission", State.WARNING, "this user is not allowed to create network interfaces",

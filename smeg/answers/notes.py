@@ -206,7 +206,7 @@ def _port_busy(view: MeshView) -> list[Problem]:
     port = view.listen_port
     if not view.busy_port or port is None:
         return []
-    message = f"another program uses UDP port {view.busy_port}, so {view.name} uses port {port} for now"
+    message = f"another program uses UDP port {view.busy_port}, so {view.name} uses port {port}"
     return [PORT_TAKEN.problem(message, port=port)]
 
 

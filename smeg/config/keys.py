@@ -145,8 +145,8 @@ class FileConfig:
         restart=True)] = "wireguard-go"
     wireguard_port: Annotated[int, Key(
         number_in(1, 65535),
-        "The first UDP port for WireGuard. Each mesh takes the next free port, and keeps it. While another program "
-        "has that port, the mesh uses a different port, which `status` shows.",
+        "The first UDP port for WireGuard. Each new mesh takes the next free port, and keeps it even if this key "
+        "changes. While another program has that port, the mesh uses a different port, which `status` shows.",
         restart=True)] = DEFAULT_WIREGUARD_PORT
     mtu: Annotated[int, Key(
         number_in(MIN_MTU, MAX_MTU, size, "bytes"),

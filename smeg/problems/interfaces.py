@@ -8,9 +8,9 @@ NO_BACKEND = ProblemKind(
     "no-backend",
     Gravity.PROBLEM,
     "Neither the kernel nor a program provides WireGuard.",
-    "use a kernel with the wireguard module, or install wireguard-go, which needs /dev/net/tun",
-    program="install wireguard-go or boringtun, or set wireguardProgram",
-    tun="run `modprobe tun`; or for a container, add `--device /dev/net/tun`",
+    "install wireguard-go or boringtun, or set wireguardProgram; or, with `backend: auto`, use a kernel with WireGuard",
+    tun="run `modprobe tun`; or give a container /dev/net/tun, as `smeg-cli manual unprivileged-container` shows",
+    closed_tun="if this is a container, run `chmod 666 /dev/net/tun` on its host, and allow the container that device",
     start="run `sudo {program} -f test0` to see why the program does not start",
 )
 NO_PERMISSION = ProblemKind(
@@ -44,7 +44,8 @@ PORT_TAKEN = ProblemKind(
     "port-taken",
     Gravity.NOTE,
     "Another program has the mesh's UDP port, so the interface uses a different port.",
-    "open UDP port {port} in your firewall; or end that program (`ss -lunp` shows it) and restart smeg-node",
+    "open UDP port {port} in your firewall; or, if the mesh has had the other port before, end that program "
+    "(`ss -lunp` shows it) and restart smeg-node",
 )
 DEVICE_GONE = ProblemKind(
     "device-gone",

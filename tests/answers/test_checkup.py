@@ -79,6 +79,16 @@ def test_wireguard_is_good_if_the_daemon_has_real_interfaces() -> None:
     assert states_by_topic(idle)["wireguard"] is State.WRONG
 
 
+@pytest.mark.parametrize(
+    ("tun", "remedy"), [(None, "give a container /dev/net/tun"), ("Permission denied", "chmod 666 /dev/net/tun")]
+)
+def test_wireguard_go_without_a_usable_device_gets_the_remedy_for_containers(tun: str | None, remedy: str) -> None:
+    contained = replace(WELL, module=None, program="wireguard-go", tun=tun, daemon=DaemonFacts("1.0", 51800))
+    (found,) = [each for each in findings(contained, CONFIG) if each.topic == "wireguard"]
+    assert found.state is State.WRONG
+    assert remedy in found.hint
+
+
 def test_every_check_has_a_result_on_a_healthy_host() -> None:
     found = findings(WELL, CONFIG)
     assert {one.state for one in found} == {State.GOOD}

@@ -286,6 +286,11 @@ def auto_with_nothing_that_works_says_why(kind: str) -> None:
     assert code == "no-backend"
     assert "Kernel:" in message
     assert "no-such-wireguard" in message
+    try:
+        open_backend("auto", "false", spec())
+    except LocalError as error:
+        hint = error.problem.hint
+    assert "`sudo false -f test0`" in hint, "the program is installed, so the remedy is not to install it"
 
 
 def a_process_that_refuses_to_end_is_ended(kind: str) -> None:

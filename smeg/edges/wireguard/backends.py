@@ -58,5 +58,6 @@ def _first_that_works(program: str, spec: InterfaceSpec) -> Backend:
         raise LocalError("interface-taken", "; ".join(problem.message for problem in taken), taken[0].hint)
     if all(refusal.problem.code == "no-permission" for refusal in refusals):
         raise refusals[0]
-    kernel, userspace = (refusal.problem.message for refusal in refusals)
-    raise NO_BACKEND.error(f"no WireGuard for {spec.name}. Kernel: {kernel}. Userspace: {userspace}")
+    kernel, userspace = (refusal.problem for refusal in refusals)
+    message = f"no WireGuard for {spec.name}. Kernel: {kernel.message}. Userspace: {userspace.message}"
+    raise LocalError(NO_BACKEND.code, message, userspace.hint)

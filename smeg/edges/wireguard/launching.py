@@ -51,7 +51,7 @@ def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subproc
             )
     except OSError as error:
         message = f"cannot start {program}: {os.strerror(error.errno or errno.ENOENT)}"
-        raise NO_BACKEND.error(message, "program") from error
+        raise NO_BACKEND.error(message) from error
 
 
 def _descriptors_from_helper(program: str, name: str, opened: ExitStack) -> dict[str, int]:
@@ -64,7 +64,10 @@ _descriptors = root_helper.here_or_in_helper(lambda program, name, opened: dict[
 
 
 def _create_tun(program: str, name: str, opened: ExitStack) -> int:
-    (tun,) = root_helper.ask_for_descriptors(OpenTun())
+    try:
+        (tun,) = root_helper.ask_for_descriptors(OpenTun())
+    except PermissionError as error:
+        raise NO_BACKEND.error(f"root cannot open {TUN}: {error.strerror}", "closed_tun") from error
     opened.callback(os.close, tun)
     # The fast versions expect the header of virtio before each packet, and the older versions that of tun.
     header = _IFF_NO_PI | _IFF_VNET_HDR if (version(program) or (0, 0, 0)) >= FAST else 0
