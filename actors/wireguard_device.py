@@ -91,7 +91,7 @@ class WireGuardDeviceActor(Actor):
             self._monitor,
             HostForwarding(config),
             LinkWatch(self._interface, self._descriptors.part()),
-            FormerInterface(mesh, settings.former, spec, open_backend, runtime.wall),
+            FormerInterface(mesh, settings.former, spec, open_backend, underlay, runtime.wall),
             settings.awaits_guard,
         )
         self._released = False

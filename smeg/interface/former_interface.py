@@ -7,13 +7,14 @@ key expires. `former_keys.py` has the other side: how members reach this interfa
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from ipaddress import IPv6Interface
 from math import inf
 
 from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.errors import LocalError
 from smeg.interface.interface import RETRY_AFTER, Interface, OpenBackend
+from smeg.interface.underlay import Underlay
 from smeg.model.interface import InterfaceSpec, InterfaceState, WgPeer
 from smeg.model.members import Members
 from smeg.model.new_keys import KeptKey
@@ -34,9 +35,16 @@ class FormerInterface:
     """`spec` describes the present interface. `wall` gives seconds since 1970."""
 
     def __init__(
-        self, mesh: str, kept: KeptKey | None, spec: InterfaceSpec, open_backend: OpenBackend, wall: Callable[[], int]
+        self,
+        mesh: str,
+        kept: KeptKey | None,
+        spec: InterfaceSpec,
+        open_backend: OpenBackend,
+        underlay: Underlay,
+        wall: Callable[[], int],
     ) -> None:
         self._mesh = mesh
+        self._underlay = underlay
         self._wall = wall
         self.name = ""
         """Empty if this node has no former key."""
@@ -102,6 +110,9 @@ class FormerInterface:
         with suppress(LocalError):
             if not interface.is_open:
                 interface.open()
+            # The kernel still relays at this port for the earlier actor.
+            with closing(self._underlay.open_port(interface.ports[0])) as port:
+                port.forget()
             interface.close()
 
     def _apply(self, now: float) -> None:
