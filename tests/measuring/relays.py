@@ -1,8 +1,8 @@
 """Measures TCP through one relay and through two, as a share of a direct path, and beside release 3.
 
 Two peers relay for clients that cannot send UDP to each other. All are real daemons on a private network of this
-machine. Its links hand over a sender's batch of packets as a whole. In a second round the packets reach the relays one
-by one, as on a wire, and the relays' devices join them again.
+machine. Packets cross its links one by one, as on a wire, and the clients' interfaces join them again. The relays'
+interfaces do so only in the second half of the measurement.
 """
 
 from __future__ import annotations
@@ -36,11 +36,17 @@ table ip only-peers {{
 """
 
 
-def join_packets(world: World, host: Host) -> None:
-    """Let packets arrive at a host one by one, as on a wire, and let its device join them."""
-    world.run(["ethtool", "-K", host.link, "tso", "off", "tx-udp-segmentation", "off"]).check_returncode()
+def split_batches(world: World, host: Host) -> None:
+    """Let packets cross the host's link one by one. By default, a veth link hands over a whole batch."""
+    features = ["tso", "off", "tx-udp-segmentation", "off", "tx-gso-list", "off"]
+    world.run(["ethtool", "-K", host.link, *features]).check_returncode()
+    host.run(["ethtool", "-K", "eth0", *features])
+
+
+def join_packets(host: Host) -> None:
+    """Let the host's interface join the packets that arrive, if its WireGuard asks for that."""
     host.run(["ethtool", "-K", "eth0", "gro", "on"])
-    # A real device, too, collects packets for a moment before it interrupts the processor.
+    # A real interface, too, collects packets for a moment before it interrupts the processor.
     host.run(["sh", "-c", "echo 50000 >/sys/class/net/eth0/gro_flush_timeout"])
 
 
@@ -48,18 +54,19 @@ class RelayedMesh:
     """`sender` and the two `near` clients have the same `relay`. The `far` client has the other one."""
 
     def __init__(self, world: World, joining: bool, environment: Mapping[str, str] | None = None) -> None:
-        """`joining`: whether the relays' devices join packets. `environment`: that of a release, instead of today's."""
+        """`joining`: whether the relays join packets. `environment`: that of a release, instead of today's."""
         self._world, self._environment = world, environment
         self.daemons: dict[Host, Process] = {}
         self.peers = [world.host(name) for name in ("first", "second")]
         for peer in self.peers:
             if joining:
-                join_packets(world, peer)
+                join_packets(peer)
             self._join(peer, "peer")
         served: dict[Host, list[Host]] = {peer: [] for peer in self.peers}
         for number in range(MAX_CLIENTS):
             client = world.host(f"client{number}")
             client.run(["nft", ONLY_PEERS.format(", ".join(str(peer.address(4)) for peer in self.peers))])
+            join_packets(client)
             self._join(client, "client")
             served[self._relay_of(client)].append(client)
             other, self.relay = sorted(self.peers, key=lambda peer: len(served[peer]))
@@ -73,6 +80,7 @@ class RelayedMesh:
             self.sender.run(["ping", "-c1", "-i0.2", f"-w{PATIENCE:.0f}", self.address(host)], timeout=2 * PATIENCE)
 
     def _join(self, host: Host, role: str) -> None:
+        split_batches(self._world, host)
         host.run(["ip", "-6", "address", "flush", "dev", "eth0", "scope", "global"])
         settings = f"stateDir: /run/home/state\nbackend: {self._world.wireguard()}\nrole: {role}\n"
         (host.folder / "node.yaml").write_text(settings)
@@ -102,7 +110,8 @@ class RelayedMesh:
             return sum(pool.map(lambda host: speed(self.sender, host, self.address(host), TRANSFER_SECONDS), receivers))
 
     def round(self) -> Iterator[tuple[str, float]]:
-        yield DIRECT, self.speed_to(self.relay)
+        # All three paths end at a client, so the receiver is the same whether or not the relays join packets.
+        yield DIRECT, speed(self.relay, self.near[0], self.address(self.near[0]), TRANSFER_SECONDS)
         relayed, used = received(self.relay, "eth0"), processor_seconds(self.daemons[self.relay].pid)
         rate = self.speed_to(self.near[0])
         if received(self.relay, "eth0") - relayed < rate * 1e6 / 8 * TRANSFER_SECONDS / 2:
