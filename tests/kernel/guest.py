@@ -20,7 +20,7 @@ from tests.kernel.debian import NoGuestError
 INIT = Path(__file__).with_name("init.sh")
 BUILD = Path(__file__).parents[2] / "build"
 MEMORY_MIB = 4096
-_PASSED_ON = re.compile(r"PATH|HOME|LANG|CI|COLUMNS|PYTHONPATH|PYTHONUNBUFFERED|(SMEG|PYTEST)_\w+")
+_PASSED_ON = re.compile(r"PATH|HOME|XDG_CACHE_HOME|LANG|CI|COLUMNS|PYTHONPATH|PYTHONUNBUFFERED|(SMEG|PYTEST)_\w+")
 """The variables that the command inherits."""
 
 Boot = Callable[[Path, Path], list[str]]

@@ -14,11 +14,16 @@ class Part(NamedTuple):
     """The quick clock hides faults of slowness, so some parts do without it."""
     smoke: bool = False
     """Whether it belongs to the quickest parts, which CI runs."""
+    machines: bool = False
+    """Whether it boots whole machines, which only root can build."""
 
 
 ONLY_KERNEL = ("-m", "kernel")
+DEBIAN = 12
+"""The release on the whole machines."""
 
 PARTS = (
+    Part("tests/machines/test_kernel_wireguard.py", ("-k", f"debian{DEBIAN}"), machines=True),
     Part("tests/random_hosts/test_random_hosts.py", ("-k", "real_packets")),
     Part("tests/daemons/test_bad_lines.py"),
     # Rules and shares.

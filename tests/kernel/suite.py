@@ -23,8 +23,10 @@ from smeg.errors import LocalError
 from tests.kernel import emulated
 from tests.kernel.debian import NoGuestError
 from tests.kernel.guest import BUILD, Boot, run_in_guest
-from tests.kernel.parts import PARTS, RANDOM_HOSTS, Part
+from tests.kernel.parts import DEBIAN, PARTS, RANDOM_HOSTS, Part
 from tests.kernel.user_mode import user_mode
+from tests.machines import packages
+from tests.machines.bed import why_no_bed
 
 PART_SECONDS = 3600
 """Seconds of the host after which a guest is ended."""
@@ -121,6 +123,18 @@ def _parts(only: tuple[str, ...], smoke: bool) -> list[Part]:
     return chosen or [part for part in PARTS if part.smoke or not smoke]
 
 
+def _prepared(parts: list[Part]) -> list[Part]:
+    """The parts that can run here. A guest cannot download, so whole machines are built before it boots."""
+    with_machines = [part.file for part in parts if part.machines]
+    if not with_machines:
+        return parts
+    if reason := why_no_bed():
+        click.echo(f"{', '.join(with_machines)}: left out, because {reason}")
+        return [part for part in parts if not part.machines]
+    packages.deb(DEBIAN)
+    return parts
+
+
 @click.command()
 @click.option("--smoke", is_flag=True, help="Run only the quickest parts.")
 @click.option("--kernel", type=click.Choice(["host", "user-mode", "qemu"]), help="Default: the first one that works.")
@@ -131,6 +145,7 @@ def main(smoke: bool, kernel: str | None, only: tuple[str, ...]) -> None:
         runner, at_once = _choose(kernel)
     except NoGuestError as error:
         raise click.ClickException(f"no kernel with WireGuard can be had: {error}") from error
+    parts = _prepared(_parts(only, smoke))
     BUILD.mkdir(exist_ok=True)
     os.environ.setdefault("SMEG_HOSTS_COUNT", str(RANDOM_HOSTS))
     processors: SimpleQueue[int] = SimpleQueue()
@@ -139,14 +154,14 @@ def main(smoke: bool, kernel: str | None, only: tuple[str, ...]) -> None:
     total: Counter[str] = Counter()
     pool = ThreadPoolExecutor(at_once)
     try:
-        for done in as_completed(map(partial(pool.submit, _run, runner, processors), _parts(only, smoke))):
+        for done in as_completed(map(partial(pool.submit, _run, runner, processors), parts)):
             outcomes, text = done.result()
             total += outcomes
             click.echo(text)
     finally:
         pool.shutdown(wait=False, cancel_futures=True)
     click.echo(f"{total['passed']} passed, {total['failed']} failed")
-    sys.exit(1 if total["failed"] else 0)
+    sys.exit(1 if total["failed"] or not parts else 0)
 
 
 if __name__ == "__main__":

@@ -91,6 +91,11 @@ class Machine(Shell):
         """The name by which the router knows the machine's network namespace, until the machine is switched off."""
         return f"{self.name}.{self._boot}"
 
+    @property
+    def cable(self) -> str:
+        """The interface at the other end of the machine's cable, until the machine is switched off."""
+        return f"wire{self._number}.{self._boot}"
+
     def prepare(self, command: str) -> str:
         """Run a command in the files of the machine while it is switched off, such as `systemctl enable ufw`."""
         return self._router.run(f"unshare --net --uts chroot {self._disk}/root sh -ec {shlex.quote(command)}")

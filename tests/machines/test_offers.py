@@ -13,7 +13,10 @@ from tests.machines.machine import Machine
 from tests.machines.router import INTERNET
 from tests.machines.traffic import (
     INTERNET_6,
+    OFFICE,
+    PRINTER,
     Running,
+    add_printer,
     boot_with_internet,
     capture,
     command,
@@ -25,24 +28,10 @@ from tests.machines.user import form_mesh, install, mesh_addresses, ping
 from tests.machines.watching import files_left, traces_in_the_running_system
 from tests.released.programs import commit_of
 
-OFFICE, PRINTER = "192.168.1.0/24", "192.168.1.20"
 PORTS = ("51800/tcp", "51800/udp", "51820/tcp", "51820/udp")
 UFW = f"for port in {' '.join(PORTS)}; do ufw allow $port; done; ufw --force enable"
 LEGACY = "iptables-legacy -P FORWARD DROP; ip6tables-legacy -P FORWARD DROP"
 FIREWALLD = f"firewall-cmd {' '.join(f'--add-port={port}' for port in PORTS)}; firewall-cmd --runtime-to-permanent"
-
-
-def add_printer(machine: Machine) -> None:
-    """Give a machine a second network with a server in it."""
-    machine.run(f"""
-ip netns add printer
-ip link add office up type veth peer name eth0 netns printer
-ip address add 192.168.1.1/24 dev office
-ip -n printer address add {PRINTER}/24 dev eth0
-ip -n printer link set eth0 up
-systemd-run nsenter --net=/run/netns/printer {command(machine, "serve")}
-""")
-    machine.eventually(command(machine, "ask", PRINTER))
 
 
 def offer_and_use(paris: Machine, laptop: Machine) -> None:

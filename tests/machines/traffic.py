@@ -17,6 +17,7 @@ from tests.machines.traffic_program import PORT
 
 ROUTER_6 = "2001:db8::1"
 INTERNET_6 = "2001:db8:ffff::1"
+OFFICE, PRINTER = "192.168.1.0/24", "192.168.1.20"
 PROGRAM = Path(traffic_program.__file__)
 _ON_MACHINES = f"/root/{PROGRAM.name}"
 _numbers = itertools.count()
@@ -24,6 +25,10 @@ _numbers = itertools.count()
 
 def address_6(machine: Machine) -> str:
     return f"2001:db8::{machine.address.rpartition('.')[2]}"
+
+
+def put_program(machine: Machine) -> None:
+    machine.write(_ON_MACHINES, PROGRAM.read_bytes())
 
 
 def command(place: Machine | Router, *arguments: object) -> str:
@@ -69,11 +74,24 @@ def boot_with_internet(bed: Bed, **packages: Collection[str]) -> list[Machine]:
     for machine in machines:
         settings = f"[Network]\nAddress={address_6(machine)}/64\nGateway={ROUTER_6}\n"
         machine.write("/etc/systemd/network/10-wire.network.d/ipv6.conf", settings)
-        machine.write(_ON_MACHINES, PROGRAM.read_bytes())
+        put_program(machine)
     switch_on(*machines)
     for machine in machines:
         machine.eventually(f"ip -6 address show dev {INTERFACE} -tentative | grep {address_6(machine)}")
     return machines
+
+
+def add_printer(machine: Machine) -> None:
+    """Give a machine a second network with a server in it."""
+    machine.run(f"""
+ip netns add printer
+ip link add office up type veth peer name eth0 netns printer
+ip address add 192.168.1.1/24 dev office
+ip -n printer address add {PRINTER}/24 dev eth0
+ip -n printer link set eth0 up
+systemd-run nsenter --net=/run/netns/printer {command(machine, "serve")}
+""")
+    machine.eventually(command(machine, "ask", PRINTER))
 
 
 def capture(bed: Bed, machine: Machine) -> Running:

@@ -70,6 +70,19 @@ def converse(*addresses: str) -> None:
         time.sleep(10 * PAUSE)
 
 
+def transfer(*addresses: str) -> None:
+    """Send a mebibyte to each server at the same time, and check what comes back."""
+    connections = [socket.create_connection((address, PORT)).makefile("rwb") for address in addresses]
+    for connection in connections:
+        connection.readline()
+    for _ in range(32):
+        data = os.urandom(32 << 10)
+        for connection in connections:
+            connection.write(data)
+            connection.flush()
+        assert all(connection.read(len(data)) == data for connection in connections)
+
+
 def talk(*ways: str) -> None:
     """Send packets without end, from new sockets and old ones. A way is `SOURCE,DESTINATION,PORT`. The source may be
     empty."""
@@ -129,5 +142,5 @@ def capture(hardware_address: str, *internet: str) -> None:
 
 
 if __name__ == "__main__":
-    functions = {each.__name__: each for each in (serve, ask, converse, talk, listen, capture)}
+    functions = {each.__name__: each for each in (serve, ask, converse, transfer, talk, listen, capture)}
     functions[sys.argv[1]](*sys.argv[2:])
