@@ -112,12 +112,18 @@ def _loss(standing: Standing, replaced: Version, lasts: bool, repeats: Original 
     """A measure of the harm if a new version takes the place of `replaced`. It `lasts` if it is neither a
     trial nor a copy."""
     id_ = replaced.change_id
-    if id_ is None or any(each is not replaced and each.change_id == id_ for each in standing.versions):
+    if id_ is None:
         return 0, 0
-    if repeats is not None and repeats.id == id_:
+    is_rival = any(each.change.id == id_ for each in (*standing.rivals, *standing.without_trials().rivals))
+    is_repeated = repeats is not None and repeats.id == id_
+    if signers := {each.setting.by for each in standing.versions if each is not replaced and each.change_id == id_}:
+        # Each admin keeps a version of its own rival, because the other admins may need the room of their copies.
+        gives_up_own = is_rival and replaced.setting.by == id_[0] and id_[0] not in signers
+        return (2, 0) if gives_up_own and not lasts and not is_repeated else (0, 0)
+    if is_repeated:
         # While the parts of a long copy arrive, neither version is complete.
         return (2, 0) if len(replaced.setting.value) > PART else (0, 0)
-    if any(each.change.id == id_ for each in (*standing.rivals, *standing.without_trials().rivals)):
+    if is_rival:
         return 3, 0
     # An earlier change counts again if the later ones are undone.
     return (0, 0) if lasts or summary(replaced.setting).until else (1, replaced.number)

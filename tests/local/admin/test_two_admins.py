@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.errors import LocalError
+from tests.helpers.variations import long_cases
 from tests.local.admins_world import EVERYTHING, MESH, AdminsWorld, Member, port_in, text_for
 from tests.local.worlds import DAY
 
@@ -223,3 +224,24 @@ def test_the_later_ipv4_network_wins() -> None:
     assert "ipv4-conflict" in away.told("notes")
     home.do("set-ipv4", range="10.3.0.0/16")
     assert world.run(5.0, lambda: away.told("notes") == {})
+
+
+@pytest.mark.parametrize("earlier_changes", [0, *long_cases(1, 2, 3)])
+def test_trials_of_both_admins_displace_neither_the_winner_nor_the_lost_change(earlier_changes: int) -> None:
+    world = AdminsWorld(1)
+    loser, winner = world.hosts[:2]
+    for number in range(earlier_changes):
+        world.hosts[number // 2].apply(10 + number)
+        world.run(3.0)
+    world.cut_off(loser)
+    for admin, port in ((loser, 1), (winner, 2)):
+        admin.apply(port)
+        world.run(3.0)
+    world.heal()
+    for trying, undoing in ((winner, loser), (loser, winner)):
+        trying.apply(3, trial=60)
+        world.run(3.0)
+        undoing.do("rules-undo")
+        world.heal()
+    assert world.open_ports() == {2}
+    assert [port_in(each["text"]) for each in loser.rules()["lost"]] == [1]
