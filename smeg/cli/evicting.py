@@ -115,8 +115,8 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
 def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: int | None, dry_run: bool) -> None:
     """Remove dead members, without ending their tokens.
 
-    This node needs an admin key of the mesh. A forgotten machine that starts again is a member again. Use `evict` for a
-    machine that must not come back.
+    This node needs an admin key of the mesh. A forgotten machine that starts again is a member again, unless its token
+    was cancelled meanwhile. Use `evict` for a machine that must not come back.
     """
     if dead_for is None and node is None:
         mesh, node = None, mesh

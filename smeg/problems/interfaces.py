@@ -31,7 +31,7 @@ INTERFACE_TAKEN = ProblemKind(
     "interface-taken",
     Gravity.PROBLEM,
     "Another program's interface has the name of the mesh's interface.",
-    "choose another interface name, or remove that one: `ip link delete {interface}`",
+    "give the other program's interface another name, or remove it: `ip link delete {interface}`",
 )
 PORT_IN_USE = ProblemKind(
     "port-in-use",

@@ -25,8 +25,8 @@ from tests.measuring.processes import speed
 
 PUBLIC, KEPT, DRAWN, SHARED, IPV6, NO_UDP, WALLED = KINDS = (
     "public",
-    "NAT, port kept",
-    "NAT, port drawn",
+    "ordinary NAT",
+    "symmetric NAT",
     "same NAT",
     "IPv6 only",
     "UDP blocked",
@@ -80,7 +80,7 @@ class Pair:
         nat: Nat | None = None
         for number, (host, kind) in enumerate(zip(self.hosts, kinds, strict=True), 1):
             match kind:
-                case "NAT, port kept" | "NAT, port drawn":
+                case "ordinary NAT" | "symmetric NAT":
                     Nat(world, host, f"router{number}", number, keeps_ports=kind == KEPT)
                 case "same NAT" if nat is not None:
                     nat.add_host(host)

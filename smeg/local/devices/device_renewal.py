@@ -49,7 +49,10 @@ def carry_over(
     if (old_tags or rules is not None) and not context.authority.is_admin():
         what = "its tags" if old_tags else "the rules that name it"
         message = f"nothing was changed: {old.name} would lose {what}, because this node is not an admin"
-        hint = f"ask an admin to remove {what} until the device is renewed, or to make this node an admin"
+        hint = (
+            f"ask an admin to remove {what} until the device is renewed, or to make this node an admin; "
+            "`smeg-cli device remove` locks out a lost device at once"
+        )
         raise LocalError("not-an-admin", message, hint)
     documents, _ = change_tags(context, own, new, (*old_tags, *more_tags))
     documents += change_tags(context, own, old, old_tags, revoke=True)[0]
