@@ -164,6 +164,18 @@ def test_a_node_that_removes_its_interface_ends_its_direct_paths(ended: int) -> 
 
 
 @pytest.mark.parametrize("key", [ONE, TWO])
+def test_a_node_that_leaves_at_any_step_of_an_agreement_ends_without_a_message(key: NodeKey) -> None:
+    others = cores.ledger_of(node for node in NODES.values() if node.key != key).members
+    for step in range(25):
+        mesh = Mesh()
+        mesh.send(ONE, m.TunnelsUsed(MESH.id, frozenset({TWO}), (INSIDE,)))
+        mesh.run(step * cores.DELAY)
+        mesh.send(key, m.MembersChanged(MESH.id, others))
+        mesh.run(1.0)
+        assert mesh.cores[key].end() == []
+
+
+@pytest.mark.parametrize("key", [ONE, TWO])
 def test_a_member_with_a_new_key_is_relayed_until_there_is_a_new_direct_path(key: NodeKey) -> None:
     mesh = Mesh()
     mesh.talk(3.0)

@@ -191,7 +191,10 @@ class PathContext:
           the same network, the client also gives it to the addressee itself.
         - A peer gives a message for another peer to that peer, or to the relay between the two.
         - A peer gives a message for a client to all peers to which the client may be connected.
+        - A node that has left the mesh gives it to nobody.
         """
+        if self.own not in self.members:
+            return []
         key = message.to
         own_relays, their_relays = self.client_relays(self.own), self.client_relays(key)
         if own_relays is not None or self.has_no_relay:
