@@ -80,8 +80,10 @@ test-left-out: .venv/installed-dev | test-packages
 test-slow: .venv/installed-dev | test-packages
 	$(bin)/python -m pytest -m 'slow and not long and not kernel' $(PYTEST_FLAGS) --ignore tests/machines
 
+# The time limit only ends tests that hang. Some of these tests compute for minutes, and share a processor with others.
 test-long: .venv/installed-dev | test-packages
-	$(bin)/python -m pytest -m '(long or hypothesis) and not kernel' --hypothesis-profile=thorough $(PYTEST_FLAGS) --ignore tests/machines
+	$(bin)/python -m pytest -m '(long or hypothesis) and not kernel' --hypothesis-profile=thorough --timeout=1800 \
+	  $(PYTEST_FLAGS) --ignore tests/machines
 
 # ONLY='...' runs the combinations that a failure names. Each failure waits a minute, so the run ends after five.
 test-hosts: .venv/installed-dev | test-packages
