@@ -217,7 +217,7 @@ class Membership(Scheduled):
                 return self._answer_introduction(message, items[0], items[1:MAX_INTRODUCTION_ITEMS], now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
         if kind is PayloadKind.TAKEN_NUMBERS:
-            self._first_state.add_numbers(read_numbers(items))
+            self._first_state.add_numbers(read_numbers(items), now)
             return []
         if kind is PayloadKind.STATE_PART:
             return self._receive_state(message, read_part(items), items[1:], now)
@@ -382,7 +382,11 @@ class Membership(Scheduled):
             answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_end(self.ledger)], now)
         member, replica = introduced_member(self.ledger, records, curve), self.ledger.replica
         if member is not None and digest == EMPTY:
-            answer += limits.answer(curve, lambda: self._first_state.payloads_for(member), now)
+            state = limits.answer(curve, lambda: self._first_state.payloads_for(member), now)
+            # The list costs about as much as the beginning of a repair.
+            if not state and limits.may_begin_repair(curve, now):
+                state = self._first_state.taken_numbers(member)
+            answer += state
         elif member is not None and known is None and digest != replica.digest.of():
             answer += limits.answer(curve, lambda: self.ledger.repair.documents(replica), now)
         return out + self._send_to_curve(curve, m.Channel.MEMBERSHIP, answer)

@@ -106,13 +106,17 @@ class FirstState:
         counts = 0 if self.is_misleading else len(of_members), 0 if self.arrival.is_awaited else len(payloads)
         state = ledger.replica.digest.of()
         parts = [Part(state, index, *counts).with_documents(payload) for index, payload in enumerate(payloads)]
-        return [*self._taken_numbers(asker.key), *parts] if len(parts) > 1 else parts
+        return [*self.taken_numbers(asker), *parts] if len(parts) > 1 else parts
 
-    def _taken_numbers(self, asker: NodeKey) -> list[bytes]:
+    def taken_numbers(self, asker: Member) -> list[bytes]:
         """With this list, the asker can choose its IPv4 number before the annexes arrive. If it has a number from
-        before it lost its database, it has to wait for that annex instead."""
+        before it lost its database, it has to wait for that annex instead.
+
+        A sender that is too busy to send the state sends only this list, so that the asker goes on waiting."""
+        if self.arrival is not Arrival.COMPLETE or asker.record.protocol < Since.STATE_PARTS:
+            return []
         published = ipv4.published(self._ledger.replica.annexes)
-        if self.arrival is not Arrival.COMPLETE or asker in published or len(published) > _MOST_NUMBERS:
+        if asker.key in published or len(published) > _MOST_NUMBERS:
             return []
         return [pack(PayloadKind.TAKEN_NUMBERS, [struct.pack(f">{len(published)}H", *sorted(published.values()))])]
 
@@ -133,9 +137,11 @@ class FirstState:
         holders = map(self._ledger.roster.members.holder, self._transfers)
         return [holder for holder in holders if holder is not None]
 
-    def add_numbers(self, numbers: frozenset[int]) -> None:
+    def add_numbers(self, numbers: frozenset[int], now: float) -> None:
         if self.arrival is not Arrival.COMPLETE:
             self.numbers = numbers
+            self._overdue_at = None
+            self._note_progress(now)
 
     def may_mislead(self, part: Part | None) -> bool:
         """Whether a part may have records of nodes that are not members. Those of earlier releases are None."""

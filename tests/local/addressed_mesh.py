@@ -17,6 +17,7 @@ from smeg.documents.annexes import seal_annex
 from smeg.documents.keys import NodeKey, new_secret, node_key
 from smeg.membership.ledger import Ledger
 from smeg.model import ipv4
+from smeg.model.arrival import Arrival
 from smeg.model.route_policy import RoutePolicy
 from smeg.replacing import replace
 
@@ -30,7 +31,7 @@ class WatchedHost(Host):
         super().__init__(world, number)
         self.addresses: list[IPv4Interface] = []
         self.has_documents = True
-        self.heard: Callable[[Message], None] = lambda _: None
+        self.arrival = Arrival.UNDER_WAY
 
     def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         environment = super()._environment(settings)
@@ -42,7 +43,8 @@ class WatchedHost(Host):
         super().on_message(message)
         if isinstance(message, m.RoutesChanged) and message.address and [message.address] != self.addresses[-1:]:
             self.addresses.append(message.address)
-        self.heard(message)
+        if isinstance(message, m.FactsChanged):
+            self.arrival = message.members.arrival
 
     def draw_key(self, is_wanted: Callable[[NodeKey], bool]) -> None:
         secrets = (new_secret(self.runtime.entropy) for _ in range(10**6))

@@ -5,12 +5,30 @@ from __future__ import annotations
 import pytest
 
 from smeg import messages as m
-from smeg.core import Message
+from smeg.membership import answer_limits
+from smeg.membership.first_state import INTERRUPTED_AFTER, OVERDUE_AFTER
 from smeg.model.arrival import Arrival
 from tests.local.addressed_mesh import AddressedMesh
 from tests.local.worlds import codes, only_via
 
 pytestmark = pytest.mark.slow
+
+
+def join_at_once(world: AddressedMesh) -> int:
+    """Checks that no member loses its address. Returns the seconds until the newcomers had all documents."""
+    token, seconds = world.begin(), 0
+    for host in world.newcomers:
+        host.join(token)
+    while any(host.arrival is not Arrival.COMPLETE for host in world.newcomers):
+        assert seconds < 120
+        world.run(1.0)
+        seconds += 1
+    world.run(10.0)
+    assert world.moved() == []
+    assert world.agree(world.hosts)
+    numbers = {int(address.ip) & 0xFFFF for host in world.newcomers for address in host.addresses}
+    assert numbers.isdisjoint(world.holders), "not even for a moment"
+    return seconds
 
 
 @pytest.mark.parametrize(
@@ -19,15 +37,16 @@ pytestmark = pytest.mark.slow
 )
 def test_no_member_loses_its_address_to_a_crowd_of_newcomers(members: int, off: int, newcomers: int) -> None:
     """A member that is off is the harder case, because it cannot say that it was earlier."""
-    world = AddressedMesh(members, newcomers, off=off, lockstep=off > 0)
-    token = world.begin()
-    for host in world.newcomers:
-        host.join(token)
-    world.run(12.0)
-    assert world.moved() == []
-    assert world.agree(world.hosts)
-    numbers = {int(address.ip) & 0xFFFF for host in world.newcomers for address in host.addresses}
-    assert numbers.isdisjoint(world.holders), "not even for a moment"
+    join_at_once(AddressedMesh(members, newcomers, off=off, lockstep=off > 0))
+
+
+def test_newcomers_that_have_to_wait_long_for_their_documents_take_no_address_of_a_member(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(answer_limits, "TOTAL_ANSWER_RATE", 4000.0)
+    monkeypatch.setattr(answer_limits, "TOTAL_ANSWER_BURST", 4000.0)
+    world = AddressedMesh(45, 4, off=44)
+    assert join_at_once(world) > INTERRUPTED_AFTER + OVERDUE_AFTER
 
 
 @pytest.mark.parametrize("payloads", [0, 2])
@@ -47,17 +66,11 @@ def test_a_newcomer_gets_everything_although_its_peer_dies_halfway(
                 return
         send(source, target, mesh, channel, payload)
 
-    def note_arrival(message: Message) -> None:
-        if isinstance(message, m.FactsChanged):
-            arrivals.append(message.members.arrival)
-
-    arrivals: list[Arrival] = []
-    newcomer.heard = note_arrival
     monkeypatch.setattr(world.network, "send", send_until_death)
     newcomer.join(only_via(peer, token) if payloads == 2 else token)
     world.run(12.0)
     assert len(sent) > payloads
-    assert arrivals[-1] is Arrival.COMPLETE
+    assert newcomer.arrival is Arrival.COMPLETE
     assert world.moved() == []
     assert len(newcomer.addresses) == 1
     assert world.agree(world.hosts[1:])
