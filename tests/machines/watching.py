@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 
 from tests.helpers.nodes import wait_for, wait_for_value
 from tests.machines.machine import Machine
@@ -19,11 +20,17 @@ def no_ping_lost(source: Machine, target: Machine) -> Iterator[None]:
     wait_for_value("the paths", lambda: (_path(source, target), _path(target, source)), ("direct", "direct"), 30)
     source.run(
         "systemd-run --unit=pings --service-type=exec --property=StandardOutput=truncate:/run/pings "
-        f"ping -n -i 0.1 {mesh_name(target)}"
+        f"ping -D -n -i 0.1 {mesh_name(target)}"
     )
 
-    def answered() -> set[int]:
-        return {int(number) for number in re.findall(r"icmp_seq=(\d+) ttl=", source.run("cat /run/pings"))}
+    def answered() -> dict[int, str]:
+        """The time of each answer, as the journal shows times."""
+        answers = re.findall(r"\[([\d.]+)\] .*icmp_seq=(\d+) ttl=", source.run("cat /run/pings"))
+        return {int(number): f"{datetime.fromtimestamp(float(at), UTC):%X.%f}" for at, number in answers}
+
+    def lost(sent: Iterable[int]) -> list[str]:
+        times = answered()
+        return [f"number {number}, after {times.get(number - 1, 'another')}" for number in sent if number not in times]
 
     def wait_for_more() -> int:
         wanted = max(answered(), default=0) + 10
@@ -33,8 +40,8 @@ def no_ping_lost(source: Machine, target: Machine) -> Iterator[None]:
     try:
         wait_for_more()
         yield
-        sent = set(range(1, wait_for_more()))
-        wait_for_value("the pings without an answer", lambda: sorted(sent - answered()), [], 5)
+        sent = range(1, wait_for_more())
+        wait_for_value(f"the lost pings from {source.name} to {target.name}", lambda: lost(sent), [], 5)
     finally:
         source.run("systemctl stop pings")
 
