@@ -85,7 +85,8 @@ def test_a_firewall_that_drops_one_direction_while_tunnels_run_is_noticed(nodes:
     wait_for("it reaches them", lambda: all(cafe.pings(addresses[node]) for node in others), 20)
     wait_for("it uses TCP", lambda: "tcp" in paths_of(cafe), 10)
     unblock(cafe)
-    wait_for("it uses UDP again", lambda: "udp-blocked" not in str(cafe.call("status", mesh=None)), 60)
+    wait_for("all use UDP again", lambda: all(map(is_direct, nodes)), 60)
+    wait_for("the note is gone", lambda: "udp-blocked" not in str(cafe.call("status", mesh=None)), 5)
 
 
 def test_two_members_that_lose_each_other_use_a_relay_until_their_tunnel_answers(nodes: list[Node]) -> None:
