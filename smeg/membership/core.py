@@ -383,7 +383,7 @@ class Membership(Scheduled):
         member, replica = introduced_member(self.ledger, records, curve), self.ledger.replica
         if member is not None and digest == EMPTY:
             state = limits.answer(curve, lambda: self._first_state.payloads_for(member), now)
-            # The list costs about as much as the beginning of a repair.
+            # Making the list reads all annexes, so the limit for repairs applies to it, too.
             if not state and limits.may_begin_repair(curve, now):
                 state = self._first_state.taken_numbers(member)
             answer += state
