@@ -33,7 +33,7 @@ SUITES = (
     Suite("slow", ("test-slow",), MACHINES),
     Suite("long", ("test-long",), MACHINES),
     Suite("hosts", ("test-hosts",), MACHINES + PAGES),
-    Suite("kernel", ("test-kernel",), MACHINES + PAGES),
+    Suite("kernel", ("test-kernel",), PAGES),
     Suite("machines", ("test-machines",)),
     Suite("versions", ("test-versions",), MACHINES),
     Suite("lowest", ("test-versions", "LOWEST=1"), MACHINES),
