@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Iterator
+import time
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
@@ -12,10 +13,18 @@ from tests.helpers.nodes import wait_for, wait_for_value
 from tests.machines.machine import Machine
 from tests.machines.user import mesh_name
 
+SESSION_SECONDS = 120
+"""The age at which WireGuard renews a session that carries packets."""
+AGE_TOLERANCE = 7
+"""Seconds by which the age of a handshake in `members` may be wrong. The daemon reads the age every 5 s."""
+
 
 @contextmanager
 def no_ping_lost(source: Machine, target: Machine) -> Iterator[None]:
-    """Pings flow before, during and after the block. Each of them has to be answered, however late."""
+    """Pings flow before, during and after the block. Each of them has to be answered, however late.
+
+    The exception is one ping at the first renewal of the session. WireGuard may drop that ping if an end has got a test
+    packet while the mesh was formed: see `smeg/paths/evidence/initiation.py`."""
     # Just after a start a tunnel may take the gossip connection for some seconds, which drops packets that are late.
     wait_for_value("the paths", lambda: (_path(source, target), _path(target, source)), ("direct", "direct"), 30)
     source.run(
@@ -23,14 +32,10 @@ def no_ping_lost(source: Machine, target: Machine) -> Iterator[None]:
         f"ping -D -n -i 0.1 {mesh_name(target)}"
     )
 
-    def answered() -> dict[int, str]:
-        """The time of each answer, as the journal shows times."""
+    def answered() -> dict[int, float]:
+        """The time of each answer."""
         answers = re.findall(r"\[([\d.]+)\] .*icmp_seq=(\d+) ttl=", source.run("cat /run/pings"))
-        return {int(number): f"{datetime.fromtimestamp(float(at), UTC):%X.%f}" for at, number in answers}
-
-    def lost(sent: Iterable[int]) -> list[str]:
-        times = answered()
-        return [f"number {number}, after {times.get(number - 1, 'another')}" for number in sent if number not in times]
+        return {int(number): float(at) for at, number in answers}
 
     def wait_for_more() -> int:
         wanted = max(answered(), default=0) + 10
@@ -39,16 +44,33 @@ def no_ping_lost(source: Machine, target: Machine) -> Iterator[None]:
 
     try:
         wait_for_more()
+        renewal = time.time() - (_member(source, target)["handshake_age"] or 0) + SESSION_SECONDS
         yield
         sent = range(1, wait_for_more())
-        wait_for_value(f"the lost pings from {source.name} to {target.name}", lambda: lost(sent), [], 5)
+        what = f"the lost pings from {source.name} to {target.name}"
+        wait_for_value(what, lambda: _lost(sent, answered(), renewal), [], 5)
     finally:
         source.run("systemctl stop pings")
 
 
-def _path(source: Machine, target: Machine) -> str:
+def _lost(sent: Iterable[int], answered: Mapping[int, float], renewal: float) -> list[str]:
+    """The unanswered pings, with times as the journal shows them. A lone loss at the time `renewal` does not count."""
+    lost = {number: answered.get(number - 1, 0) for number in sent if number not in answered}
+    if len(lost) == 1 and abs(max(lost.values()) - renewal) <= AGE_TOLERANCE:
+        return []
+    return [
+        f"number {number}, after {f'{datetime.fromtimestamp(at, UTC):%X.%f}' if at else 'another'}"
+        for number, at in lost.items()
+    ]
+
+
+def _member(source: Machine, target: Machine) -> dict:
     members = json.loads(source.run("smeg-cli --json members"))["members"]
-    return next(member["path"] for member in members if member["name"] == target.name)
+    return next(member for member in members if member["name"] == target.name)
+
+
+def _path(source: Machine, target: Machine) -> str:
+    return _member(source, target)["path"]
 
 
 def traces_in_the_running_system(machine: Machine) -> list[str]:

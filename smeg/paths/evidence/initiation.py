@@ -1,8 +1,10 @@
 """Makes the first packet of a WireGuard handshake without WireGuard, to test whether a peer answers at an endpoint.
 
-WireGuard answers only if it knows the sender's key as that of a peer. The test changes no session: a handshake that is
-not completed is forgotten. The protocol is Noise_IKpsk2, as in section 5.4 of the WireGuard paper
-(https://www.wireguard.com/papers/wireguard.pdf).
+WireGuard answers only if it knows the sender's key as that of a peer. The running session goes on, but the peer keeps
+the key of the unfinished handshake. If that peer starts the next handshake, it keeps this key instead of the running
+session's key, and so drops the packets that are under way at that moment.
+
+The protocol is Noise_IKpsk2, as in section 5.4 of the WireGuard paper (https://www.wireguard.com/papers/wireguard.pdf).
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Tests with which members UDP works, and notices when it works with none. Then `smeg/paths/agreements/tcp_fallback.py`
 takes TCP.
 
-A *test packet* is the first packet of a handshake that is never completed (`initiation.py`), so it changes no session.
-An answer shows that packets get through both ways. Test packets go to
+A *test packet* is the first packet of a handshake that is never completed (`initiation.py`). An answer shows that
+packets get through both ways. Test packets go to
 
 - some other peers when a tunnel falls silent, and to its own member if that has several endpoints. If none answers, UDP
   counts as blocked.
