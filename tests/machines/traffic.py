@@ -13,7 +13,7 @@ from tests.machines import traffic_program
 from tests.machines.bed import Bed, switch_on
 from tests.machines.machine import INTERFACE, Machine
 from tests.machines.router import ADDRESS, INTERNET, INTERNET_NAME, Router
-from tests.machines.traffic_program import PORT
+from tests.machines.traffic_program import PORT, QUIET
 
 ROUTER_6 = "2001:db8::1"
 INTERNET_6 = "2001:db8:ffff::1"
@@ -114,4 +114,9 @@ def wait_until_seen_as(machine: Machine, seen: Machine) -> None:
     """Wait until a machine finds names and reaches the internet by both families, with the addresses of `seen`."""
     for server, address in ((INTERNET, seen.address), (INTERNET_6, address_6(seen))):
         machine.eventually(f"{command(machine, 'ask', server)} | grep -x {address}")
-    machine.eventually(f"! command -v resolvectl || resolvectl flush-caches; getent ahostsv4 {INTERNET_NAME}")
+    # `talk` sends more queries than an exit answers for one user, and a resolver repeats a query only every 5 s.
+    machine.run(f"touch {QUIET}")
+    try:
+        machine.eventually(f"! command -v resolvectl || resolvectl flush-caches; getent ahostsv4 {INTERNET_NAME}")
+    finally:
+        machine.run(f"rm {QUIET}")

@@ -12,9 +12,12 @@ import sys
 import threading
 import time
 from contextlib import suppress
+from pathlib import Path
 
 PORT = 7000
 PAUSE = 0.01
+QUIET = "/run/traffic-quiet"
+"""While this file exists, `talk` sends nothing."""
 _ALL_PROTOCOLS = 3
 
 
@@ -99,6 +102,8 @@ def talk(*ways: str) -> None:
     old = [connect(way, kind) for way in ways for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM)]
     say("ready")
     while True:
+        while Path(QUIET).exists():
+            time.sleep(PAUSE)
         new = [connect(way, socket.SOCK_DGRAM) for way in ways]
         for one in (*old, *new):
             with suppress(OSError):
