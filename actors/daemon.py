@@ -74,7 +74,7 @@ def production(
     real = config.has_interfaces
     return ActorEnvironment(
         config,
-        open_disk=lambda: Store(config.state_dir, runtime.entropy),
+        open_disk=lambda: _open_store(config, runtime),
         gossip=lambda keys: _gossip(config, runtime, keys),
         control=lambda keys: ControlActor(runtime, keys, config, own_rights(split.has_helper, split.obstacle)),
         open_backend=lambda spec: open_backend(config.backend, config.wireguard_program, spec),
@@ -89,6 +89,17 @@ def production(
         marks=Marks(config.state_dir),
         check_exit_use=check_no_other_vpn if real else lambda: None,
     )
+
+
+def _open_store(config: Config, runtime: Runtime) -> Store:
+    """The clean-up of the former daemon may have taken the lock since `run` has waited for it."""
+    try:
+        return Store(config.state_dir, runtime.entropy)
+    except LocalError as error:
+        if error.problem.code != "already-running":
+            raise
+    wait_until_unlocked(config.state_dir, 0.0, END_TIMEOUT)
+    return Store(config.state_dir, runtime.entropy)
 
 
 def _gossip(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 from pathlib import Path
 
 import pytest
@@ -25,7 +26,8 @@ def test_a_place_admits_and_an_upgrade_keeps_all(release: int, old: tuple[str, .
         nodes = fleet.make(world, dict.fromkeys(old, programs.install(release, tmp_path)))
         token = fleet.play(nodes)
         # The token names only the key of `one`, so now `two` has to answer at the place.
-        nodes["one"].stop()
+        # SIGINT leaves no clean-up behind. A release cannot start at the moment in which its clean-up begins.
+        nodes["one"].stop(signal.SIGINT)
         late = network.Node(world.host("late"), "dry-run", role="client")
         late.start()
         late.call("join-mesh", token=token)
