@@ -31,7 +31,8 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
             ActorKind.METRICS,
             ActorKind.HOSTS,
         ),
-        4.0,
+        # Closing firewalld again takes several commands, and each takes seconds on a slow machine.
+        20.0,
     ),
     ((ActorKind.GOSSIP,), 3.0),
     ((ActorKind.STORE,), 5.0),

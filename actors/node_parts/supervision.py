@@ -197,6 +197,8 @@ class Supervisor:
         out: list[Message] = []
         for slot, child in self._children.items():
             if schedule.is_due(child.stop_deadline):
+                event = "actor did not stop in time, and may have left settings on this host"
+                self._runtime.log("warning", event, actor=short_name(slot))
                 out += self.ended(slot)
             if child.last_error and child.restart_at is None and schedule.is_due(child.failed_at + DAY):
                 child.last_error = ""

@@ -78,6 +78,9 @@ def test_an_exit_and_a_share_work_behind_a_firewall(bed: Bed, further: list[str]
     paris.run(restart)
     wait_until_all_works(paris, laptop)
     wait_for_value("the problems of the exit", lambda: problems(paris), [], 30)
+    if "firewalld" in further:
+        # As on a slow machine.
+        paris.run("sed -i '1a import time; time.sleep(2.5)' /usr/bin/firewall-cmd")
     paris.run("dpkg --purge smegmesh")
     assert re.findall(r'.*"smegmesh .*|.*saddr 10\..* accept', paris.run("nft list ruleset")) == []
     assert "smegmesh" not in paris.attempt("iptables-legacy-save; ip6tables-legacy-save").stdout

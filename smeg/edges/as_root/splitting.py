@@ -18,7 +18,7 @@ from smeg.edges.as_root.leftover_helpers import end_leftover_helpers
 from smeg.edges.as_root.obstacles import exposed_files, missing_access, refuse_exposed_files
 from smeg.edges.as_root.serving import serve
 from smeg.edges.disk.keyfiles import PRIVATE_FOLDER, private_folder, system_calls
-from smeg.edges.disk.lock import is_locked, wait_until_unlocked
+from smeg.edges.disk.lock import LONGEST_END, is_locked, wait_until_unlocked
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.system import root_helper
 from smeg.edges.system.config_source import ConfigSource
@@ -27,8 +27,6 @@ from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 
 VARIABLE = "SMEGMESH_OWN_USER"
-_LOCK_SECONDS = 30.0
-"""An earlier daemon, or its `--clean-up`, has this time to end."""
 _MANUAL = "see `smeg-cli manual rights`"
 
 
@@ -81,7 +79,7 @@ def _hand_over(folder: Path, user: User) -> None:
                 parent.mkdir()
                 parent.chmod(0o755)
         private_folder(folder)
-        wait_until_unlocked(folder, _LOCK_SECONDS, _LOCK_SECONDS)
+        wait_until_unlocked(folder, LONGEST_END, LONGEST_END)
         if is_locked(folder):
             raise LocalError("already-running", f"another process uses {folder}", "stop it first")
         for _, folders, files, descriptor in os.fwalk(folder.resolve(), topdown=False):

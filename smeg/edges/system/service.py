@@ -19,6 +19,7 @@ from contextlib import suppress
 from importlib import resources
 from pathlib import Path
 
+from smeg.edges.disk.lock import LONGEST_END
 from smeg.edges.system.commands import run
 from smeg.edges.system.installation import programs_folder
 from smeg.edges.system.listeners import listener_at
@@ -247,7 +248,8 @@ class Background:
         if pid is None:
             return False
         # If the daemon takes too long, its own alarm ends it. A daemon that hangs sets no alarm.
-        if (process := OtherProcess.find(pid)) and not (process.end(how, 35.0) or process.end(signal.SIGKILL, 5.0)):
+        process = OtherProcess.find(pid)
+        if process and not (process.end(how, LONGEST_END) or process.end(signal.SIGKILL, 5.0)):
             message = f"{NAME} (process {pid}) has not ended, even after SIGKILL"
             raise LocalError("stop-failed", message, f"see its state with `ps -l {pid}`, or restart the host")
         return True

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable
+from importlib.resources import files
 
 import pytest
 
+from actors.daemon import END_TIMEOUT
 from actors.node_parts.stop_order import STAGES
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
@@ -14,6 +17,7 @@ from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.stand_ins import Console
 from smeg import messages as m
 from smeg.core import Message
+from smeg.edges.disk.lock import LONGEST_END
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from tests.actors.failing import (
@@ -139,6 +143,20 @@ def test_each_stage_ends_within_its_limit_although_an_actor_never_does(
     host.shut_down()
     assert world.run(60.0, lambda: bool(host.ended))
     assert world.runtime.time - began == pytest.approx(limit, abs=0.5)
+
+
+def test_the_log_names_an_actor_that_has_not_ended_in_time(world: World) -> None:
+    host, logged = world.hosts[1], []
+    vars(actors(host)["node"].runtime)["log"] = lambda level, event, **fields: logged.append((level, event, fields))
+    freeze(actors(host)["gossip"])
+    host.shut_down()
+    assert world.run(60.0, lambda: bool(host.ended))
+    assert [(level, fields["actor"]) for level, event, fields in logged if "stop" in event] == [("warning", "gossip")]
+
+
+def test_systemd_and_the_commands_wait_for_the_longest_orderly_end() -> None:
+    unit = files("smeg.edges.system").joinpath("units/smeg-node.service").read_text()
+    assert int(re.findall(r"^TimeoutStopSec=(\d+)$", unit, re.MULTILINE)[0]) >= LONGEST_END > END_TIMEOUT
 
 
 def test_everybody_stuck_takes_the_sum_of_the_limits_and_no_more(world: World) -> None:
