@@ -18,11 +18,12 @@ from smeg.edges.as_root.leftover_helpers import end_leftover_helpers
 from smeg.edges.as_root.obstacles import exposed_files, missing_access, refuse_exposed_files
 from smeg.edges.as_root.serving import serve
 from smeg.edges.disk.keyfiles import PRIVATE_FOLDER, private_folder, system_calls
-from smeg.edges.disk.lock import LONGEST_END, is_locked, wait_until_unlocked
+from smeg.edges.disk.lock import is_locked, wait_until_unlocked
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.system import root_helper
 from smeg.edges.system.config_source import ConfigSource
 from smeg.edges.system.daemon_user import MEMORY_FOLDER, NAME, User, become, belongs_to_daemon, daemon_user
+from smeg.edges.system.late_removal import LONGEST_END
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 

@@ -16,8 +16,6 @@ from pathlib import Path
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, store_failed
 from smeg.errors import LocalError
 
-LONGEST_END = 50.0
-"""Seconds within which a daemon that stops, or its `--clean-up`, has ended and released the lock."""
 _OPEN = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
 _ATTEMPTS = 100
 """Times that the file may vanish between opening and locking it. Each time another holder has come and gone."""

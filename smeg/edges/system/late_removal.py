@@ -8,6 +8,8 @@ import sys
 from smeg.edges.system.root_helper import ask, here_or_in_helper
 from smeg.edges.system.root_requests import RemoveLater
 
+LONGEST_END = 50.0
+"""Seconds within which a daemon that stops, or its `--clean-up`, has ended."""
 REMOVE_AFTER = 10
 """Seconds from the end of a daemon until the tunnels that it left are removed."""
 _DELAY_SCRIPT = """trap 'kill $!' TERM; sleep "$0" & wait $!; exec "$@\""""

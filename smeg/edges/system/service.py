@@ -19,9 +19,9 @@ from contextlib import suppress
 from importlib import resources
 from pathlib import Path
 
-from smeg.edges.disk.lock import LONGEST_END
 from smeg.edges.system.commands import run
 from smeg.edges.system.installation import programs_folder
+from smeg.edges.system.late_removal import LONGEST_END
 from smeg.edges.system.listeners import listener_at
 from smeg.edges.system.other_process import OtherProcess
 from smeg.edges.system.writable import can_write

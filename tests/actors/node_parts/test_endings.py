@@ -17,7 +17,7 @@ from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.stand_ins import Console
 from smeg import messages as m
 from smeg.core import Message
-from smeg.edges.disk.lock import LONGEST_END
+from smeg.edges.system.late_removal import LONGEST_END
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from tests.actors.failing import (
