@@ -65,7 +65,16 @@ def test_a_host_without_udp_reaches_everybody_by_tcp_until_udp_gets_through(node
     addresses = [node.address(MESH) for node in others]
     wait_for("it pings everybody", lambda: all(map(cafe.pings, addresses)), 60)
     wait_for_value("the paths", lambda: paths_of(cafe) - {"relay"}, {"self", "tcp"}, 10)
-    wait_for("a note names the direction", lambda: "drops UDP from this host" in hint(cafe, "udp-blocked"), 10)
+
+    def is_cause_named() -> bool:
+        """Either end may be the first to choose TCP. That end looks for the cause, and the other end refers to it."""
+        own = hint(cafe, "udp-blocked")
+        choosers = [node for node in others if f"on {node.name}, which has chosen TCP" in own]
+        return "drops UDP from this host" in own or any(
+            "in the firewall of cafe" in hint(node, "udp-blocked") for node in choosers
+        )
+
+    wait_for("a note names the direction", is_cause_named, 10)
     wait_for("all are healthy", lambda: all(node.call("status")["healthy"] for node in nodes), 10)
     unblock(cafe)
     wait_for("its tunnels are used again", lambda: is_direct(cafe), 60)
