@@ -69,6 +69,27 @@ def answered_through_relay(
     return {key: right for key, (used, right) in roamed.items() if used in owners and owners[used] != key}
 
 
+def former_keys_at_relays(
+    view: View, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
+) -> dict[bytes, Endpoint]:
+    """The tunnels with former keys that send to a relay which the member's present key does not use, each with the
+    right endpoint. Only the tunnel with the present key is tested, so nobody would notice if that relay failed."""
+    if not view.rekeyed:
+        return {}
+    used = {key: tunnel.endpoint for key, tunnel in stats.items() if tunnel.endpoint}
+    right = {}
+    for member in filter(None, map(view.members.get, view.rekeyed)):
+        former = member.certified.former
+        if former is None or former.wireguard not in used or former.wireguard not in planned:
+            continue
+        at, wanted = used[former.wireguard], planned[former.wireguard].endpoint
+        if wanted is None or at in (wanted, used.get(member.certified.wireguard)):
+            continue
+        if any(endpoint == at and view.members.with_wireguard(key) for key, endpoint in used.items()):
+            right[former.wireguard] = wanted
+    return right
+
+
 def drawn_from_tcp(view: View, stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint]:
     """The tunnels that use UDP although this node has chosen TCP for them, each with its local endpoint. Where small
     packets pass, such a tunnel would seem to work."""

@@ -23,7 +23,7 @@ from smeg.documents.keys import Entropy, NodeKey
 from smeg.interface.descriptors import Descriptors
 from smeg.interface.device_tunnels import DeviceTunnels
 from smeg.interface.diagnoser import Diagnoser
-from smeg.interface.drift import answered_through_relay, at_closed_ports, drawn_from_tcp
+from smeg.interface.drift import answered_through_relay, at_closed_ports, drawn_from_tcp, former_keys_at_relays
 from smeg.interface.handshakes import (
     HIGHER_KEY_WAIT,
     WAIT_AFTER_START,
@@ -321,6 +321,7 @@ class TunnelMonitor:
         for key in self._udp.answering_by_udp - answering:
             self._begin_large_probes(key, now)
         drawn_back = self.handshakes.left_relays.drawn_back(stats, interface.planned, now)
+        drawn_back |= former_keys_at_relays(view, stats, interface.planned)
         interface.send_keepalives(drawn_back | answered_through_relay(view, planner.relayed, stats, interface.planned))
         # Only a handshake makes the other end accept packets by TCP again.
         interface.send_keepalives(drawn_from_tcp(view, stats), restart=True)

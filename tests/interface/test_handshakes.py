@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from smeg.documents.certificates import FormerKey
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.interface.drift import answered_through_relay
+from smeg.interface.drift import answered_through_relay, former_keys_at_relays
 from smeg.interface.handshakes import unknown_to_relays
 from smeg.model.interface import PeerStats, WgPeer
+from smeg.model.members import Members
 from smeg.paths.view import View
+from smeg.replacing import replace
 from tests.paths.sample_members import MESH, NOBODY, clients, everybody, peers
 
 CLIENT = clients()[0]
@@ -63,3 +66,29 @@ def test_a_member_that_uses_its_own_endpoint_or_a_new_one_is_answered_there() ->
 def test_tunnels_that_are_to_use_a_relay_and_those_of_peers_stay_as_they_are() -> None:
     assert stray(endpoint(FORMER), relayed=[PEER]) == {}
     assert stray(endpoint(FORMER), own=NEW) == {}
+
+
+FORMER_KEY, FORMER_PORT = bytes(range(32)), Endpoint("192.0.2.1", 51819)
+
+
+def stray_former_key(at: Endpoint, present_at: Endpoint, planned: Endpoint | None = FORMER_PORT) -> list[Endpoint]:
+    """The corrections of a node that reaches the former key of `PEER` at one endpoint, and its present key at
+    another."""
+    member = everybody()[PEER]
+    member = replace(member, certified=replace(member.certified, former=FormerKey(FORMER_KEY, FORMER_PORT.port, 1)))
+    members = Members.of({**everybody(), PEER: member})
+    view = View(MESH.id, FORMER, members, NOBODY, (), 51820, 1420, 25, rekeyed=frozenset([PEER]))
+    used = {FORMER_KEY: at, wireguard(PEER): present_at, wireguard(NEW): endpoint(NEW)}
+    stats = {key: PeerStats(each, 1.0, 0, 0) for key, each in used.items()}
+    return list(former_keys_at_relays(view, stats, {FORMER_KEY: WgPeer(FORMER_KEY, (), planned)}).values())
+
+
+def test_a_former_key_leaves_a_relay_only_if_the_present_key_does_not_use_that_relay() -> None:
+    assert stray_former_key(endpoint(NEW), present_at=endpoint(PEER)) == [FORMER_PORT]
+    assert stray_former_key(endpoint(NEW), present_at=endpoint(NEW)) == []
+
+
+def test_a_former_key_stays_at_an_endpoint_of_its_own_and_where_no_other_is_known() -> None:
+    for at in (FORMER_PORT, Endpoint("198.51.100.1", 4000)):
+        assert stray_former_key(at, present_at=endpoint(PEER)) == []
+    assert stray_former_key(endpoint(NEW), present_at=endpoint(PEER), planned=None) == []
