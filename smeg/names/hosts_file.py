@@ -62,10 +62,13 @@ def with_names(
     wanted = list(_lines(names, taken, resolvable, zone))
     wanted += [_line(address, name) for name, addresses in long_names if name not in taken for address in addresses]
     missing = {tuple(line.split()): line for line in wanted}
+    # A reverse lookup finds the first line with an address. If that line is new, the other lines have to follow it.
+    first_lines = {words[0]: words for words in reversed(missing)}
+    present = {tuple(line.split()) for line, foreign_part in zip(lines, others, strict=True) if foreign_part != line}
     parts = []
     for line, foreign_part in zip(lines, others, strict=True):
         words = tuple(line.split())
-        if foreign_part != line and words in missing:
+        if foreign_part != line and words in missing and first_lines[words[0]] in present:
             # This line of smeg-node is still right, so it stays where it is.
             del missing[words]
             parts.append(line)

@@ -144,8 +144,10 @@ class MeshNames:
         yield from (name for name in self._names if name not in self._aliases)
 
     def chosen_labels(self) -> list[str]:
-        """The labels that people have chosen: aliases, names, and given names."""
-        return sorted({*self._aliases, *self._names, *self.given})
+        """The labels that people have chosen: aliases, names, and given names. They come in that order, because a
+        reverse lookup in the hosts file finds the first label of an address."""
+        labels = {*self._aliases, *self._names, *self.given}
+        return sorted(labels, key=lambda label: (label in self.given, label not in self._aliases, label))
 
     def _prefer_alive(self, keys: Collection[NodeKey]) -> tuple[NodeKey, ...]:
         """The live members among `keys`. If all are dead, the dead ones."""

@@ -51,6 +51,11 @@ def test_a_member_cannot_take_the_name_of_a_removed_member() -> None:
     assert [label for label, *_ in zone.host_entries()] == ["gate"]
 
 
+def test_the_first_entry_for_the_hosts_file_has_the_name_that_dns_gives_to_the_address() -> None:
+    zone = zone_with(GivenName("api", WEB.key), GivenName("wiki", WEB.key))
+    assert [label for label, _, addresses in zone.host_entries() if WEB.address in addresses] == ["web", "api", "wiki"]
+
+
 def test_the_member_that_shares_a_network_gets_plain_addresses_but_its_devices_do_not() -> None:
     zone, devices = Zone(()), NamesForDevices(APEX)
     for message in (*snapshots(GivenName("printer", NAS)), m.RoutesChanged(HOME.id, (), shares=(OFFICE,))):

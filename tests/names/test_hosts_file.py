@@ -65,6 +65,26 @@ def test_foreign_lines_stay_and_only_the_newest_names_are_there(
     assert all(f"{address} {name}.{mesh}.smeg".encode() in lines for name, mesh, found in now for address in found)
 
 
+def reverse_names(file: bytes) -> dict[bytes, bytes]:
+    """A reverse lookup finds the first line with the address."""
+    return {words[0]: words[1] for words in map(bytes.split, reversed(file.splitlines()))}
+
+
+def test_an_address_leads_to_the_name_of_its_member_also_after_that_name_has_got_its_short_form() -> None:
+    entries: list[HostEntry] = [("web", "home", (ONE, FOUR)), ("printer", "home", (ONE, FOUR))]
+    first = written("", entries, known=frozenset(["web", "printer"]))
+    later = written(first, entries, known=frozenset(["printer"]))
+    assert set(reverse_names(later).values()) == {b"web.home.smeg"}
+
+
+@given(names, st.frozensets(labels), st.frozensets(labels), st.integers(0, 3))
+def test_reverse_lookups_do_not_depend_on_the_order_in_which_names_and_short_forms_came(
+    entries: list[HostEntry], known_before: frozenset[str], known: frozenset[str], late: int
+) -> None:
+    later = written(written("", entries[late:], known_before), entries, known)
+    assert reverse_names(later) == reverse_names(written("", entries, known))
+
+
 def without_comments(lines: list[bytes]) -> list[bytes]:
     return [kept for line in lines if (kept := line.partition(b"#")[0].rstrip())]
 
