@@ -4,6 +4,7 @@ is noticed."""
 import json
 import shutil
 import sys
+import tracemalloc
 
 import pytest
 
@@ -93,6 +94,21 @@ def test_of_two_that_say_the_same_version_the_fast_one_is_chosen(install):
     assert programs.chosen("wireguard-go") == fast
     assert slow_version("wireguard-go", []) == ("", False)
     assert slow_version(slow, []) == ("0.0.20230223", False)
+
+
+@pytest.mark.parametrize("place", [(1 << 22) - 16, (1 << 22) - 15, (1 << 22) - 1, 1 << 22])
+def test_a_large_program_is_recognised_as_fast_without_being_read_into_memory(install, place):
+    program = install("first", "wireguard-go", "echo wireguard-go v0.0.20230223; exit")
+    with open(program, "r+b") as file:
+        file.seek(place)
+        file.write(b"handleVirtioRead")
+    tracemalloc.start()
+    try:
+        version, (_, peak) = programs.version(program), tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert version == programs.FAST
+    assert peak < place / 4
 
 
 DOCTOR = """

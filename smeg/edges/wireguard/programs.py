@@ -27,6 +27,7 @@ FAST = (0, 0, 20250522)
 _BATCHING_FUNCTION = b"handleVirtioRead"
 """The name of the function that does this. Builds from snapshots before `FAST` may contain it or not, and all of them
 report version 0.0.20230223."""
+_PIECE_BYTES = 32 * 1024
 _VERSION_TIMEOUT_SECONDS = 5.0
 _VERSION = re.compile(rb"wireguard-go v?(\d+)\.(\d+)\.(\d+)")
 
@@ -94,7 +95,12 @@ def version(program: str, user: User | None = None, descriptors: Sequence[int] =
 
 
 def _has_batching(program: str) -> bool:
+    """Reads the program in pieces, because the C library keeps freed memory for each thread that has used it."""
     try:
-        return _BATCHING_FUNCTION in Path(shutil.which(program) or program).read_bytes()
+        with open(shutil.which(program) or program, "rb") as file:
+            window = b""
+            while _BATCHING_FUNCTION not in window and (piece := file.read(_PIECE_BYTES)):
+                window = window[-len(_BATCHING_FUNCTION) :] + piece
     except OSError:
         return False
+    return _BATCHING_FUNCTION in window
