@@ -79,6 +79,20 @@ def test_an_api_that_cannot_start_is_not_said_to_run(one: Machine) -> None:
     assert "smeg-api is running" not in done.stdout
 
 
+@pytest.mark.parametrize("unit", ["smeg-node", "smeg-api"])
+def test_a_service_that_has_failed_again_and_again_starts_as_soon_as_the_cause_is_gone(one: Machine, unit: str) -> None:
+    one.run("smeg-cli service install --api")
+    addition = f"/run/systemd/system/{unit}.service.d/obstacle.conf"
+    one.run(f"mkdir -p $(dirname {addition})")
+    one.write(addition, "[Service]\nExecStartPre=test ! -e /run/obstacle\n")
+    one.run(f"systemctl stop {unit}; systemctl daemon-reload; touch /run/obstacle")
+    try:
+        failures = f"for attempt in $(seq 6); do systemctl restart {unit} || true; done"
+        one.run(f"{failures}; rm /run/obstacle; systemctl restart {unit}")
+    finally:
+        one.run(f"rm -f /run/obstacle {addition}; systemctl daemon-reload")
+
+
 def test_systemd_has_the_daemon_read_its_configuration_again(one: Machine) -> None:
     one.run("test ! -e /bin/kill; systemctl reload smeg-node")
     one.eventually("journalctl --sync; journalctl --unit=smeg-node | grep reloaded")

@@ -283,7 +283,7 @@ service_is_started() {
 daemon_runs_this_version() { grep -qsF "$(readlink -f "$prefix")/libexec/smeg-node" /proc/[0-9]*/cmdline; }
 
 restart_service() {
-  # After several failures, systemd refuses to start a unit for a while.
+  # A unit of release 5 or of an administrator has a start limit: after several failures, systemd refuses a start.
   if has_systemd && systemctl --quiet is-failed smeg-node; then systemctl reset-failed smeg-node; fi
   cli service restart || return
   if has_systemd && systemctl --quiet is-failed smeg-api && systemctl --quiet is-enabled smeg-api; then
