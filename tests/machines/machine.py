@@ -21,9 +21,10 @@ INTERFACE = "eth0"
 _BOOT_SECONDS = 40
 
 # The disk is in memory, over the shared trees. Docker cannot keep its own overlays on an overlay.
+# Without xino, a folder gets another inode number when the kernel drops its caches, and tar takes it for renamed.
 _DISK = f"""
 mkdir -p $disk/changes $disk/work $disk/root $disk/docker
-mount -t overlay -o "lowerdir=$layers,upperdir=$disk/changes,workdir=$disk/work" overlay $disk/root
+mount -t overlay -o "lowerdir=$layers,upperdir=$disk/changes,workdir=$disk/work,xino=on" overlay $disk/root
 cd $disk/root
 echo $name >etc/hostname
 printf '127.0.0.1 localhost\\n::1 localhost\\n' >etc/hosts
