@@ -14,7 +14,7 @@ from scenarios.real.hosts import World
 from tests.budgets.judging import check
 from tests.cli.commands import STATUS, process
 from tests.helpers.canned_daemon import canned_daemon
-from tests.helpers.nodes import GENEROUS, ask_daemon, control_socket, wait_for
+from tests.helpers.nodes import GENEROUS, ask_daemon, daemon_answers, wait_for
 
 HEADROOM = 0.01
 VERBOSE = {"PYTHONVERBOSE": "1"}
@@ -56,7 +56,7 @@ def test_a_daemon_with_a_mesh_and_the_command_status(world: World) -> None:
     host = world.host("one")
     (host.folder / "node.yaml").write_text("stateDir: /run/home/state\nbackend: dry-run\n")
     daemon = host.start(["smeg-node", "--config", "node.yaml"], env=VERBOSE)
-    wait_for("the daemon listens", control_socket(host).exists, 10)
+    wait_for("the daemon answers", lambda: daemon_answers(host), 10)
     ask_daemon(host, "new-mesh", name="home")
     status = host.run(["smeg-cli", "--timeout", f"{GENEROUS:g}", "status"], env=VERBOSE, timeout=GENEROUS, check=False)
     assert "home" in status.stdout, status.stderr

@@ -14,7 +14,7 @@ import pytest
 from scenarios.real.hosts import Host
 from tests.daemons.fresh import fresh
 from tests.helpers.loopback import PROGRAMS
-from tests.helpers.nodes import Node, control_socket, make_world, wait_for
+from tests.helpers.nodes import Node, daemon_answers, make_world, wait_for
 
 ON_A_TERMINAL = """
 import os, pty, sys
@@ -36,7 +36,7 @@ def host() -> Iterator[Host]:
 def test_a_daemon_goes_on_when_its_terminal_closes(host: Host) -> None:
     node = Node(host, "auto")
     terminal = host.converse([sys.executable, "-c", ON_A_TERMINAL])
-    wait_for("it has its socket", control_socket(host).exists, 30)
+    wait_for("the daemon answers", lambda: daemon_answers(host), 30)
     wait_for("it is healthy", lambda: node.call("status")["healthy"], 30)
     terminal.communicate()
     node.call("new-mesh", name="home")

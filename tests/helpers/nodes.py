@@ -129,6 +129,15 @@ def ask_daemon(host: Host, command: str, **arguments: object) -> Any:
     return call(control_socket(host), command, arguments, GENEROUS)
 
 
+def daemon_answers(host: Host) -> bool:
+    """The file of the control socket proves nothing: it exists a moment before the daemon listens."""
+    try:
+        ask_daemon(host, "status", mesh=None)
+    except LocalError:
+        return False
+    return True
+
+
 class Node:
     """A host with a daemon. Its role is set to `peer`, so it stays a peer whatever a test does to its network."""
 
