@@ -192,11 +192,7 @@ class Node:
     def answers(self) -> bool:
         assert self.daemon is not None
         assert self.daemon.running, f"the daemon of {self.name} ended:\n{self.log()}"
-        try:
-            self.call("status", mesh=None)
-        except LocalError:
-            return False
-        return True
+        return daemon_answers(self.host)
 
     def log(self) -> str:
         return self._log.read_text()
