@@ -183,6 +183,9 @@ def _redirect_containers(layout: Layout) -> Chains:
         yield "own_container_queries", "nat hook output priority -110", [to_daemon]
         # A query from a bridge that this table does not list yet must not leave the host. The container asks again.
         yield "stray_container_queries", "filter hook forward priority filter - 20", [f"{_FOR_CONTAINER_DNS} drop"]
+        # The daemon listens at a bridge only after this table lists it. A refusal would end the container's lookup.
+        refusal = f"icmp type destination-unreachable ct original ip daddr {CONTAINER_DNS}"
+        yield "refused_container_queries", "filter hook output priority filter - 20", [f"{refusal} drop"]
 
 
 def _mark_arriving(layout: Layout) -> Chains:

@@ -130,6 +130,22 @@ def test_a_bridge_is_served_whenever_it_exists(town) -> None:
         sh(town.server.host, "ip link delete br-project")
 
 
+def test_no_query_is_refused_while_the_daemon_does_not_listen_at_a_bridge(town) -> None:
+    """A resolver repeats a query that was lost, but gives up at once on a refusal."""
+    job, server = town.world.host("early-job"), town.server.host
+    add_bridge(server, "br-early", 21)
+    attach(job, server, "br-early", 21)
+    finds(job, "gate.home.smeg", town.address)
+    # A new bridge is in the table before the daemon listens there. The death of the daemon makes that moment last.
+    town.server.kill9()
+    for asker in (job, server):
+        said = asker.run(["dig", f"@{CONTAINER_DNS}", "+tries=1", "+time=1", "gate.home.smeg"], check=False).stdout
+        assert "timed out" in said
+    town.server.start()
+    finds(job, "gate.home.smeg", town.address)
+    sh(server, "ip link delete br-early")
+
+
 def gets_nothing(neighbour: Host, *addresses: object) -> bool:
     direct = (dig(neighbour, "gate.home.smeg", "-p", str(DNS_PORT), server=address) for address in addresses)
     return dig(neighbour, "gate.home.smeg") == NO_ANSWER and set(direct) == {NO_ANSWER}
