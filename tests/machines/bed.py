@@ -88,6 +88,11 @@ def open_bed(release: int, *, client_names: bool = False) -> Iterator[Bed]:
     try:
         bed.router.start()
         yield bed
+    except (Exception, pytest.fail.Exception):
+        # A test that opens a bed itself has closed it by the time of its report.
+        for name, text in bed.describe():
+            print(f"--- machine {name}\n{text}")
+        raise
     finally:
         OPEN_BEDS.remove(bed)
         bed.router.close()
