@@ -131,7 +131,7 @@ def _check_listening(path: Path) -> None:
     except (FileNotFoundError, NotADirectoryError):
         raise _not_running(path, "does not exist") from None
     except ConnectionRefusedError:
-        raise _not_running(path, "is left over from a process that died") from None
+        raise _not_running(path, "exists, but no process listens there") from None
     except OSError as error:
         message = f"cannot reach {path}: {error.strerror}"
         raise LocalError("control-failed", message, "check the path") from error
