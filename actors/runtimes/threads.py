@@ -1,7 +1,10 @@
 """The runtime of the daemon, with real clocks and random numbers from the operating system.
 
-Pykka runs each actor on a thread of its own (`ActorThread`). One more thread waits for all sockets and timers, and
-sends the actors `Readable` and `Tick` (`Poller`).
+Pykka runs each actor on a thread of its own (`ActorThread`). That thread waits in one `epoll` for the actor's messages,
+sockets and deadline, and turns the last two into `Readable` and `Tick`.
+
+Waking a thread costs more than sending a heartbeat. So while the Gossip actor is idle, the actors in `HELPERS` handle
+its next few messages on their own thread. A lock keeps two threads from running one actor at the same time.
 """
 
 from __future__ import annotations
@@ -16,37 +19,53 @@ from math import inf
 
 import pykka
 
-from actors.runtimes.address import Address, Addressable, Work
+from actors.runtimes.address import ActorKind, Address, Addressable, Work
 from actors.runtimes.inbox import WaitingMessages
 from actors.runtimes.logs import log
 from smeg.core import Message
-from smeg.edges.system.timer import Timer
 from smeg.errors import LocalError
 from smeg.messages import Readable, Tick
 
 MAX_WAIT = 3600.0
-"""Seconds that the poller waits at most."""
-ONE_SHOT = select.EPOLLIN | select.EPOLLONESHOT
+"""Seconds that a thread waits at most."""
+HELPERS = frozenset({ActorKind.HEARTBEAT, ActorKind.PATHS})
+"""These actors never block, so their messages for Gossip can wait until they have handled their own. They lose nothing
+if Gossip hangs on their thread, because they cannot work without it."""
+MAX_HELPED_MESSAGES = 4
+"""If more messages wait for Gossip, its own thread handles them."""
+
+
+class _ThisThread(threading.local):
+    is_helper = False
+    to_help: ThreadInbox | None = None
+    """The inbox of Gossip, if this thread has put a message into it without waking its thread."""
+
+
+_this_thread = _ThisThread()
 
 
 class ThreadInbox:
-    """Passes messages to the thread of one actor. See `address.Address`."""
+    """Passes messages to one actor. See `address.Address`."""
 
-    def __init__(self, poller: Poller) -> None:
+    def __init__(self, actor: Addressable) -> None:
         self.actor_id = 0
         self.alive = True
-        self.tick_pending = False
-        """Whether a `Tick` is in the inbox. The actor sets its next deadline after it has handled that."""
-        self.thread: pykka.ActorRef[ActorThread] | None = None
-        """None until the actor is started."""
-        self._poller = poller
+        self._actor = actor
+        self._running = threading.Lock()
+        """Held by the thread that runs the actor."""
+        self._deadline = inf
+        self._watched: tuple[int, ...] = ()
+        self._epoll = select.epoll()
         self._lock = threading.Lock()
+        """Guards the attributes below."""
         self._inbox = WaitingMessages()
-        self._is_awake = False
-        """Whether the thread will look into the inbox without being woken."""
+        self._wake_up: int | None = None
+        """An eventfd. None until the actor is started."""
+        self._sleeps_until = -inf
+        """When the actor's thread wakes up by itself. `-inf` while it is awake."""
         self._taken = 0
         self._handling: tuple[str, int] | None = None
-        """The type of the message that was taken and is not done, and the processor clock of the actor's thread."""
+        """The type of the message that was taken and is not done, and the CPU clock of the thread that handles it."""
 
     @property
     def waiting(self) -> int:
@@ -59,7 +78,7 @@ class ThreadInbox:
 
     @property
     def work(self) -> Work | None:
-        # The clock ends with its thread, which cannot get past `done` meanwhile.
+        # The clock ends with its thread, which cannot finish the message meanwhile.
         with self._lock:
             if self._handling is None:
                 return None
@@ -67,39 +86,103 @@ class ThreadInbox:
             return Work(self._taken, message, time.clock_gettime(clock))
 
     def tell(self, message: Message) -> None:
-        if self.thread is None or not self.alive:
+        if self._wake_up is None or not self.alive:
             return
         with self._lock:
             self._inbox.put(message)
-            was_awake, self._is_awake = self._is_awake, True
-        if not was_awake:
-            # Pykka's own queue only wakes the thread, once for each burst of messages.
-            with suppress(pykka.ActorDeadError):
-                self.thread.tell(None)
-
-    def take(self) -> Message | None:
-        """The next message, which the actor is about to handle. After None, the next message wakes the thread."""
-        with self._lock:
-            if not self._inbox:
-                self._is_awake = False
-                return None
-            message = self._inbox.take()
-            self._taken += 1
-            self._handling = type(message).__name__, time.pthread_getcpuclockid(threading.get_ident())
-        if isinstance(message, Tick):
-            self.tick_pending = False
-        return message
-
-    def done(self) -> None:
-        """The actor has handled the message."""
-        with self._lock:
-            self._handling = None
+        if self._actor.kind is ActorKind.GOSSIP and _this_thread.is_helper and _this_thread.to_help in (None, self):
+            _this_thread.to_help = self
+        else:
+            self.wake_by(0.0)
 
     def arm(self, deadline: float | None) -> None:
-        self._poller.arm(self, deadline)
+        self._deadline = inf if deadline is None else deadline
 
     def watch(self, descriptors: tuple[int, ...]) -> None:
-        self._poller.watch(self, descriptors)
+        for each in self._watched:
+            # The descriptor may be closed already.
+            with suppress(OSError):
+                self._epoll.unregister(each)
+        self._watched = descriptors
+        for each in descriptors:
+            self._epoll.register(each, select.EPOLLIN)
+
+    def open(self) -> None:
+        """Accept messages from now on."""
+        self._wake_up = os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
+        # Each write is an edge, so nobody has to read it.
+        self._epoll.register(self._wake_up, select.EPOLLIN | select.EPOLLET)
+
+    def run(self) -> None:
+        """Run the actor on this thread until it has ended."""
+        assert self._wake_up is not None, "the inbox is open"
+        _this_thread.is_helper = self._actor.kind in HELPERS
+        while self.alive:
+            ready = self._wait()
+            with self._running:
+                self._add_events(ready)
+                self._handle_waiting()
+            if (gossip := _this_thread.to_help) is not None:
+                _this_thread.to_help = None
+                gossip.help()
+        with self._running:
+            self._epoll.close()
+            os.close(self._wake_up)
+
+    def help(self) -> None:
+        """Run the actor on the calling thread if it is idle and has little to do. Leave the rest to its own thread."""
+        if self.waiting <= MAX_HELPED_MESSAGES and self._running.acquire(blocking=False):
+            try:
+                self._handle_waiting()
+            finally:
+                self._running.release()
+        self.wake_by(self._deadline if self.alive and not self.waiting else 0.0)
+
+    def wake_by(self, at: float) -> None:
+        """Wake the actor's thread, unless it will look at the inbox and the deadline by this time anyway."""
+        with self._lock:
+            if at < self._sleeps_until and self._wake_up is not None:
+                self._sleeps_until = -inf
+                os.eventfd_write(self._wake_up, 1)
+
+    def _wait(self) -> list[tuple[int, int]]:
+        """Wait for a message, a descriptor or the deadline. Returns the events of `epoll`."""
+        with self._lock:
+            until = self._sleeps_until = self._deadline if self.alive and not self._inbox else -inf
+        seconds = min(until - time.monotonic(), MAX_WAIT)
+        ready = self._epoll.poll(max(0.0, seconds)) if seconds > 0 or self._watched else []
+        with self._lock:
+            self._sleeps_until = -inf
+        return ready
+
+    def _add_events(self, ready: list[tuple[int, int]]) -> None:
+        readable = frozenset(each for each, _ in ready if each in self._watched)
+        with self._lock:
+            if self._deadline <= time.monotonic():
+                self._deadline = inf
+                self._inbox.put(Tick())
+            if readable:
+                self._inbox.put(Readable(readable))
+
+    def _handle_waiting(self) -> None:
+        """Handle the messages that wait now. Sockets and the deadline have their turn before later ones."""
+        clock = time.pthread_getcpuclockid(threading.get_ident())
+        for _ in range(self.waiting):
+            if (gossip := _this_thread.to_help) is not None:
+                # This thread has more work of its own.
+                _this_thread.to_help = None
+                gossip.wake_by(0.0)
+            with self._lock:
+                if not self.alive or not self._inbox:
+                    return
+                message = self._inbox.take()
+                self._taken += 1
+                self._handling = type(message).__name__, clock
+            try:
+                self._actor.receive(message)
+            finally:
+                with self._lock:
+                    self._handling = None
 
 
 class ActorThread(pykka.ThreadingActor):
@@ -107,104 +190,17 @@ class ActorThread(pykka.ThreadingActor):
 
     use_daemon_thread = True
 
-    def __init__(self, actor: Addressable, inbox: ThreadInbox, poller: Poller) -> None:
+    def __init__(self, inbox: ThreadInbox) -> None:
         super().__init__()
-        self._actor = actor
         self._inbox = inbox
-        self._poller = poller
 
-    def on_receive(self, _: None) -> None:
-        inbox = self._inbox
-        while inbox.alive and (message := inbox.take()) is not None:
-            try:
-                self._actor.receive(message)
-            finally:
-                inbox.done()
-            if not inbox.alive:
-                self.stop()
-            elif isinstance(message, Readable):
-                self._poller.watch_again(inbox, message.descriptors)
-
-
-class Poller:
-    """The one thread that waits for descriptors and deadlines. It only sends messages. Any thread may call the
-    methods."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._deadlines: dict[ThreadInbox, float] = {}
-        self._owners: dict[int, ThreadInbox] = {}
-        """The actor that watches each descriptor."""
-        self._timer = Timer()
-        self._wakes_at = inf
-        """The earliest deadline, to which the timer is set."""
-        self._epoll = select.epoll()
-        self._epoll.register(self._timer.descriptor, select.EPOLLIN)
-        threading.Thread(target=self._run, name="poller", daemon=True).start()
-
-    def arm(self, address: ThreadInbox, deadline: float | None) -> None:
-        """Send one `Tick` at this time, in monotonic seconds, and none at the time that was set before."""
-        with self._lock:
-            before = self._deadlines.pop(address, inf)
-            if deadline is None or address.tick_pending:
-                deadline = inf
-            else:
-                self._deadlines[address] = deadline
-            if deadline != before and min(deadline, before) <= self._wakes_at:
-                self._set_timer()
-
-    def _set_timer(self) -> None:
-        self._wakes_at = min(self._deadlines.values(), default=inf)
-        self._timer.set(max(0.0, min(self._wakes_at - time.monotonic(), MAX_WAIT)))
-
-    def watch(self, address: ThreadInbox, descriptors: tuple[int, ...]) -> None:
-        """Send a `Readable` when one of these descriptors can be read, and then none until `watch_again`."""
-        with self._lock:
-            for each in [each for each, owner in self._owners.items() if owner is address]:
-                del self._owners[each]
-                # The descriptor may be closed already.
-                with suppress(OSError):
-                    self._epoll.unregister(each)
-            for each in descriptors:
-                self._owners[each] = address
-                self._epoll.register(each, ONE_SHOT)
-
-    def watch_again(self, address: ThreadInbox, descriptors: frozenset[int]) -> None:
-        """The actor has read what it wanted from these descriptors."""
-        with self._lock:
-            for each in descriptors:
-                if self._owners.get(each) is address:
-                    self._epoll.modify(each, ONE_SHOT)
-
-    def _run(self) -> None:
-        while True:
-            readable: dict[ThreadInbox, set[int]] = {}
-            for each, _ in self._epoll.poll():
-                if each == self._timer.descriptor:
-                    for address in self._due():
-                        address.tell(Tick())
-                elif (owner := self._owners.get(each)) is not None:
-                    readable.setdefault(owner, set()).add(each)
-            for address, descriptors in readable.items():
-                address.tell(Readable(frozenset(descriptors)))
-
-    def _due(self) -> list[ThreadInbox]:
-        """The actors whose deadline has come."""
-        with self._lock:
-            now = time.monotonic()
-            due = [address for address, deadline in self._deadlines.items() if deadline <= now]
-            for address in due:
-                del self._deadlines[address]
-                address.tick_pending = True
-            self._set_timer()
-        return due
+    def on_start(self) -> None:
+        self._inbox.run()
+        self.stop()
 
 
 class ThreadedRuntime:
     """See `runtime.Runtime`."""
-
-    def __init__(self) -> None:
-        self._poller = Poller()
 
     def now(self) -> float:
         return time.monotonic()
@@ -219,12 +215,13 @@ class ThreadedRuntime:
         return os.urandom(size)
 
     def address(self, actor: Addressable) -> ThreadInbox:
-        return ThreadInbox(self._poller)
+        return ThreadInbox(actor)
 
     def start(self, actor: Addressable) -> Address:
         inbox = actor.address
         assert isinstance(inbox, ThreadInbox), "this runtime has made it"
-        inbox.thread = ActorThread.start(actor, inbox, self._poller)
+        inbox.open()
+        ActorThread.start(inbox)
         return inbox
 
     def failed(self, name: str, failure: Exception) -> None:
