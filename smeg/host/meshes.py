@@ -86,6 +86,9 @@ class HostMeshes:
                 mesh.members, mesh.annexes = facts.members, facts.annexes
             case m.MeshStarted():
                 self._mesh(message.mesh).name = message.name
+            case m.Ipv4MtusChanged():
+                mesh = self._mesh(message.mesh)
+                mesh.on_host = replace(mesh.on_host, mtus=message.mtus)
             case m.FilterWanted() if message.filter is not None:
                 self._update(self._mesh(message.mesh), message)
             case m.InterfaceReady() | m.RoutesChanged() | m.StaticClientsServed() | m.ForwardingNeeded():

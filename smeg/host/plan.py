@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from ipaddress import IPv4Network, IPv6Network
 
 from smeg.host.forwarding import ForwardingPlan
@@ -19,6 +19,7 @@ from smeg.model.kernel_routing import (
     LOCAL_TABLE,
     MAIN_TABLE,
     METRIC,
+    MTU_METRIC,
     UNMARKED_TABLE,
     Network,
 )
@@ -71,14 +72,29 @@ def _at_boot(layout: Layout) -> Filter | None:
 def _ipv4_routes(layout: Layout) -> Iterator[HostRoute]:
     shared: dict[Network, str] = {}
     for mesh in layout.meshes:
-        own = (mesh.address.network if mesh.address is not None else None, mesh.phones)
-        yield from (HostRoute(MAIN_TABLE, each, mesh.interface, METRIC) for each in own if each is not None)
+        yield from (HostRoute(MAIN_TABLE, each, mesh.interface, METRIC) for each in _own_networks(mesh))
         exit_ = [_EVERYTHING[4]] if mesh.has_ipv4_exit and 4 in layout.kept_in else []
         # If two meshes have the same network, the first one counts.
         shared = dict.fromkeys((each for each in (*exit_, *mesh.shared) if each.version == 4), mesh.interface) | shared
     yield from (HostRoute(UNMARKED_TABLE, network, interface, METRIC) for network, interface in shared.items())
+    for mesh in layout.meshes:
+        yield from _mtu_routes(mesh, shared)
     for mesh, address in layout.own_in_ranges():
         yield HostRoute(LOCAL_TABLE, IPv4Network(address), mesh.interface, METRIC, "local")
+
+
+def _mtu_routes(mesh: MeshOnHost, shared: Mapping[Network, str]) -> Iterator[HostRoute]:
+    """These routes change only the MTU, never the interface. So there is none for a destination that is not routed into
+    this mesh, such as that of an outdated measurement. `shared` has the interface of each subnet and of the exit."""
+    for network, mtu in mesh.mtus:
+        if shared.get(network) == mesh.interface:
+            yield HostRoute(UNMARKED_TABLE, network, mesh.interface, MTU_METRIC, mtu=mtu)
+        elif any(map(network.subnet_of, _own_networks(mesh))):
+            yield HostRoute(MAIN_TABLE, network, mesh.interface, MTU_METRIC, mtu=mtu)
+
+
+def _own_networks(mesh: MeshOnHost) -> Iterator[IPv4Network]:
+    return filter(None, (mesh.address.network if mesh.address is not None else None, mesh.phones))
 
 
 def _routes_without_exit(layout: Layout) -> Iterator[HostRoute]:

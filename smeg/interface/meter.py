@@ -4,16 +4,19 @@ While this host exchanges packets with a member, it sends the member an echo req
 kernel answers, whatever else runs there. `smeg/paths/evidence/path_size.py` adds larger requests. If these get no
 answer,
 
-- the routes to and through the member get a smaller MTU (`smeg/interface/route_sizes.py`);
+- the routes to and through the member get a smaller MTU (`smeg/interface/route_sizes.py`). Those of IPv4 belong to
+  the Host actor, which gets `Ipv4MtusChanged`;
 - and if even the smallest MTU is too large, `PathsMeasured` makes `smeg/paths/agreements/tcp_fallback.py` move the
   tunnel to TCP, if the member is a live peer or a relay of this node.
+
+The path to a device is measured in the same way, but only for the MTU of its routes.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Container, Iterable, Mapping
-from ipaddress import IPv6Network
+from collections.abc import Collection, Container, Iterable, Mapping
+from ipaddress import IPv4Network, IPv6Address, IPv6Network
 from itertools import count
 from math import inf
 from statistics import median_high
@@ -22,14 +25,17 @@ from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.core import Message
+from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import Route
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.interface.route_sizes import route_sizes
+from smeg.interface.route_sizes import device_routes, ipv4_sizes, route_sizes
 from smeg.interface.underlay import Underlay
 from smeg.model.interface import Quality, Table
 from smeg.model.tracked_map import changed_keys
 from smeg.paths.evidence.path_size import MIN_MTU, SMALL, PathSize
+from smeg.paths.evidence.traffic import longest_matches
 from smeg.schedule import Schedule
 
 ECHO_INTERVAL = 5.0
@@ -65,6 +71,8 @@ class PathMeter:
         self._member_sizes: Mapping[NodeKey, int] = {}
         self._route_sizes: Mapping[tuple[Table, IPv6Network], int] | None = None
         """The MTUs that the routes were given last. None if they may still have those of an earlier daemon."""
+        self._ipv4_sizes: tuple[tuple[IPv4Network, int], ...] = ()
+        self._devices: Collection[Route] = ()
         self._mesh = planner.view.mesh
         self._host_reply_at = inf
         self._ways: Mapping[NodeKey, object] = {}
@@ -74,12 +82,15 @@ class PathMeter:
         """The interface was opened. It may be another one than before."""
         self._route_sizes = None
 
-    def used(self, members: Iterable[NodeKey], now: float) -> None:
-        """This host exchanges packets with these members. If only small packets get through to one that uses a relay,
-        the path to the relay may be the reason, so it is measured, too."""
-        relayed = self._planner.relayed
+    def used(self, members: Iterable[NodeKey], addresses: Collection[IPv6Address], now: float) -> None:
+        """This host exchanges packets with these members, and with the devices among these addresses. If only small
+        packets get through to a member that uses a relay, the path to the relay may be the reason, so it is measured,
+        too."""
+        view, relayed = self._planner.view, self._planner.relayed
         relays = {relayed[key] for key in self._paths.small_packets_only() & relayed.keys()}
-        self._paths.used({*members, *relays}, self._planner.view.mtu, now, relayed)
+        self._devices = device_routes(view, self._interface.planned)
+        devices = longest_matches(addresses, self._devices)
+        self._paths.used([*{*members, *relays}, *devices], view.mtu, now, relayed)
 
     def restart(self, members: Container[NodeKey]) -> None:
         """Packets to these members may take other paths from now on."""
@@ -109,18 +120,21 @@ class PathMeter:
         # The routes may have changed, too. That is checked with each request.
         if (echoes and self._route_sizes != {}) or self._paths.sizes() != self._member_sizes:
             self._limit_routes()
-        out.append(m.PathsMeasured(self._mesh, self._paths.quality()))
-        return out
+        members = self._planner.view.members
+        quality = {key: each for key, each in self._paths.quality().items() if key in members}
+        return [*out, m.PathsMeasured(self._mesh, quality), m.Ipv4MtusChanged(self._mesh, self._ipv4_sizes)]
 
     def _send(self, echo: Echo) -> None:
         member = self._planner.view.members.get(echo.to)
         if member is not None:
             self._underlay.echo(self._interface.name, member.address, echo.number, echo.size)
+        elif any(route.via == echo.to for route in self._devices):
+            self._underlay.echo(self._interface.name, overlay_address(self._mesh, echo.to), echo.number, echo.size)
 
     def _read_replies(self) -> list[Message]:
         out: list[Message] = []
         for address, number, seconds in self._underlay.echoes():
-            key = self._planner.view.members.at(address)
+            key = self._planner.view.members.at(address) or min(longest_matches([address], self._devices), default=None)
             if key is not None and number == HOST_PING:
                 out.append(m.HostProbeAnswered(self._mesh, key))
             elif key is not None:
@@ -131,7 +145,8 @@ class PathMeter:
         state = self._interface.without_peers()
         if state is not None:
             self._member_sizes = self._paths.sizes()
-            sizes = route_sizes(self._planner.view, state, self._member_sizes)
+            self._ipv4_sizes = ipv4_sizes(self._planner.view, self._member_sizes, self._devices)
+            sizes = route_sizes(self._planner.view, state, self._member_sizes, self._devices)
             if sizes != self._route_sizes and self._interface.limit_packet_sizes(sizes):
                 self._route_sizes = sizes
 

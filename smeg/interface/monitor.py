@@ -305,7 +305,7 @@ class TunnelMonitor:
         addresses = self._underlay.recent_addresses(interface.name)
         active = members_at(addresses, view)
         in_use = active | next_hops_to(addresses, view)
-        self._meter.used(in_use, now)
+        self._meter.used(in_use, addresses, now)
         is_quiet = not addresses and self._underlay.traffic_descriptor() is not None
         keepalives = interface.take_keepalive_counts()
         answered = self._searches.update(stats, now, planner.tunnels_to(active), keepalives, is_quiet)

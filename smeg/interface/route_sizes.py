@@ -1,35 +1,62 @@
-"""Finds the kernel routes that need a smaller MTU: those to a member, and those to the networks beyond it."""
+"""Finds the kernel routes that need a smaller MTU: those to a member, and those to the networks beyond it.
+
+The same holds for a device that has its tunnel with this node. Its WireGuard key takes the place of a member's key.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from ipaddress import IPv6Network
+from ipaddress import IPv4Network, IPv6Network
 
-from smeg.documents.addresses import host_prefix, overlay_prefix
+from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.model.interface import InterfaceState, Table
+from smeg.documents.records import Route
+from smeg.model import ipv4
+from smeg.model.interface import InterfaceState, Table, WgPeer
 from smeg.model.load_sharing import OVERLAY_BITS
+from smeg.paths.evidence.traffic import ipv4_routes, member_routes
 from smeg.paths.view import View
 
 
+def device_routes(view: View, peers: Mapping[bytes, WgPeer]) -> list[Route]:
+    """The routes to the devices among these peers of the interface, in both families."""
+    keys = (client.wireguard for client in view.static_clients if client.wireguard in peers)
+    devices = (key for key in keys if view.members.with_wireguard(key) is None)
+    return [Route(prefix, NodeKey(key)) for key in devices for prefix in peers[key].allowed_ips]
+
+
+def ipv4_sizes(
+    view: View, sizes: Mapping[NodeKey, int], devices: Iterable[Route] = ()
+) -> tuple[tuple[IPv4Network, int], ...]:
+    """The MTU by IPv4 destination, sorted. The arguments are those of `route_sizes`."""
+    if not sizes:
+        return ()
+    members = (Route(view.ipv4_addresses[key], key) for key in sizes if key in view.ipv4_addresses)
+    routes = (route for route in (*members, *ipv4_routes(view), *devices) if route.via in sizes)
+    mtus = {ipv4.plain(route.prefix): sizes[route.via] for route in routes}
+    return tuple(sorted((network, mtu) for network, mtu in mtus.items() if isinstance(network, IPv4Network)))
+
+
 def route_sizes(
-    view: View, device: InterfaceState, sizes: Mapping[NodeKey, int]
+    view: View, device: InterfaceState, sizes: Mapping[NodeKey, int], devices: Iterable[Route] = ()
 ) -> dict[tuple[Table, IPv6Network], int]:
-    """The MTU by route. `device` is what the interface looks like. `sizes` has the largest packet that gets through to
-    each member, in bytes."""
+    """The MTU by IPv6 route. `device` is what the interface looks like. `sizes` has the path MTU of each member, in
+    bytes. `devices` are the `device_routes`."""
+    if not sizes:
+        return {}
     overlay = overlay_prefix(view.mesh)
+    # While this node has a former key, its own packets find the mesh in another table.
+    mesh_tables = (Table.MAIN, Table.OWN) if overlay in device.own_routes else (Table.MAIN,)
     mtus = {
-        (Table.MAIN, host_prefix(view.members[key].address)): size for key, size in sizes.items() if key in view.members
+        (table, route.prefix): sizes[route.via]
+        for route in (*member_routes(view, sizes), *view.routes, *view.own_routes, *devices)
+        if route.via in sizes and route.prefix.subnet_of(overlay)
+        for table in mesh_tables
     }
-    if not mtus:
-        return mtus
     in_kernel = {(table, prefix) for table in Table for prefix in device.routes_in(table)}
     for routes, tables in ((view.routes, (Table.MAIN, Table.UNMARKED)), (view.own_routes, (Table.OWN,))):
         for route in routes:
-            if route.via not in sizes:
-                continue
-            if route.prefix.subnet_of(overlay):
-                mtus[Table.MAIN, route.prefix] = sizes[route.via]
+            if route.via not in sizes or route.prefix.subnet_of(overlay):
                 continue
             for kernel_route in ((table, prefix) for prefix in _enclosing(route.prefix) for table in tables):
                 if kernel_route in in_kernel:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import Enum
+from ipaddress import IPv4Network
 
 from msgspec import Struct, field
 
@@ -58,6 +59,13 @@ class PathsMeasured(Struct, frozen=True):
 
     mesh: str
     paths: Mapping[NodeKey, Quality]
+
+
+class Ipv4MtusChanged(Struct, frozen=True):
+    """The IPv4 destinations whose path MTU is below the MTU of the interface, each with that path MTU."""
+
+    mesh: str
+    mtus: tuple[tuple[IPv4Network, int], ...]
 
 
 class PathsChanged(Struct, frozen=True):

@@ -73,6 +73,8 @@ class MeshOnHost(Struct, frozen=True):
     """Whether the daemon listens here for the queries of those who use this host as their exit."""
     has_dns_stand_in: bool = False
     """Whether `ANY_DNS_SERVER` leads to another exit, because the daemon of an exit in use is down."""
+    mtus: tuple[tuple[IPv4Network, int], ...] = ()
+    """The IPv4 destinations whose path MTU is below the MTU of the interface."""
 
 
 class HostLink(Struct, frozen=True):
@@ -146,6 +148,8 @@ class HostRoute(Struct, frozen=True):
     """Empty for an unreachable route."""
     metric: int
     kind: RouteKind = "unicast"
+    mtu: int = 0
+    """In bytes; 0 for that of the interface."""
 
 
 class HostPlan(Struct, frozen=True):

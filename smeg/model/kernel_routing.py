@@ -27,6 +27,8 @@ OVERLAY_TABLE = DIRECT_MARK + (1 << 24)
 METRIC = 512
 """The metric of the routes. Routes to directly connected networks (256) take precedence over them, and they take
 precedence over default routes from router advertisements (1024)."""
+MTU_METRIC = METRIC - 1
+"""The metric of additional routes that take precedence over others and have a path MTU."""
 DEAD_END = "smeg_dead_end"
 """The name of an interface that leads nowhere. It does not begin like those of the meshes."""
 DEAD_END_METRIC = 4_100_000_000

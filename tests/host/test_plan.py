@@ -14,7 +14,7 @@ from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN
 from smeg.model.exits import ExitSwitch
 from smeg.model.forwarding import Mode
 from smeg.model.host_plan import HostFacts, HostLink, HostPlan
-from smeg.model.kernel_routing import MAIN_TABLE
+from smeg.model.kernel_routing import MAIN_TABLE, METRIC
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
 from smeg.replacing import replace
@@ -173,3 +173,19 @@ def test_a_peer_with_gossip_at_port_443_still_reaches_web_servers_in_shared_netw
     rules = {rule for layout in layouts for rule in ipv6_rules(layout, [443, 51800])}
     assert {rule.source_port for rule in rules} >= {443, 51800}
     assert {rule.destination_port for rule in rules if rule.destination_port} == {51800}
+
+
+def test_a_path_mtu_gets_a_route_wherever_the_destination_leads_into_its_mesh() -> None:
+    destinations = [LAN, FAR_LAN, *map(IPv4Network, ("0.0.0.0/0", "10.7.0.9/32", "10.7.130.0/24", "10.8.192.1/32"))]
+    mtus = {HOME.interface: 1300, WORK.interface: 1360}
+    for case in (random_case(Random(seed)) for seed in range(16)):
+        meshes = (replace(mesh, mtus=tuple((to, mtus[mesh.interface]) for to in destinations)) for mesh in case.meshes)
+        usual, narrow = case.plan(), replace(case, meshes=tuple(meshes)).plan()
+        added = {
+            replace(route, prefix=to, metric=METRIC - 1, mtu=mtus[route.interface])
+            for route in usual.routes
+            if route.interface in mtus and route.kind == "unicast"
+            for to in destinations
+            if to == route.prefix or (route.table == MAIN_TABLE and to.subnet_of(route.prefix))
+        }
+        assert narrow == replace(usual, routes=usual.routes | added)

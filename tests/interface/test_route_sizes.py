@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv6Address, IPv6Network
+from ipaddress import IPv4Network, IPv6Address, IPv6Network
 
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.addresses import host_prefix
+from smeg.documents.addresses import host_prefix, overlay_address
+from smeg.documents.certificates import FormerKey
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.interface.desired_state import desired_state
-from smeg.interface.route_sizes import route_sizes
+from smeg.interface.route_sizes import device_routes, ipv4_sizes, route_sizes
 from smeg.model import ipv4
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.static_clients import NEVER, StaticClient
 from smeg.model.interface import Table
 from smeg.paths.evidence.traffic import members_at, next_hops_to
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK
-from tests.paths.sample_members import everybody, no_endpoints, peers, view_of
+from tests.paths.sample_members import MESH, everybody, no_endpoints, peers, view_of
 
 OWN, *OTHERS = peers()
 PARTS = st.builds(
@@ -73,3 +76,67 @@ def test_ipv4_traffic_counts_for_the_member_with_the_address_or_the_shared_netwo
     view = replace(view_of(OWN), ipv4=tuple(Route(ipv4.read(prefix), via) for prefix, via in vias.items()))
     for address, expected in (("10.7.0.9", {owner}), ("192.168.1.20", {sharing}), ("10.7.0.1", set())):
         assert members_at([IPv6Address(f"::ffff:{address}")], view) == expected
+
+
+OWNER, ROUTER, EXIT, PEER = OTHERS[:4]
+OWN_PHONE, FAR_PHONE = NodeKey(b"o" * 32), NodeKey(b"f" * 32)
+
+
+def address_of(wireguard: bytes) -> IPv6Network:
+    return host_prefix(overlay_address(MESH.id, wireguard))
+
+
+WITH_IPV4 = replace(
+    view_of(OWN),
+    ipv4_addresses={OWNER: ipv4.read("10.7.0.9/32")},
+    ipv4=(
+        Route(ipv4.read("10.7.130.0/24"), ROUTER),
+        Route(ipv4.read("192.168.1.0/24"), ROUTER),
+        Route(ipv4.EVERYTHING, EXIT),
+    ),
+    routes=(Route(address_of(FAR_PHONE), PEER, True),),
+    static_clients=(StaticClient("phone", OWN_PHONE, NEVER, DeviceDetails(OWN_PHONE)),),
+    device_ipv4={address_of(OWN_PHONE): ipv4.read("10.7.192.1/32"), address_of(FAR_PHONE): ipv4.read("10.7.192.2/32")},
+)
+IPV4_THROUGH = {
+    OWNER: ["10.7.0.9/32"],
+    ROUTER: ["10.7.130.0/24", "192.168.1.0/24"],
+    EXIT: ["0.0.0.0/0"],
+    PEER: ["10.7.192.2/32"],
+    OWN_PHONE: ["10.7.192.1/32"],
+}
+
+
+@QUICK
+@given(st.dictionaries(st.sampled_from(list(IPV4_THROUGH)), st.integers(1280, 1400)))
+def test_ipv4_destinations_and_devices_get_the_mtu_of_the_tunnel_that_leads_there(sizes: dict[NodeKey, int]) -> None:
+    device = desired_state(WITH_IPV4, no_endpoints)
+    devices = device_routes(WITH_IPV4, device.peers)
+    expected = {IPv4Network(each): size for key, size in sizes.items() for each in IPV4_THROUGH[key]}
+    assert dict(ipv4_sizes(WITH_IPV4, sizes, devices)) == expected
+    ipv6 = route_sizes(WITH_IPV4, device, sizes, devices)
+    assert ipv6.get((Table.MAIN, address_of(OWN_PHONE))) == sizes.get(OWN_PHONE)
+    assert ipv6.get((Table.MAIN, address_of(FAR_PHONE))) == sizes.get(PEER)
+
+
+def test_traffic_to_the_ipv4_internet_or_to_a_device_uses_the_path_to_the_exit_node_or_its_peer() -> None:
+    assert next_hops_to([IPv6Address("::ffff:198.51.100.1")], WITH_IPV4) == {EXIT}
+    assert next_hops_to([IPv6Address("::ffff:10.7.192.2")], WITH_IPV4) == {PEER}
+    assert next_hops_to([address_of(FAR_PHONE)[0]], WITH_IPV4) == {PEER}
+
+
+def test_the_mtu_also_applies_while_both_ends_have_a_former_key() -> None:
+    formers = {OWN: FormerKey(b"1" * 32, 51819, NEVER), OWNER: FormerKey(b"2" * 32, 51819, NEVER)}
+    members = everybody()
+    rekeyed = {
+        key: replace(members[key], certified=replace(members[key].certified, former=former))
+        for key, former in formers.items()
+    }
+    view = replace(view_of(OWN), members=members.change(rekeyed), rekeyed=frozenset(formers))
+    former = address_of(formers[OWNER].wireguard)
+    assert next_hops_to([former[0]], view) == {OWNER}
+    assert route_sizes(view, desired_state(view, no_endpoints), {OWNER: 1300}) == {
+        (table, prefix): 1300
+        for table in (Table.MAIN, Table.OWN)
+        for prefix in (former, host_prefix(members[OWNER].address))
+    }

@@ -167,7 +167,7 @@ def _leads_to_interfaces(rule: RoutingRule) -> bool:
 
 
 def _in_kernel(route: HostRoute, indexes: Mapping[str, int]) -> KernelRoute:
-    return KernelRoute(route.table, route.prefix, indexes.get(route.interface, 0), route.metric, kind=route.kind)
+    return KernelRoute(route.table, route.prefix, indexes.get(route.interface, 0), route.metric, route.mtu, route.kind)
 
 
 def _looks_like_own(address: object) -> bool:

@@ -56,13 +56,13 @@ def read_address(address: nlmsg) -> IPv4Interface | IPv6Interface:
 
 def new_route_message(route: KernelRoute) -> nlmsg:
     """A route outside the main table has the widest scope. So the kernel never looks for a gateway behind it."""
-    metrics = {"attrs": [("RTAX_MTU", route.mtu)]} if route.mtu else None
     scope = "host" if route.kind == "local" else "link" if route.table == MAIN_TABLE else "universe"
-    return route_message(route, scope, type=rtnl.rt_type[route.kind], RTA_METRICS=metrics)
+    return route_message(route, scope, type=rtnl.rt_type[route.kind])
 
 
 def route_message(route: KernelRoute, scope: str = "nowhere", **more: object) -> nlmsg:
-    """In a request to remove a route, the scope `nowhere` stands for any."""
+    """In a request to remove a route, the scope `nowhere` stands for any. The MTU tells IPv4 routes apart that are
+    otherwise equal."""
     return message(
         rtmsg,
         family=FAMILIES[route.prefix.version],
@@ -73,6 +73,7 @@ def route_message(route: KernelRoute, scope: str = "nowhere", **more: object) ->
         RTA_TABLE=route.table,
         RTA_OIF=route.index or None,
         RTA_PRIORITY=route.metric,
+        RTA_METRICS={"attrs": [("RTAX_MTU", route.mtu)]} if route.mtu else None,
         **more,
     )
 

@@ -30,13 +30,11 @@ from smeg.model.kernel_routing import (
     UNMARKED_TABLE,
     KernelRoute,
 )
+from smeg.model.kernel_routing import MTU_METRIC as MTU_METRIC
 from smeg.model.kernel_routing import PROTOCOL as PROTOCOL
 from smeg.model.kernel_routing import own_table as own_table
 from smeg.model.load_sharing import is_part_of_default
 from smeg.replacing import replace
-
-MTU_METRIC = METRIC - 1
-"""The metric of additional routes that take precedence over others and limit the size of packets."""
 
 _settling = Lock()
 """Held while routes move between tables, because each interface moves those of all meshes."""

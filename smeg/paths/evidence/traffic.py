@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from ipaddress import IPV6LENGTH, IPv6Address
 from itertools import chain
 
-from smeg.documents.addresses import host_prefix, overlay_prefix
+from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model.ipv4 import EVERYTHING
@@ -20,17 +20,38 @@ def members_at(addresses: Collection[IPv6Address], view: View) -> frozenset[Node
     networks = (route for route in view.ipv4 if route.prefix.prefixlen > EVERYTHING.prefixlen)
     hosts = set(map(host_prefix, mapped))
     members = (Route(prefix, member) for member, prefix in view.ipv4_addresses.items() if prefix in hosts)
-    return frozenset(owners - {view.own}) | _longest_matches(mapped, chain(members, networks))
+    return frozenset(owners - {view.own}) | longest_matches(mapped, chain(members, networks))
 
 
-def next_hops_to(addresses: Iterable[IPv6Address], view: View) -> frozenset[NodeKey]:
-    """The members through which the addresses outside the mesh are reached."""
+def next_hops_to(addresses: Collection[IPv6Address], view: View) -> frozenset[NodeKey]:
+    """The members through which these addresses are reached: subnet routers, exit nodes, bridges, the peers of
+    devices, and the owners of former addresses."""
     overlay = overlay_prefix(view.mesh)
+    inside = [address for address in addresses if address in overlay]
     outside = [address for address in addresses if address not in overlay]
-    return _longest_matches(outside, (*view.routes, *view.own_routes))
+    to_devices = (route for route in view.routes if route.prefix.subnet_of(overlay))
+    within = chain(to_devices, member_routes(view, view.rekeyed - {view.own}))
+    beyond = chain(view.routes, view.own_routes, ipv4_routes(view))
+    return longest_matches(inside, within) | longest_matches(outside, beyond)
 
 
-def _longest_matches(addresses: Collection[IPv6Address], routes: Iterable[Route]) -> frozenset[NodeKey]:
+def member_routes(view: View, keys: Iterable[NodeKey]) -> Iterator[Route]:
+    """The routes to the IPv6 addresses of these members, including the address of a former key."""
+    for member in filter(None, map(view.members.get, keys)):
+        yield Route(host_prefix(member.address), member.key)
+        if member.key in view.rekeyed and (former := member.certified.former):
+            yield Route(host_prefix(overlay_address(view.mesh, former.wireguard)), member.key)
+
+
+def ipv4_routes(view: View) -> Iterator[Route]:
+    """The routes to the IPv4 destinations beyond members, as mapped prefixes."""
+    yield from view.ipv4
+    for route in view.routes if view.device_ipv4 else ():
+        if route.prefix in view.device_ipv4:
+            yield Route(view.device_ipv4[route.prefix], route.via)
+
+
+def longest_matches(addresses: Collection[IPv6Address], routes: Iterable[Route]) -> frozenset[NodeKey]:
     """The next hop of the longest matching route for each address."""
     if not addresses:
         return frozenset()
