@@ -9,7 +9,9 @@
 # `smeg-cli add` and `upgrade` run the last two on another machine. Relative paths begin at the top of the sources.
 set -eu
 umask 022
-export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+# rustup installs Rust in root's home, which neither sudo nor ssh puts on the PATH.
+rustup=~root/.cargo/bin
+export PATH="$rustup:$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 export PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_INPUT=1
 unset CDPATH
 cd "$(dirname "$0")/../../.."
@@ -71,7 +73,10 @@ need_programs() {
   need_wireguard || echo "note: tunnels need WireGuard in the kernel, or wireguard-go." >&2
 }
 
-pip() { "$folder/bin/python3" -I -m pip --quiet "$@"; }
+# Under the 32-bit personality of a 64-bit kernel the CPU is called armv8l, for which Debian 12's pip finds no wheels.
+personality=
+[ "$(uname -m)" != armv8l ] || personality=linux64
+pip() { $personality "$folder/bin/python3" -I -m pip --quiet "$@"; }
 
 # Builds $folder below the given folder. The environment is new each time, so no package of an earlier version stays.
 # It is not built in /tmp, which is often small, and where some machines do not let programs run.

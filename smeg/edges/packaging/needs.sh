@@ -3,7 +3,7 @@
 # Elsewhere it names them, and fails.
 #
 #   needs.sh programs COMMAND:PACKAGE...  these commands
-#   needs.sh python PYTHON                a Python that can install smegmesh, and a compiler if a package has no wheel
+#   needs.sh python PYTHON                a Python that can install smegmesh, and build tools for packages without a wheel
 #   needs.sh kernel-wireguard             WireGuard in the kernel; this only sets the exit status
 #
 # With --list as the first argument, it installs nothing, and prints lines for `from-source.sh check`.
@@ -25,9 +25,11 @@ install_packages() {
   fi
 }
 
+absent_programs() { for pair; do command -v "${pair%%:*}" >/dev/null || echo "${pair#*:}"; done | sort -u; }
+
 need_programs() {
   # shellcheck disable=SC2046
-  install_packages $(for pair; do command -v "${pair%%:*}" >/dev/null || echo "${pair#*:}"; done | sort -u)
+  install_packages $(absent_programs "$@")
 }
 
 python_says() { $python -c "import platform, sys, sysconfig; print($1)"; }
@@ -41,32 +43,99 @@ need_python() {
     echo "Install a newer one (on Ubuntu 22.04: sudo apt-get install python3.11), and run make with PYTHON=python3.11" >&2
     exit 1
   fi
-  # A Python without ensurepip would make an environment without pip.
-  $python -c 'import ensurepip, venv' 2>/dev/null || install_packages "$(python_package)-venv"
 }
 
-# pip compiles the packages that have no wheel: immutables after Python 3.13, and for processors other than 64-bit x86
-# and arm also cffi, PyNaCl, PyYAML and pyzmq.
-need_compiler() {
-  rare_processor=$(python_says 'sys.maxsize < 2**32 or platform.machine() not in ("x86_64", "aarch64")')
-  compiles=no
-  if [ "$rare_processor" = True ] || [ "$(python_says 'sys.version_info >= (3, 14)')" = True ]; then
-    compiles=yes
-    has_header stdio.h || set -- gcc libc6-dev
-    [ -e "$(python_says 'sysconfig.get_path("include")')/Python.h" ] || set -- "$@" "$(python_package)-dev"
+# Prints x86_64, aarch64, armv7l or i686 if Python can use the wheels for one of these CPUs, or else `other`.
+# A 32-bit system may run on a 64-bit kernel. Raspberry Pi OS has the same Python for ARMv6 and ARMv7.
+python_platform() {
+  case $(python_says 'platform.machine(), sys.maxsize > 2**32, sysconfig.get_config_var("MULTIARCH"), *platform.libc_ver()') in
+    'x86_64 True '*) echo x86_64 ;;
+    'aarch64 True '*) echo aarch64 ;;
+    'armv'[78]'l False '*'hf glibc '* | 'aarch64 False '*'hf glibc '*) echo armv7l ;;
+    'i686 False '*' glibc '* | 'x86_64 False i'*' glibc '*) echo i686 ;;
+    *) echo other ;;
+  esac
+}
+
+# Of the locked Rust packages without a wheel for this platform, prints the one that needs the newest Rust, and that
+# version. This holds for cryptography==51.0.1, orjson==3.13.0 and pydantic-core==2.50.5.
+rust_package() {
+  case $platform in
+    armv7l) is_at_least "$(python_says 'platform.libc_ver()[1]')" 2.31 || echo cryptography 1.85 ;;
+    i686) echo cryptography 1.85 ;;
+    other) echo orjson 1.95 ;;
+  esac
+}
+
+# is_at_least VERSION MINIMUM
+is_at_least() { [ "$(printf '%s\n' "$1" "$2" | sort -V | head -n 1)" = "$2" ]; }
+
+# rust_of_apt [OPTION...] prints the newest Rust in apt's lists, and its packages. Debian 12 has a newer one as rustc-web.
+rust_of_apt() {
+  for suffix in -web ''; do
+    LC_ALL=C apt-cache "$@" policy "rustc$suffix" |
+      sed -n "s/^ *Candidate: \([0-9][0-9.]*\).*/\1 cargo$suffix rustc$suffix/p"
+  done | sort -V | tail -n 1
+}
+
+# The machine's lists may be old or empty. They stay as they are, and apt's hooks do not run.
+rust_of_new_lists() (
+  lists=$(mktemp -d -p /var/tmp)
+  trap 'rm -rf "$lists"' EXIT
+  mkdir "$lists/partial"
+  echo '#clear APT::Update;' >"$lists/apt.conf"
+  set -- -o Dir::State::Lists="$lists" -o Dir::Cache="$lists" -o Acquire::Languages=none -o APT::Sandbox::User="$(id -un)"
+  timeout --verbose 120 apt-get -qq -c "$lists/apt.conf" "$@" update >&2 || true
+  rust_of_apt "$@"
+)
+
+# need_rust PACKAGE VERSION adds Rust to $packages, or refuses if neither the machine nor apt has that version.
+need_rust() {
+  installed=$(rustc --version 2>/dev/null | cut -d ' ' -f 2)
+  if is_at_least "$installed" "$2" && command -v cargo >/dev/null; then return; fi
+  offered=
+  if command -v apt-get >/dev/null; then
+    offered=$(rust_of_apt -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache=)
+    is_at_least "${offered%% *}" "$2" || offered=$(rust_of_new_lists)
   fi
-  if [ "$rare_processor" = True ]; then
-    command -v c++ >/dev/null || set -- "$@" g++
-    command -v pkg-config >/dev/null || set -- "$@" pkg-config
-    has_header ffi.h || set -- "$@" libffi-dev
-    has_header zmq.h || set -- "$@" libzmq3-dev
+  if is_at_least "${offered%% *}" "$2"; then
+    packages="$packages ${offered#* }"
+    return
+  fi
+  problem="$1 has no wheel for this machine, and compiling it needs Rust $2 or later with cargo"
+  problem="$problem (installed: ${installed:-none}${offered:+, in apt: ${offered%% *}}); root can install it from https://rustup.rs"
+  if [ $only_list = yes ]; then echo "missing=$problem"; else echo "$problem" >&2 && exit 1; fi
+}
+
+# pip compiles the packages that have no wheel: immutables after Python 3.13, and on CPUs other than x86-64 and arm64
+# also cffi, msgspec, PyNaCl, PyYAML and pyzmq. Nothing is installed until it is known that all tools can be had.
+need_build_tools() {
+  platform=$(python_platform) packages='' compiles=no
+  # A Python without ensurepip would make an environment without pip.
+  $python -c 'import ensurepip, venv' 2>/dev/null || packages=$(python_package)-venv
+  [ "$(python_says 'sys.version_info < (3, 14)')" = True ] || compiles=yes
+  if [ "$platform" != x86_64 ] && [ "$platform" != aarch64 ]; then
+    compiles=yes
+    packages="$packages $(absent_programs c++:g++ cmake:cmake make:make pkg-config:pkg-config)"
+    has_header ffi.h || packages="$packages libffi-dev"
+    has_header zmq.h || packages="$packages libzmq3-dev"
+  fi
+  if [ $compiles = yes ]; then
+    has_header stdio.h || packages="$packages gcc libc6-dev"
+    [ -e "$(python_says 'sysconfig.get_path("include")')/Python.h" ] || packages="$packages $(python_package)-dev"
+  fi
+  rust=$(rust_package)
+  if [ -n "$rust" ]; then
+    need_rust "${rust% *}" "${rust#* }"
+    has_header openssl/ssl.h || packages="$packages libssl-dev"
   fi
   if [ $only_list = yes ]; then
     echo "compiles=$compiles"
   elif [ $compiles = yes ]; then
     echo "Some Python packages have to be compiled for this Python or this processor, which can take long."
   fi
-  install_packages "$@"
+  # shellcheck disable=SC2086
+  install_packages $packages
 }
 
 # The test runs in a new network namespace, so it leaves nothing behind.
@@ -84,7 +153,7 @@ case $what in
   python)
     python=$*
     need_python
-    need_compiler
+    need_build_tools
     ;;
   kernel-wireguard) has_kernel_wireguard ;;
   *) echo "needs.sh: unknown command: $what" >&2 && exit 2 ;;
