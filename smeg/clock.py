@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from smeg.errors import LocalError
 from smeg.problems.daemon import CLOCK_DIFFERS
@@ -14,10 +14,15 @@ TOLERATED_SKEW = 60
 NTP_ADVICE = "a service such as chrony or systemd-timesyncd keeps it right"
 
 
+def utc_time(seconds: float) -> datetime:
+    """Unlike `datetime.fromtimestamp`, this also works for times after 2038 where `time_t` has 32 bits."""
+    return datetime(1970, 1, 1, tzinfo=UTC) + timedelta(seconds=seconds)
+
+
 def check_clock(wall: int) -> None:
     """Raise `LocalError` (`clock-wrong`) if the clock is certainly behind, for example before NTP has set it."""
     if wall < EARLIEST:
-        shown = datetime.fromtimestamp(max(0, wall), UTC).date()
+        shown = utc_time(max(0, wall)).date()
         message = f"the clock of this host shows {shown}, so other members would reject its signatures"
         hint = f"try again when the clock is right: NTP often sets it a minute after the start, and {NTP_ADVICE}"
         raise LocalError("clock-wrong", message, hint)

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.clock import EARLIEST, check_clock
+from smeg.clock import EARLIEST, check_clock, utc_time
 from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.authority import Authority, create_mesh
@@ -43,3 +43,7 @@ def test_the_refusal_names_the_date_and_a_clock_that_may_be_right_is_believed() 
         check_clock(60)
     check_clock(EARLIEST)
     check_clock(WALL)
+
+
+def test_a_time_after_2038_has_a_date() -> None:
+    assert utc_time(2**32).isoformat() == "2106-02-07T06:28:16+00:00"

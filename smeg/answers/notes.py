@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from datetime import UTC, datetime
 
 from smeg import __version__
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
 from smeg.answers.silences import best_diagnosed, is_confirmed, is_silent_by_gossip, with_finding
 from smeg.answers.wording import first_few, with_and
+from smeg.clock import utc_time
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.membership.name_conflicts import name_keepers
@@ -100,7 +100,7 @@ def by_tcp(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
 def _rules_on_trial(view: MeshView) -> list[Problem]:
     if not (seconds := view.rules_trial_until):
         return []
-    until = datetime.fromtimestamp(seconds, UTC)
+    until = utc_time(seconds)
     message = f"the rules of {view.name} are on trial: the former ones come back at {until:%Y-%m-%d %H:%M:%S} UTC"
     return [RULES_ON_TRIAL.problem(message)]
 
@@ -125,7 +125,7 @@ def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterat
 
 def _paused_exit(policy: RoutePolicy) -> Iterator[Problem]:
     if policy.paused_until:
-        until = datetime.fromtimestamp(policy.paused_until, UTC)
+        until = utc_time(policy.paused_until)
         message = f"the exit is paused: internet traffic leaves this host directly until {until:%Y-%m-%d %H:%M:%S} UTC"
         yield EXIT_PAUSED.problem(message)
 

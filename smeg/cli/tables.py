@@ -19,6 +19,7 @@ from typing import Any, TextIO
 import click
 
 from smeg.cli.sudo import with_sudo_in_text
+from smeg.clock import utc_time
 from smeg.commands.declaration import R
 from smeg.commands.values import ID_SHOWN
 from smeg.decoding import without_shaping
@@ -117,7 +118,11 @@ def local_time(at: object) -> str:
     """A time in seconds since 1970 as the local date and time. Empty if there is none."""
     if not isinstance(at, int) or not 0 < at < 2**33:
         return ""
-    return datetime.fromtimestamp(at).isoformat(" ", "minutes")
+    try:
+        return datetime.fromtimestamp(at).isoformat(" ", "minutes")
+    except OverflowError:
+        # Where `time_t` has 32 bits, the time zone is known only until 2038.
+        return f"{utc_time(at):%Y-%m-%d %H:%M} UTC"
 
 
 def show_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]], optional: Sequence[str] = ()) -> None:

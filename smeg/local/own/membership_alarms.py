@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from datetime import UTC, datetime
 
 from smeg import messages as m
+from smeg.clock import utc_time
 from smeg.core import Message
 from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError, Problem
@@ -58,7 +58,7 @@ def problem_of(verdict: Verdict, mesh: str) -> Problem | None:
 
 
 def _end_text(expires: int, wall: int) -> str:
-    return f"{'ended' if expires <= wall else 'ends'} on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}"
+    return f"{'ended' if expires <= wall else 'ends'} on {utc_time(expires):%Y-%m-%d}"
 
 
 def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, outdated: Collection[str]) -> Problem:
