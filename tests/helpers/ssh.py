@@ -48,7 +48,7 @@ def new_key(file: Path) -> Path:
 
 
 @contextmanager
-def sshd(folder: Path, key: Path, address: str = "::1", port: int = 0) -> Iterator[int]:
+def sshd(folder: Path, key: Path, address: str = "::1", port: int = 0, settings: str = "") -> Iterator[int]:
     """Runs a server with a new host key that lets this key in as admin and as bob. Yields its port."""
     need("sshd", "unshare", "mount")
     in_namespace = ["unshare", "--map-root-user", "--mount", "sh", "-c", _AS_USER, "sh"]
@@ -66,6 +66,7 @@ def sshd(folder: Path, key: Path, address: str = "::1", port: int = 0) -> Iterat
     (folder / "config").write_text(
         f'ListenAddress {address}\nPort {port}\nHostKey "{new_key(folder / "host_key")}"\nPidFile none\n'
         f'AuthorizedKeysFile "{str(key).replace("%", "%%")}.pub"\nStrictModes no\nKexAlgorithms curve25519-sha256\n'
+        f"{settings}\n"
     )
     command = [*in_namespace, shutil.which("sshd", path=path()), "-D", "-e", "-f", str(folder / "config")]
     with subprocess.Popen(command, cwd=folder, stderr=subprocess.PIPE, text=True) as server:

@@ -146,3 +146,17 @@ def test_a_section_and_a_host_key_for_the_address_still_count(
     alice.known_hosts.write_text(f"[::1]:{port} {host_key(tmp_path)}\n")
     with pytest.raises(LocalError, match="has changed"):
         log_in(alice)
+
+
+def test_an_sshd_that_allows_one_session_is_named_and_two_are_enough(alice: SshUser, key: Path, tmp_path: Path) -> None:
+    def run_commands(sessions: int) -> list[str]:
+        alice.known_hosts.unlink(missing_ok=True)
+        with (
+            sshd(tmp_path / str(sessions), key, settings=f"MaxSessions {sessions}") as port,
+            closing(Connection(alice.account, f"admin@[::1]:{port}", as_options([key_file(str(key))]))) as connection,
+        ):
+            return [connection.run("echo $USER").text for _ in range(10)]
+
+    with pytest.raises(LocalError, match=r"refuses a second session.*MaxSessions 1"):
+        run_commands(1)
+    assert run_commands(2) == ["admin\n"] * 10

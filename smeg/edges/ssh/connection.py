@@ -42,6 +42,7 @@ _MARK = "smegmesh-output-begins"
 _AUTHENTICATED = re.compile(r"^Authenticated to \S+ \(\[(?P<host>[0-9a-f.:]+)\]:(?P<port>\d+)\)", re.MULTILINE)
 _HOST_KEY = re.compile(r"^debug1: Server host (?:key|certificate): \S+ (SHA256:[A-Za-z0-9+/]+)", re.MULTILINE)
 _NO_ERRORS = ("debug1: ", "Authenticated ", "Allocated port ", "Transferred: ", "Bytes per second: ")
+_SESSION_REFUSED = "Session open refused by peer"
 _LOGIN_OPTIONS = (
     "-oControlMaster=yes", "-oControlPersist=no", "-oClearAllForwardings=yes", "-oRemoteCommand=none",
     "-oForwardAgent=no", "-oForwardX11=no", "-oRequestTTY=no", "-oLogLevel=DEBUG1", "-oServerAliveInterval=15",
@@ -134,7 +135,8 @@ class Connection:
         return "".join(deque((line for line in self._log if not line.startswith(_NO_ERRORS)), _MAX_ERROR_LINES))
 
     def run(self, script: str, stdin: bytes | IO[bytes] = b"", seconds: float = COMMAND_SECONDS) -> Output:
-        """Run one line of POSIX shell on the other machine. Raises `LocalError`: `ssh-lost`, and those of `Pipes`."""
+        """Run one line of POSIX shell on the other machine. Raises `LocalError`: `ssh-lost`, `ssh-failed`, and those of
+        `Pipes`."""
         with self._session(_marked(script), stdin, seconds) as pipes:
             return self._result(pipes)
 
@@ -169,6 +171,10 @@ class Connection:
         return self._checked(Output(status, text.partition(f"{_MARK}\n")[2], errors))
 
     def _checked(self, output: Output) -> Output:
+        if output.status == _SSH_FAILED and _SESSION_REFUSED in output.errors:
+            message = "its sshd refuses a second session on one connection, as it does with `MaxSessions 1`"
+            hint = "on that machine: set `MaxSessions` to 2 or more in /etc/ssh/sshd_config, and reload sshd"
+            raise LocalError("ssh-failed", message, hint)
         if output.status == _SSH_FAILED or output.status < 0:
             said = _last_lines(self._new_log_lines() or output.errors)
             raise LocalError("ssh-lost", "the ssh session has ended early" + (f": {said}" if said else ""))
