@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from smeg.edges.system.service import hidden_from_service, why_ended
+from smeg.edges.system.service import hidden_from_service, timeout_error, why_ended
 
 EARLIER = "2026-03-01T09:12:44Z [error    ] actor failed                   actor=gossip\n"
 
@@ -27,3 +27,20 @@ def test_a_python_in_a_home_folder_is_named_as_the_reason() -> None:
     assert why.message.endswith(str(python))
     assert "PYTHON=/usr/bin/python3" in why.hint
     assert hidden_from_service("smeg-node", [program, Path("/homework/python3")]) is None
+
+
+def test_a_timeout_of_systemctl_names_the_jobs_that_hold_up_the_unit() -> None:
+    jobs = (
+        "149 systemd-networkd-wait-online.service start running\n"
+        "148 network-online.target                start waiting\n"
+        " 96 smeg-node.service                    start waiting\n"
+    )
+    start = ("systemctl", "start", "smeg-node.service")
+    queued = timeout_error(start, jobs).problem
+    assert queued.message.endswith("systemd is still busy with systemd-networkd-wait-online.service")
+    assert "`systemctl status systemd-networkd-wait-online.service`" in queued.hint
+
+    hanging = timeout_error(start, jobs.replace("waiting", "running")).problem
+    assert hanging.message == "`systemctl start smeg-node.service` did not finish within 60 s"
+    assert "journalctl --unit smeg-node.service" in hanging.hint
+    assert timeout_error(("systemctl", "daemon-reload"), jobs).problem.message.endswith("within 60 s")

@@ -50,6 +50,7 @@ _NOT_EXECUTED = "203"
 """The exit status of a service whose program could not be executed: systemd.exec(5)."""
 _TIMEOUT = 60.0
 _ERROR = re.compile(r"^error: (.+?)(?:\nhint: ([^\n]+))?\s*\Z", re.DOTALL | re.MULTILINE)
+_JOB = re.compile(r"^ *\d+ +(\S+) +\S+ +(running|waiting)", re.MULTILINE)
 _MAX_LOG = 1024 * 1024
 """In bytes. If the log is larger, the next start begins a new one."""
 
@@ -367,6 +368,24 @@ def _query(*argv: str) -> str:
 def _run(command: Sequence[str]) -> subprocess.CompletedProcess[str]:
     try:
         return subprocess.run(command, capture_output=True, text=True, timeout=_TIMEOUT, check=False)
-    except (OSError, subprocess.TimeoutExpired) as error:
-        message = f"{' '.join(command)} failed: {error}"
+    except subprocess.TimeoutExpired:
+        raise timeout_error(command, run(["systemctl", "list-jobs", "--no-legend", "--full"]).output) from None
+    except OSError as error:
+        message = f"cannot run {command[0]}: {error.strerror}"
         raise LocalError("systemctl-failed", message, "see `journalctl --catalog`") from error
+
+
+def timeout_error(command: Sequence[str], listed_jobs: str) -> LocalError:
+    """A job waits for those of the units that are ordered before it. smeg-node follows network-online.target, for
+    which systemd-networkd-wait-online.service waits two minutes if a link is not fully configured."""
+    message = f"`{' '.join(command)}` did not finish within {_TIMEOUT:g} s"
+    states = dict(_JOB.findall(listed_jobs))
+    unit, running = command[-1], [name for name, state in states.items() if state == "running"]
+    if states.get(unit) == "waiting" and running:
+        message += f": the job is queued, and systemd is still busy with {', '.join(running)}"
+        hint = f"see `systemctl status {running[0]}`; run this command again when `systemctl list-jobs` lists no job"
+    elif unit in states:
+        hint = f"see `journalctl --unit {unit}`"
+    else:
+        hint = "see `systemctl list-jobs` and `journalctl --catalog`"
+    return LocalError("systemctl-failed", message, hint)
