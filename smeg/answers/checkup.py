@@ -15,7 +15,7 @@ from smeg.config.configuration import Config
 from smeg.config.keys import MAX_MTU, MIN_MTU
 from smeg.errors import Problem
 from smeg.problems.host import NO_FORWARDING
-from smeg.problems.interfaces import NO_BACKEND
+from smeg.problems.interfaces import NO_BACKEND, without_ipv6
 from smeg.public_addresses import is_public
 
 __all__ = ["CHECKS", "OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "State", "findings"]
@@ -120,12 +120,9 @@ def _speed(facts: Facts) -> Iterable[Finding]:
 
 
 def _ipv6(facts: Facts, config: Config) -> Iterable[Finding]:
-    if not facts.ipv6:
-        yield Finding("ipv6", State.WRONG, "the kernel has no IPv6, and every mesh needs it",
-                      "remove ipv6.disable=1 from the kernel command line, or run `modprobe ipv6`")  # fmt: skip
-    elif facts.ipv6_disabled:
-        yield Finding("ipv6", State.WRONG, "IPv6 is turned off for new interfaces",
-                      "run `sysctl net.ipv6.conf.all.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0`")  # fmt: skip
+    if not facts.ipv6 or facts.ipv6_disabled:
+        problem = without_ipv6(is_absent=not facts.ipv6)
+        yield Finding("ipv6", State.WRONG, problem.message, problem.hint)
     else:
         yield Finding("ipv6", State.GOOD, "IPv6 is on for new interfaces")
 

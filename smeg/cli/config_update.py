@@ -14,6 +14,7 @@ from smeg.config.writing import with_keys
 from smeg.edges.disk.keyfiles import private_folder
 from smeg.edges.dns.resolved import is_asked
 from smeg.edges.system.daemon_user import trusted_config_files
+from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.system.user_files import read_text
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
@@ -94,7 +95,7 @@ def _locked_folder_of(path: Path) -> Iterator[None]:
 
 def _name_resolution_setting() -> str:
     """The setting with which this machine can resolve the names of members; empty if there is none."""
-    if is_asked():
+    if is_asked() and ipv6_state("lo") == "on":
         return _DNS
     return _HOSTS if can_write(Path("/etc/hosts")) else ""
 

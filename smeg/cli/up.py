@@ -39,8 +39,11 @@ from smeg.config.values import public_endpoint as read_endpoint
 from smeg.dns_labels import label_or_text
 from smeg.edges.serving.control_group import VIEWERS, is_listed
 from smeg.edges.system.down_marker import SOCKET, is_down
+from smeg.edges.system.interfaces import mesh_interfaces
+from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.underlay.addresses import local_addresses
 from smeg.errors import LocalError
+from smeg.problems.interfaces import without_ipv6
 from smeg.public_addresses import is_public
 from smeg.steps.configuring import configured
 from smeg.steps.doctor import active_firewall, closed_ports, confinement_hint
@@ -149,8 +152,11 @@ def start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str, 
     """Make sure that smeg-node runs and has these values in its configuration."""
     if not daemon_answers(settings):
         check_may_start()
+        _check_ipv6(is_running=False)
         update_config(values)
         return ensure_running(settings)
+    if settings.socket is None:
+        _check_ipv6(is_running=True)
     is_updated = bool(values) and update_config(values)
     if is_updated:
         reloaded = settings.ask(RELOAD({}))
@@ -161,6 +167,18 @@ def start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str, 
             raise LocalError("other-configuration", "smeg-node is running with another configuration file", hint)
     service = ensure_running(settings)
     return {**service, "changed": service["changed"] or is_updated}
+
+
+def _check_ipv6(is_running: bool) -> None:
+    """Raises `LocalError` if a mesh could not work on this host. Its owner may have turned IPv6 on for the mesh's
+    interface alone, so a member is refused only when its daemon has shown otherwise."""
+    state = ipv6_state()
+    if state == "on" or any(ipv6_state(interface) == "on" for interface in mesh_interfaces()):
+        return
+    config = configured(None)
+    if config.has_interfaces and (is_running or state == "absent" or not any(config.state_dir.glob("meshes/*"))):
+        problem = without_ipv6(is_absent=state == "absent")
+        raise LocalError(problem.code, problem.message, problem.hint)
 
 
 def _other_empty_meshes(settings: CliSettings, joined: str) -> list[str]:

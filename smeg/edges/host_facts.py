@@ -20,7 +20,7 @@ from smeg.config.configuration import Config
 from smeg.edges.netlink.host_routes import default_routes
 from smeg.edges.system.commands import find_program, run
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
-from smeg.edges.system.sysctls import CONF, read_kernel_file
+from smeg.edges.system.sysctls import CONF, ipv6_state, read_kernel_file
 from smeg.edges.underlay.addresses import local_addresses, resolve
 from smeg.errors import LocalError, Problem
 from smeg.model.kernel_routing import PROTOCOL
@@ -54,8 +54,8 @@ def facts(config: Config, daemon: DaemonFacts | None, daemon_error: Problem | No
         module=_module_state("wireguard"),
         program=find_program(config.wireguard_program),
         tun=_tun_error(),
-        ipv6=Path("/proc/net/if_inet6").exists(),
-        ipv6_disabled=any(read_kernel_file(CONF / name / "disable_ipv6") == "1" for name in ("all", "default")),
+        ipv6=ipv6_state() != "absent",
+        ipv6_disabled=ipv6_state() == "off",
         forwarding=read_kernel_file(CONF / "all" / "forwarding") not in ("", "0"),
         can_forward_per_interface=(CONF / "default" / "force_forwarding").exists(),
         listening=_bind_errors(config),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from smeg.errors import Problem
 from smeg.problems.kind import Gravity, ProblemKind
 
 NO_BACKEND = ProblemKind(
@@ -26,6 +27,9 @@ IPV6_DISABLED = ProblemKind(
     Gravity.PROBLEM,
     "IPv6 is turned off on the interface, but every mesh needs it.",
     "enable it: `sysctl net.ipv6.conf.{interface}.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0`",
+    off="run `sysctl net.ipv6.conf.all.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0`, and remove disable_ipv6=1 "
+    "from /etc/sysctl.conf, /etc/sysctl.d or the kernel command line; the network itself needs no IPv6",
+    absent="remove ipv6.disable=1 from the kernel command line and reboot, or run `modprobe ipv6`",
 )
 INTERFACE_TAKEN = ProblemKind(
     "interface-taken",
@@ -85,3 +89,10 @@ WIREGUARD_IS_ROOT = ProblemKind(
     "that ends at the next boot, or with `systemctl stop smeg-node && systemctl start smeg-node`, which interrupts the "
     "tunnels",
 )
+
+
+def without_ipv6(is_absent: bool) -> Problem:
+    """For a host whose kernel has no IPv6, or has it turned off for new interfaces."""
+    if is_absent:
+        return IPV6_DISABLED.problem("the kernel has no IPv6, and every mesh needs it", "absent")
+    return IPV6_DISABLED.problem("IPv6 is turned off for new interfaces, and every mesh needs it", "off")

@@ -8,6 +8,8 @@ from collections.abc import Iterator
 import pytest
 
 from scenarios.real.hosts import World
+from smeg.edges.system.installation import installer_text
+from smeg.steps.remote.machine import Survey
 from tests.daemons.fresh import fresh
 from tests.daemons.typing_up import cli
 from tests.helpers.nodes import ask_daemon, make_world, wait_for
@@ -132,3 +134,29 @@ def test_it_works_where_nothing_in_etc_can_be_written(world: World) -> None:
     assert cli(host, "up", "--role", "peer")["already"]
     assert cli(host, "status")["name"] == "web"
     assert cli(host, "service", "remove")["removed"]
+
+
+@pytest.mark.parametrize(
+    ("setup", "state", "fix"),
+    [
+        ("sysctl net.ipv6.conf.all.disable_ipv6=1", "off", "sysctl net.ipv6.conf.all.disable_ipv6=0"),
+        pytest.param("sysctl net.ipv6.conf.default.disable_ipv6=1", "off", "sysctl", marks=pytest.mark.long),
+        pytest.param("mount -t tmpfs none /proc/sys/net/ipv6", "absent", "ipv6.disable=1", marks=pytest.mark.long),
+    ],
+)
+def test_without_ipv6_nothing_is_changed_and_the_fix_is_named(world: World, setup: str, state: str, fix: str) -> None:
+    host = fresh(world, "one")
+    host.run(setup.split())
+    error = cli(host, "up", status=1)["error"]
+    assert (error["code"], fix in error["hint"]) == ("ipv6-disabled", True)
+    assert host.run(["test", "-e", "/etc/smegmesh"], check=False).returncode
+    assert Survey.parse(host.run(["sh", "-s", "check"], input=installer_text()).stdout).ipv6 == state
+
+
+@pytest.mark.long
+def test_ipv6_for_new_interfaces_is_enough(world: World) -> None:
+    one, two = fresh(world, "one"), fresh(world, "two")
+    two.run(["sysctl", "net.ipv6.conf.all.disable_ipv6=1", "net.ipv6.conf.default.disable_ipv6=0"])
+    code = cli(one, "up")["next"].split()[-1].partition("@")[0]
+    assert cli(two, "up", f"{code}@{one.address(4)}")["reached"] == ["one"]
+    assert Survey.parse(two.run(["sh", "-s", "check"], input=installer_text()).stdout).ipv6 == "on"

@@ -177,3 +177,16 @@ def test_a_machine_that_claims_the_id_of_a_member_cannot_choose_its_login(bed: B
     laptop.run(as_alice("cat >.ssh/known_hosts"), stdin=known.encode())
     assert "login" not in notes(web)
     assert answer_to(laptop, "sudo smeg-cli upgrade web")["members"][0]["state"] == "current"
+
+
+def test_a_server_without_ipv6_is_not_changed_and_the_printed_command_helps(bed: Bed, laptop: Machine) -> None:
+    web = boot_server(bed, laptop, "web")
+    add = f"sudo smeg-cli add root@{web.address}"
+    web.eventually("networkctl | grep 'eth0.*configured'")
+    web.run("echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6")
+    error = answer_to(laptop, add, status=1)["hosts"][0]["error"]
+    assert error["code"] == "ipv6-disabled"
+    web.run("! test -e /opt/smegmesh")
+    web.run(error["hint"].split("`")[1])
+    answer_to(laptop, add)
+    laptop.run(ping(web))

@@ -15,6 +15,7 @@ from smeg.replacing import replace
 from smeg.steps.remote import delivery
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.machine import RemoteMachine
+from smeg.steps.remote.newcomer import Newcomer
 from tests.remote.samples import OLD, install_here, survey
 
 _SSH = '#!/bin/sh\nfor command; do :; done\necho "Welcome ..."\nexec sh -c "$command"\n'
@@ -133,3 +134,11 @@ def test_a_greeting_without_end_is_no_login(connection, tmp_path):
     with pytest.raises(LocalError, match="got no shell") as raised:
         Connection(connection.account, "host")
     assert len(raised.value.problem.message) < 2 * MAX_REASON_CHARACTERS
+
+
+def test_a_machine_without_ipv6_is_refused_even_if_it_has_smegmesh(connection):
+    machine = RemoteMachine(connection)
+    machine.survey = survey(ipv6="off")
+    with closing(Builds([])) as builds, pytest.raises(LocalError, match="IPv6 is turned off") as raised:
+        Newcomer(machine, builds, print)
+    assert raised.value.problem.hint.startswith("on that machine: run `sysctl ")

@@ -107,6 +107,25 @@ kernel_problem() {
     echo "smegmesh needs Linux 5.10 or later, and this machine has $(uname -sr)"
 }
 
+# New interfaces inherit from `default`. The owner may have turned IPv6 on for the interface of a mesh alone.
+ipv6_state() {
+  if [ ! -d /proc/sys/net/ipv6/conf ]; then
+    echo absent
+  elif grep -qsx 0 /proc/sys/net/ipv6/conf/default/disable_ipv6 /proc/sys/net/ipv6/conf/smeg-*/disable_ipv6; then
+    echo on
+  else
+    echo off
+  fi
+}
+
+# This is no reason to refuse, because an image is often built on another host than it runs on.
+note_missing_ipv6() {
+  case $(ipv6_state) in
+    absent) echo "note: every mesh needs IPv6, and the kernel has none. Boot it without ipv6.disable=1." ;;
+    off) echo "note: every mesh needs IPv6, which is turned off. Run \`sysctl net.ipv6.conf.all.disable_ipv6=0\`." ;;
+  esac >&2
+}
+
 # Only a self-contained folder needs glibc.
 libc_problem() {
   if ! libc=$(getconf GNU_LIBC_VERSION 2>/dev/null); then
@@ -379,6 +398,7 @@ begin_changes() {
 check() {
   if has_systemd; then echo systemd=yes; else echo systemd=no; fi
   echo "processor=$(processor)"
+  echo "ipv6=$(ipv6_state)"
   if has_package; then
     printf '%s\n' installed=package cli=/usr/bin/smeg-cli
   elif is_installation "$prefix"; then
@@ -468,6 +488,7 @@ install_folder() {
   fi
   delete_unused_versions
   echo "smegmesh $name is installed in $prefix."
+  note_missing_ipv6
   daemon_runs_this_version || cat <<'END'
 What to run next:
   to make a mesh with a server that ssh reaches:  sudo smeg-cli add root@HOST

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Literal
 
 CONF = Path("/proc/sys/net/ipv6/conf")
 _IPV4 = Path("/proc/sys/net/ipv4")
@@ -15,6 +16,13 @@ def read_kernel_file(path: Path | str) -> str:
         return Path(path).read_text(errors="surrogateescape").strip()
     except OSError:
         return ""
+
+
+def ipv6_state(interface: str = "default") -> Literal["on", "off", "absent"]:
+    """New interfaces inherit from `default`. Writing to `all` changes that too, but its own value has no effect."""
+    if not CONF.is_dir():
+        return "absent"
+    return "on" if read_kernel_file(CONF / interface / "disable_ipv6") in ("", "0") else "off"
 
 
 def first_ephemeral_port() -> int:

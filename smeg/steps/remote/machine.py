@@ -17,6 +17,7 @@ from smeg.edges.ssh.connection import COMMAND_SECONDS, MAX_REASON_CHARACTERS, UP
 from smeg.edges.system.installation import FROM_SOURCE, Manifest, installer_text
 from smeg.errors import LocalError, Problem
 from smeg.notation import short_repr
+from smeg.problems.interfaces import without_ipv6
 from smeg.steps.remote.builds import TOP_FOLDER
 
 AskPassword = Callable[[str], str | None]
@@ -70,6 +71,8 @@ class Survey(Struct, frozen=True):
     """The reasons why a build cannot be installed."""
     unfit_for_release: tuple[str, ...] = ()
     """The further reasons why a self-contained build cannot run."""
+    ipv6: str = "on"
+    """`on`, `off` or `absent`, for the interface of a mesh."""
 
     @classmethod
     def parse(cls, text: str) -> Survey:
@@ -88,12 +91,18 @@ class Survey(Struct, frozen=True):
             is_pending=first["pending"] == "yes",
             missing=tuple(lines["missing"]),
             unfit_for_release=tuple(lines["unfit_for_release"]),
+            ipv6=first["ipv6"] or "on",
         )
 
     def check_installable(self) -> None:
         if self.missing:
             message = f"smegmesh cannot be installed: {'; '.join(self.missing)}"
             raise LocalError("machine-unfit", message, "`smeg-cli manual installing` says what a machine needs")
+
+    def check_ipv6(self) -> None:
+        if self.ipv6 != "on":
+            problem = without_ipv6(is_absent=self.ipv6 == "absent")
+            raise LocalError(problem.code, problem.message, _on_that_machine(problem.hint))
 
 
 class SourcesSurvey(Struct, frozen=True):

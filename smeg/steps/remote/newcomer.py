@@ -12,6 +12,7 @@ class Newcomer:
     root."""
 
     def __init__(self, machine: RemoteMachine, builds: Builds, progress: Progress) -> None:
+        machine.survey.check_ipv6()
         self.machine = machine
         self.progress = progress
         self._delivery = Delivery(machine, builds, progress) if machine.survey.installed == "no" else None
