@@ -24,6 +24,7 @@ from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
+from smeg.edges.firewalls.direct_access import DirectAccessCheck
 from smeg.edges.host_setup.counter_check import CounterCheck
 from smeg.edges.host_setup.keeper import HostKeeper, was_kept_in
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
@@ -34,6 +35,7 @@ from smeg.errors import Problem
 from smeg.host.check_times import RETRY_AFTER, CheckTimes, interval_after
 from smeg.host.diversions import Overtaking
 from smeg.host.expected_routes import networks_that_matter
+from smeg.host.layout import Layout
 from smeg.host.meshes import HostMeshes
 from smeg.host.misrouting import TunnelPackets
 from smeg.host.outcome import Outcome
@@ -65,6 +67,7 @@ class HostActor(Actor):
         self._descriptors: tuple[int, ...] = ()
         self._keeper = HostKeeper(folder, self._log_setting)
         self._counters = CounterCheck()
+        self._direct_access = DirectAccessCheck()
         self._overtaking = {4: Overtaking(), 6: Overtaking()}
         self._inherited = mesh_interfaces()
         """The interfaces that an earlier daemon has left, until the first check."""
@@ -131,7 +134,8 @@ class HostActor(Actor):
             yield from self._replies.act(self._outcome, schedule)
 
     def problems(self) -> Iterable[Problem]:
-        return [*self._problems.values(), *self._route_check.problems, *self._counters.problems]
+        checks = (self._route_check, self._counters, self._direct_access)
+        return [*self._problems.values(), *(problem for check in checks for problem in check.problems)]
 
     def release(self) -> None:
         """While an interface is left, packets of members still arrive, and everything stays."""
@@ -188,6 +192,7 @@ class HostActor(Actor):
             self.runtime.log("warning", "another program's firewall was not changed", problem=failure)
         self._outcome = Outcome(layout, plan, applied, meshes.dns.problem)
         self._counters.host_checked(self._outcome)
+        self._check_direct_access(layout)
         unused = meshes.interfaces - existing - {each.interface for each in self._filters.values()}
         self._without_table &= unused
         self._without_table |= {
@@ -197,6 +202,14 @@ class HostActor(Actor):
             self.runtime.log("info", "internet traffic is kept inside the mesh from now on")
         self._kept_in = meshes.keeps_in
         return self._outcome
+
+    def _check_direct_access(self, layout: Layout) -> None:
+        before = self._direct_access.unreadable
+        self._direct_access.check(
+            {mesh.interface: [each for each in layout.offered if each not in mesh.forbidden] for mesh in layout.meshes}
+        )
+        for error in set(self._direct_access.unreadable) - set(before):
+            self.runtime.log("warning", "another program's firewall cannot be read", problem=error)
 
     def _read_facts(self) -> HostFacts:
         self._tunnels = self._meshes.tunnel_packets()

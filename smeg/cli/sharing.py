@@ -69,7 +69,7 @@ def _show_shared(result: SharedNetwork, undo: str) -> None:
     if not result["shares"]:
         report("note", "the setting is saved, but the members cannot reach the network yet")
     for row in result["shares"]:
-        if result["warnings"]:
+        if result["warnings"] or result["problems"]:
             also = f", with the range {row['range']}" if row["range"] else ""
             report("done", f"this machine shares {row['network']} in {row['mesh']}{also}")
             continue

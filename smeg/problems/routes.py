@@ -101,3 +101,12 @@ OFFER_WITHHELD = ProblemKind(
     "run `smeg-cli status` on {name}; the offer comes back by itself once that is fixed",
     own="the offer comes back by itself once that is fixed",
 )
+CONTAINERS_BLOCKED = ProblemKind(
+    "containers-blocked",
+    Gravity.PROBLEM,
+    "A firewall rule, as Docker 28 and later add for each container, drops packets for a shared subnet before routing.",
+    'Docker 28 and later add such rules for containers: set `"allow-direct-routing": true` in /etc/docker/daemon.json '
+    "and restart Docker, or create the network with "
+    "`-o com.docker.network.bridge.trusted_host_interfaces={interfaces}`; both need Docker 28.2, and "
+    "`smeg-cli manual subnet-routers` has the option for unpublished ports",
+)

@@ -16,6 +16,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.underlay.addresses import source_address
 from smeg.errors import LocalError, Problem
+from smeg.problems.routes import CONTAINERS_BLOCKED
 from smeg.steps.granting import try_grant
 from smeg.steps.network_namespace import is_beside_daemon
 from smeg.steps.polling import poll_for
@@ -106,7 +107,7 @@ def share_network(
     details = {"site": site_label, "translated": translate} if ip_network(net).version == 4 else {}
     details |= {"both_ways": both_ways} | ({"range": also_as} if also_as else {})
     rows, withheld = _await_rows(ask, {"node": own, "network": net, **details}, len(expected))
-    problems = _why_unpublished(ask, net, withheld) if len(rows) < len(expected) else []
+    problems = _why_unpublished(ask, net, withheld) if len(rows) < len(expected) else _blocked(ask, net)
     published = [mesh for mesh in expected if both_ways and any(row["mesh"] == mesh["name"] for row in rows)]
     return {
         "shares": rows,
@@ -140,6 +141,11 @@ def _why_unpublished(ask: Ask, net: str, withheld: Sequence[WithheldShare]) -> l
     reasons = [f"{net} is not offered in {row['mesh']}: {row['reason']}" for row in withheld]
     hint = "see `smeg-cli status`; the node offers the network by itself as soon as it can"
     return [problem_row(Problem("not-published", each, hint)) for each in reasons or [f"{net} is not published yet"]]
+
+
+def _blocked(ask: Ask, net: str) -> list[ProblemRow]:
+    problems = ask(STATUS({})).get("problems", [])
+    return [each for each in problems if each["code"] == CONTAINERS_BLOCKED.code and f" {net}" in each["message"]]
 
 
 def _router_routes(net: str, meshes: Sequence[MeshOfShare]) -> list[RouterRoute]:

@@ -21,8 +21,8 @@ _changing_policy = threading.Lock()
 
 def carry_out(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, config: Config) -> object:
     match request:
-        case HasLegacyIptables(family):
-            return has_legacy(family)
+        case HasLegacyIptables(family, table):
+            return has_legacy(family, table)
         case ChangeIptables(program, action, chain, options):
             words = [word for option in options for word in option.split(" ", 1)]
             return run([program, "-w", "4", action, chain, *words]).error

@@ -18,7 +18,8 @@ from typing import Any
 import orjson
 from msgspec import Struct
 
-from smeg.edges.system.commands import find_program, run
+from smeg.edges.netlink.host_watch import filter_generation
+from smeg.edges.system.commands import CommandResult, find_program, run
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.root_helper import ask, here_or_in_helper
 from smeg.edges.system.root_requests import HasLegacyIptables
@@ -33,6 +34,9 @@ _JUMP_TARGET = re.compile(r'"(?:jump|goto)":\{"target":"([^"]+)"|-[jg] (\S+)')
 _COUNTED = re.compile(r'"packets":\d+,"bytes":\d+')
 """Matches the values of a counter. Without them, the text of a rule stays the same while packets pass."""
 _COMMENT = re.compile(r'--comment (?:"([^"]*)"|(\S+))')
+_COUNTERS_AND_DATES = re.compile(r"^#.*|\[\d+:\d+\]", re.MULTILINE)
+Fingerprint = tuple[int | str, ...]
+"""The generation of nftables, and the rules in one table of legacy iptables. It stays equal while these do."""
 
 
 class FilterRule(Struct, frozen=True):
@@ -118,7 +122,7 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
     seen: set[tuple[str, int]] = set()
     for program, family in ((name, family) for name, family in _IPTABLES if family in families):
         path = find_program(f"{program}-save")
-        if path is None or (program.endswith("-legacy") and not has_legacy(family)):
+        if path is None or (program.endswith("-legacy") and not has_legacy(family, "filter")):
             continue
         # `iptables` may be a link to `iptables-legacy`.
         variant = os.path.realpath(path), family
@@ -154,12 +158,34 @@ def listings_of_dropping_chains(hook: str, families: Collection[int]) -> list[st
     ]
 
 
-def _has_legacy_here(family: int) -> bool:
-    return "filter" in read_kernel_file("/proc/net/ip_tables_names" if family == 4 else "/proc/net/ip6_tables_names")
+def read_before_routing() -> tuple[list[FilterChain], list[str]]:
+    """The chains of nftables at the hook `prerouting` and that of the legacy table `raw`, and why some could not be
+    read."""
+    chains, unreadable = _read_nftables(("prerouting",), ()) if find_program("nft") else ([], [])
+    for program, listing in _legacy_listings("raw"):
+        chains += (chain for chain in _read_iptables(program, listing.output) if chain.hook == "prerouting")
+        unreadable += [listing.error] if listing.error else []
+    return chains, unreadable
 
 
-has_legacy = here_or_in_helper(_has_legacy_here, lambda family: ask(HasLegacyIptables(family), bool))
-"""Whether the legacy variant of iptables has rules, beside nftables. Only root can read that."""
+def fingerprint(legacy_table: str) -> Fingerprint:
+    legacy = (_COUNTERS_AND_DATES.sub("", listing.output) for _, listing in _legacy_listings(legacy_table))
+    return filter_generation(), *legacy
+
+
+def _legacy_listings(table: str) -> Iterator[tuple[str, CommandResult]]:
+    """Listing a table that does not exist would create it."""
+    for program, family in _IPTABLES:
+        if program.endswith("-legacy") and find_program(f"{program}-save") and has_legacy(family, table):
+            yield program, run([f"{program}-save", "-t", table])
+
+
+def _has_legacy_here(family: int, table: str) -> bool:
+    return table in read_kernel_file("/proc/net/ip_tables_names" if family == 4 else "/proc/net/ip6_tables_names")
+
+
+has_legacy = here_or_in_helper(_has_legacy_here, lambda family, table: ask(HasLegacyIptables(family, table), bool))
+"""Whether the legacy variant of iptables has this table, beside nftables. Only root can read that."""
 
 
 def _read_nftables(hooks: Collection[str], skipped: Collection[str]) -> tuple[list[FilterChain], list[str]]:

@@ -8,7 +8,6 @@ after every change of the host. That costs next to nothing while no firewall has
 
 from __future__ import annotations
 
-import re
 import socket
 import time
 from collections.abc import Collection, Iterator
@@ -16,7 +15,7 @@ from collections.abc import Collection, Iterator
 from msgspec import Struct
 
 from smeg.edges.firewalls import firewalld
-from smeg.edges.firewalls.firewall_chains import FilterChain, has_legacy, read_filters
+from smeg.edges.firewalls.firewall_chains import FilterChain, Fingerprint, fingerprint, read_filters
 from smeg.edges.firewalls.firewall_rules import (
     AcceptRule,
     RuleChange,
@@ -27,7 +26,6 @@ from smeg.edges.firewalls.firewall_rules import (
     interface_of,
     needed_rules,
 )
-from smeg.edges.netlink.host_watch import filter_generation
 from smeg.edges.system import root_helper
 from smeg.edges.system.commands import TIMEOUT, run
 from smeg.edges.system.interfaces import MESH_PREFIX
@@ -40,9 +38,6 @@ MAX_ROUNDS = 4
 """How often the firewalls are changed in one call of `ensure`, if other programs change them at the same time."""
 RETRY_SECONDS = 10.0
 """After this time a command that failed is tried again, even if nothing has changed."""
-_COUNTERS_AND_DATES = re.compile(r"^#.*|\[\d+:\d+\]", re.MULTILINE)
-Fingerprint = tuple[int | str, ...]
-"""The generation of nftables, and the rules of legacy iptables. It stays equal while no firewall has changed."""
 
 
 class _Request(Struct, frozen=True):
@@ -114,13 +109,13 @@ class Firewalls:
 
     def _read(self) -> bool:
         """Bring `_chains` up to date. Returns whether they have changed."""
-        fingerprint = _fingerprint()
-        if fingerprint == self._fingerprint:
+        present = fingerprint("filter")
+        if present == self._fingerprint:
             return False
         chains, unreadable = read_filters(("forward", "input"))
         # A table that was deleted while it was read is no fault.
-        self._unreadable = unreadable if unreadable and _fingerprint() == fingerprint else []
-        before, self._chains, self._fingerprint = self._chains, chains, fingerprint
+        self._unreadable = unreadable if unreadable and fingerprint("filter") == present else []
+        before, self._chains, self._fingerprint = self._chains, chains, present
         return chains != before
 
     def _settle(self, request: _Request) -> None:
@@ -148,7 +143,7 @@ class Firewalls:
                     self._run(chain, change)
         obsolete = [(chain, change) for chain in plain for change in _removals(chain, wanted, request)]
         # After a reload, the handles in these changes could belong to rules of other programs.
-        is_current = not obsolete or _fingerprint() == self._fingerprint
+        is_current = not obsolete or fingerprint("filter") == self._fingerprint
         if is_current:
             for chain, change in obsolete:
                 self._run(chain, change)
@@ -221,9 +216,3 @@ def _removals(chain: FilterChain, wanted: Collection[Opening], request: _Request
     for rule in added_rules(chain):
         if rule.comment not in needed and interface_of(rule) not in of_others:
             yield deletion(chain, rule)
-
-
-def _fingerprint() -> Fingerprint:
-    programs = (("iptables-legacy-save", 4), ("ip6tables-legacy-save", 6))
-    legacy = (run([program, "-t", "filter"]).output for program, family in programs if has_legacy(family))
-    return filter_generation(), *(_COUNTERS_AND_DATES.sub("", saved) for saved in legacy)

@@ -85,10 +85,12 @@ class RegisterAtResolved(Request, frozen=True):
     server: str
     """This only chooses among the configured addresses of the DNS server."""
     domains: tuple[Domain, ...]
+    """Without any, the registration is reverted."""
 
 
 class HasLegacyIptables(Request, frozen=True):
     family: int
+    table: str = "filter"
 
 
 class ChangeIptables(Request, frozen=True):

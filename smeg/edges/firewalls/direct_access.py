@@ -1,0 +1,177 @@
+"""Finds the firewall rules with which Docker 28 and later keep other hosts from the addresses of its containers.
+
+Such a rule drops the packets for a container that do not arrive by the container's bridge:
+
+    iptables -t raw -A PREROUTING -d 172.17.0.2 ! -i docker0 -j DROP
+
+It acts before routing, where the openings of `opening.py` and the counters of the packet path see nothing. Docker has
+options that lift it, so it is reported and not overridden. A trusted interface gets an accept rule before it, or is one
+of the interfaces that the rule excepts.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from fnmatch import fnmatchcase
+from ipaddress import ip_network
+from typing import Any
+
+import orjson
+from msgspec import Struct
+
+from smeg.edges.firewalls.firewall_chains import FilterChain, Fingerprint, fingerprint, read_before_routing
+from smeg.errors import LocalError, Problem
+from smeg.model.kernel_routing import Network
+from smeg.problems.routes import CONTAINERS_BLOCKED
+
+MAX_NAMED = 3
+_OPTION = re.compile(r'(! )?(-[\w-]+)((?: (?:"[^"]*"|[^-!\s]\S*))*)')
+_WITHOUT_EFFECT = ("-A", "-m", "--comment")
+_PROTOCOLS = ("tcp", "udp", "sctp", "icmp", "icmpv6", "icmp6", "l4proto")
+
+
+class _Rule(Struct):
+    verdict: str = ""
+    destination: Network | None = None
+    interfaces: tuple[str, ...] = ()
+    """They may end with `*`."""
+    excepts_interfaces: bool = False
+    has_protocol: bool = False
+    """Whether it applies only to one protocol or port. Docker 28.0 has a rule for each published port."""
+    has_other_conditions: bool = False
+
+    def applies_to(self, interface: str) -> bool:
+        is_named = any(fnmatchcase(interface, each) for each in self.interfaces)
+        return not self.interfaces or is_named != self.excepts_interfaces
+
+    def lets_pass(self, interface: str, destination: Network) -> bool:
+        """Conditions that are not understood may hold. A rule for one protocol has to be meant for this interface."""
+        covers = self.destination is None or _overlap(self.destination, destination)
+        return covers and self.applies_to(interface) and (bool(self.interfaces) or not self.has_protocol)
+
+
+class DirectAccessCheck:
+    def __init__(self) -> None:
+        self.problems: list[Problem] = []
+        self.unreadable: list[str] = []
+        """Why some firewalls could not be read."""
+        self._fingerprint: Fingerprint | None = None
+        self._chains: dict[str, list[_Rule]] = {}
+        """By the command that lists the chain."""
+
+    def check(self, offered: Mapping[str, Collection[Network]]) -> None:
+        """`offered` has the networks that this host shares or advertises, by mesh interface."""
+        if any(offered.values()):
+            self._read()
+        blocked = [
+            (listing, interface, network, destination)
+            for listing, rules in self._chains.items()
+            for interface, networks in offered.items()
+            for destination in (_dropped(rules, interface) if networks else ())
+            for network in networks
+            if _overlap(network, destination)
+        ]
+        self.problems = [_problem(*zip(*blocked, strict=True))] if blocked else []
+
+    def _read(self) -> None:
+        try:
+            if (present := fingerprint("raw")) == self._fingerprint:
+                return
+            chains, self.unreadable = read_before_routing()
+        except LocalError as error:
+            self.unreadable = [error.problem.message]
+            return
+        self._fingerprint = None if self.unreadable else present
+        self._chains = {_listing(chain): _rules(chain) for chain in chains if chain.families and chain.drops}
+
+
+def _overlap(one: Network, other: Network) -> bool:
+    return one.version == other.version and one.overlaps(other)
+
+
+def _dropped(rules: Iterable[_Rule], interface: str) -> Iterator[Network]:
+    accepting: list[_Rule] = []
+    for rule in (each for each in rules if each.applies_to(interface)):
+        is_like_dockers = rule.verdict == "drop" and rule.excepts_interfaces and not rule.has_other_conditions
+        if rule.verdict in ("accept", "return"):
+            accepting.append(rule)
+        elif is_like_dockers and (destination := rule.destination) is not None:
+            yield from () if any(each.lets_pass(interface, destination) for each in accepting) else (destination,)
+
+
+def _problem(
+    listings: Iterable[str], interfaces: Iterable[str], networks: Iterable[Network], destinations: Iterable[Network]
+) -> Problem:
+    addresses = list(dict.fromkeys(str(each[0] if each.num_addresses == 1 else each) for each in destinations))
+    more = f" and {len(addresses) - MAX_NAMED} more" if len(addresses) > MAX_NAMED else ""
+    shared = ", ".join(dict.fromkeys(map(str, networks)))
+    commands = ", ".join(f"`{each}`" for each in dict.fromkeys(listings))
+    message = (
+        f"the firewall drops the packets of members for {', '.join(addresses[:MAX_NAMED])}{more} in {shared} before "
+        f"routing (see {commands})"
+    )
+    return CONTAINERS_BLOCKED.problem(message, interfaces=":".join(dict.fromkeys(interfaces)))
+
+
+def _listing(chain: FilterChain) -> str:
+    return f"nft list chain {chain.name}" if chain.program == "nft" else f"{chain.program} -t raw -S {chain.name}"
+
+
+def _rules(chain: FilterChain) -> list[_Rule]:
+    return [(_from_json if chain.program == "nft" else _from_options)(rule.text) for rule in chain.rules]
+
+
+def _from_options(text: str) -> _Rule:
+    rule = _Rule()
+    for negation, option, spaced_value in _OPTION.findall(text):
+        value = spaced_value.strip()
+        if option == "-j":
+            rule.verdict = value.lower()
+        elif option == "-i":
+            rule.interfaces, rule.excepts_interfaces = (value.replace("+", "*"),), bool(negation)
+        elif option == "-d" and not negation:
+            _set_destination(rule, value)
+        elif option in ("-p", "--dport"):
+            rule.has_protocol = True
+        elif option not in _WITHOUT_EFFECT:
+            rule.has_other_conditions = True
+    return rule
+
+
+def _from_json(text: str) -> _Rule:
+    """The format is that of libnftables-json(5). nft also shows the rules of iptables-nft."""
+    rule = _Rule()
+    for kind, value in (item for each in orjson.loads(text) if isinstance(each, dict) for item in each.items()):
+        if kind in ("accept", "return", "drop"):
+            rule.verdict = kind
+        elif kind == "match":
+            _add_match(rule, value)
+        elif kind == "xt" and isinstance(value, dict) and value.get("name") in (*_PROTOCOLS, "comment"):
+            rule.has_protocol |= value["name"] != "comment"
+        elif kind not in ("counter", "log"):
+            rule.has_other_conditions = True
+    return rule
+
+
+def _add_match(rule: _Rule, match: Mapping[str, Any]) -> None:
+    left, right = match["left"] if isinstance(match["left"], dict) else {}, match["right"]
+    key, payload = left.get("meta", {}).get("key"), left.get("payload", {})
+    values = right.get("set", [right]) if isinstance(right, dict) else [right]
+    names = [each for each in values if isinstance(each, str) and not each.startswith("@")]
+    if key in ("iif", "iifname") and names == values:
+        rule.interfaces, rule.excepts_interfaces = tuple(names), match["op"] == "!="
+    elif payload.get("field") == "daddr" and match["op"] == "==":
+        prefix = right.get("prefix") if isinstance(right, dict) else None
+        _set_destination(rule, f"{prefix['addr']}/{prefix['len']}" if prefix else str(right))
+    elif key in _PROTOCOLS or payload.get("protocol") in _PROTOCOLS or payload.get("field") in ("protocol", "nexthdr"):
+        rule.has_protocol = True
+    else:
+        rule.has_other_conditions = True
+
+
+def _set_destination(rule: _Rule, text: str) -> None:
+    try:
+        rule.destination = ip_network(text, strict=False)
+    except ValueError:
+        rule.has_other_conditions = True
