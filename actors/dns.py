@@ -4,7 +4,7 @@
 2. A `DnsServer` listens at each configured address, by UDP and TCP. It only moves bytes.
 3. `smeg/names/choice.py` decides who answers. Mostly the `Responder` does, from the zone.
 4. If systemd-resolved runs, `ResolvedLinks` makes it send the queries for the meshes' zones here. So `dig` and all
-   other programs of this host find the names.
+   other programs of this host find the names. Where that would do harm, `ResolvedAvoided` asks for the Hosts actor.
 5. It also sends the queries for accepted outside domains here. `OutsideQueries` passes on what the zone does not have.
 6. `NameCheck` looks up a name in each domain through the host's resolver, so `status` can say whether that works.
 """
@@ -24,6 +24,7 @@ from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.dns.resolved import ResolvedLinks
+from smeg.edges.dns.resolved_fallback import FIXED_IN, FallbackWatch
 from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.given_names import GivenName
@@ -33,6 +34,7 @@ from smeg.names.forwarding import ToOffice, ToUpstream
 from smeg.names.short_names import Decision
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import SHORT
+from smeg.problems.names import RESOLVED_FALLBACK
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
@@ -43,6 +45,10 @@ SHORT_NAMES_INTERVAL = 5.0
 """Seconds between two checks of which short names have another meaning on this host."""
 SHORT_NAMES_DELAY = 0.5
 """Seconds from a change of the zone until such a check."""
+_ONLY_FALLBACK = RESOLVED_FALLBACK.problem(
+    "the names of members are in the hosts file, because systemd-resolved has only its FallbackDNS= servers, and "
+    f"before version {FIXED_IN} it would stop asking them if smeg-node registered there"
+)
 
 
 class DnsActor(Actor):
@@ -66,10 +72,10 @@ class DnsActor(Actor):
         super().__init__(runtime)
         self._addresses = addresses
         self._port = port
-        self._resolved = ResolvedLinks() if resolved else None
+        self._resolved = ResolvedLinks(fallback=FallbackWatch(self._listening, self._log_unasked)) if resolved else None
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
-        self._outside = OutsideQueries(upstream, lambda: [(str(at), each.port) for at, each in self._servers.items()])
+        self._outside = OutsideQueries(upstream, self._listening)
         self._asked_outside = 0
         self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=False, is_metered=is_metered)
         self._decision = Decision({}, ())
@@ -137,7 +143,8 @@ class DnsActor(Actor):
 
     def problems(self) -> Iterable[Problem]:
         untold = self._resolved.problems if self._resolved is not None else ()
-        return (*self._unusable.values(), *untold, *self._outside.problems())
+        avoided = [_ONLY_FALLBACK] if self._avoids_resolved else []
+        return (*self._unusable.values(), *untold, *avoided, *self._outside.problems())
 
     def close(self) -> None:
         self.address.watch(())
@@ -147,6 +154,12 @@ class DnsActor(Actor):
             server.close()
         if self._resolved is not None:
             self._resolved.close()
+
+    def _listening(self) -> list[tuple[str, int]]:
+        return [(str(address), server.port) for address, server in self._servers.items()]
+
+    def _log_unasked(self, error: str) -> None:
+        self.runtime.log("warning", "could not ask systemd-resolved for its servers", problem=error)
 
     def _serve(self, now: float) -> None:
         self._outside.forwarder.receive(now)
@@ -195,7 +208,10 @@ class DnsActor(Actor):
         problem = resolved.register(first_server.endpoint, schedule)
         if problem is not None:
             self.runtime.log("warning", "could not register with systemd-resolved", problem=str(problem))
-        return self._update_short_names(schedule) if resolved.is_registered else []
+        if resolved.is_avoided is not None:
+            yield m.ResolvedAvoided(resolved.is_avoided)
+        if resolved.is_registered:
+            yield from self._update_short_names(schedule)
 
     def _zones(self, mesh: str) -> tuple[str, ...]:
         """The zones of a mesh for which resolvers have to ask this server."""
@@ -215,14 +231,16 @@ class DnsActor(Actor):
         return self._short_names.report(decision.clashes)
 
     def _names_in_force(self, schedule: Schedule) -> m.NamesInForce:
-        inputs = self._zone.version, bool(self._servers), self._decision, self._is_registered
+        inputs = self._zone.version, bool(self._servers), self._decision, self._is_registered, self._avoids_resolved
         if inputs != self._in_force_for:
             self._in_force_for = inputs
             self._given = frozenset((mesh.id, given) for mesh, given in self._zone.given_names() if self._servers)
             labels = (given.key for _, given in self._given if "." not in given.key and self._is_registered)
             self._undecided = self._decision.undecided(labels)
             if self._check is not None:
-                self._check.set_probes(self._probes() if self._servers else {}, schedule.now)
+                self._check.set_probes(
+                    self._probes() if self._servers and not self._avoids_resolved else {}, schedule.now
+                )
         if self._check is not None:
             self._check.act(schedule)
         results = None if self._check is None else dict(self._check.results)
@@ -241,6 +259,10 @@ class DnsActor(Actor):
     def _is_registered(self) -> bool:
         return self._resolved is not None and self._resolved.is_registered
 
+    @property
+    def _avoids_resolved(self) -> bool:
+        return self._resolved is not None and bool(self._resolved.is_avoided)
+
     def _is_resolver_told(self) -> bool:
         """Before its registration, systemd-resolved would send a lookup to a server outside."""
         return self._resolved is None or not self._resolved.is_behind()
@@ -248,7 +270,7 @@ class DnsActor(Actor):
     def _report(self, schedule: Schedule) -> Iterable[Message]:
         """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""
         endpoints = tuple(server.endpoint for server in self._servers.values())
-        zones = tuple(zone for mesh in self._zone.started for zone in self._zones(mesh))
+        zones = tuple(zone for mesh in self._zone.started for zone in self._zones(mesh) if not self._avoids_resolved)
         counts = self._responder.asked + self._asked_outside, self._responder.dropped
         if counts != self._counts and schedule.is_due(self._count_at):
             self._counts, self._count_at = counts, schedule.now + REPORT_INTERVAL

@@ -88,6 +88,7 @@ class HostsActor(Actor):
         return [self._problem] if self._problem is not None else []
 
     def release(self) -> None:
+        self.emit([m.ShortNamesDecided(self.kind.value, (), None, {})])
         try:
             self._file.write((), self._zone.zones_by_network(), last=True)
         except LocalError as error:

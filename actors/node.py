@@ -25,7 +25,7 @@ from math import inf
 
 from actors.node_parts.configured_join import ConfiguredJoin
 from actors.node_parts.device_support import DeviceSupport
-from actors.node_parts.environment import ActorEnvironment
+from actors.node_parts.environment import ActorEnvironment, ActorInsteadOfResolved
 from actors.node_parts.factory import ActorFactory
 from actors.node_parts.giving_way import GivingWay
 from actors.node_parts.mesh_entry import MeshEntry, MeshPhase, MeshProgress
@@ -75,6 +75,7 @@ class Node(Actor):
         self._devices = DeviceSupport(self._factory, self._supervisor)
         self._giving_way: GivingWay | None = None
         """None until the Store has read the keys."""
+        self._avoids_resolved: bool | None = None
         self._has_control_socket = False
         self._is_ready = False
         """Whether the meshes on disk were started."""
@@ -158,6 +159,8 @@ class Node(Actor):
                 return self._loaded(message, now)
             case m.ControlReady():
                 self._has_control_socket = True
+            case m.ResolvedAvoided(is_avoided):
+                self._avoids_resolved = is_avoided
             case m.GossipReady():
                 self._factory.gossip = message
                 return self._configure_records()
@@ -198,7 +201,8 @@ class Node(Actor):
         """Start the actors that should run and do not. After a failure, they have to wait."""
         supervisor, wanted = self._supervisor, [ActorKind.STORE]
         if self._factory.keys is not None:
-            wanted += [ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL, *self._devices.optional_actors()]
+            wanted += [ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL]
+            wanted += filter(self._is_needed, self._devices.optional_actors())
         for kind in wanted:
             restart_at = supervisor.restart_time((kind, ""))
             if supervisor.have_ended([(kind, "")]) and (restart_at is None or schedule.is_due(restart_at)):
@@ -210,6 +214,12 @@ class Node(Actor):
         for slot in supervisor.running().keys() & unwanted:
             supervisor.replace(slot, schedule.now)
         supervisor.forget(slot for slot in unwanted if supervisor.have_ended([slot]))
+
+    def _is_needed(self, kind: ActorKind) -> bool:
+        actor = self._factory.environment.optional[kind]
+        if not isinstance(actor, ActorInsteadOfResolved):
+            return True
+        return actor.has_leftovers if self._avoids_resolved is None else self._avoids_resolved
 
     def _announce_meshes(self) -> None:
         """A new Control actor has to know the meshes before it gets snapshots about them."""

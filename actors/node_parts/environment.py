@@ -45,6 +45,13 @@ class ActorForDevices(OptionalActor, frozen=True, kw_only=True):
     """Tests whether the actor could listen at the interface with this name."""
 
 
+class ActorInsteadOfResolved(OptionalActor, frozen=True, kw_only=True):
+    """An optional actor that runs only while the DNS actor reports `ResolvedAvoided`."""
+
+    has_leftovers: bool
+    """Whether it ran in an earlier daemon. Then it also runs until the first report, and cleans up when it ends."""
+
+
 def new_ledger(mesh: str) -> Ledger:
     return Ledger(mesh, Verifier())
 

@@ -11,7 +11,7 @@ from importlib import import_module
 from ipaddress import ip_address
 
 from actors.host import HostActor
-from actors.node_parts.environment import ActorForDevices, OptionalActor
+from actors.node_parts.environment import ActorForDevices, ActorInsteadOfResolved, OptionalActor
 from actors.node_parts.factory import host_settings
 from actors.prober import ProberActor
 from actors.rules import RulesActor
@@ -64,11 +64,8 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
         (endpoint,) = config.metrics_listen
         metrics = (ip_address(endpoint.host), endpoint.port or 0)
         actors[ActorKind.METRICS] = OptionalActor(lambda _: MetricsActor(runtime, *metrics), metrics)
-    if config.hosts_file:
-        from actors.hosts import HostsActor
-
-        hosts = (config.state_dir / short_names_file.FILE, config.hosts_file, config.dns_zone, config.metered)
-        actors[ActorKind.HOSTS] = OptionalActor(lambda _: HostsActor(runtime, *hosts), hosts)
+    if config.hosts_file or (config.dns_address and config.dns_resolved and config.has_interfaces):
+        actors[ActorKind.HOSTS] = _hosts(runtime, config)
     if config.has_interfaces:
         actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
         actors[ActorKind.EXIT_DNS] = _exit_dns(runtime, config)
@@ -83,6 +80,23 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
     table = None if config.has_interfaces else DryRunRulesTable
     actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
     return actors
+
+
+def _hosts(runtime: Runtime, config: Config) -> OptionalActor:
+    """In place of systemd-resolved, this actor continues with the short names that the DNS actor has saved."""
+    from actors.hosts import HostsActor
+    from smeg.edges.dns import resolved
+    from smeg.edges.dns.host_resolver import HOSTS_FILE
+    from smeg.edges.dns.hosts_file import has_own_lines
+
+    hosts = (config.state_dir / short_names_file.FILE, config.hosts_file or HOSTS_FILE, config.dns_zone, config.metered)
+
+    def make(keys: Keys) -> Actor:
+        return HostsActor(runtime, *hosts)
+
+    if config.hosts_file:
+        return OptionalActor(make, hosts)
+    return ActorInsteadOfResolved(make, hosts, has_leftovers=resolved.is_running() and has_own_lines(HOSTS_FILE))
 
 
 def _exit_dns(runtime: Runtime, config: Config) -> OptionalActor:

@@ -81,6 +81,7 @@ class Dashboard:
         self._unrouted: frozenset[IPv6Network] = frozenset()
         """Networks that this node is configured to advertise, but to which its host has no route."""
         self._dns: m.NamesServed | None = None
+        self._avoids_resolved = False
         self._short_names: dict[str, m.ShortNamesDecided] = {}
         """By the actor that reported them."""
         self._outside = OutsideNames()
@@ -129,6 +130,8 @@ class Dashboard:
                 self._unrouted = message.networks
             case m.NamesServed():
                 self._dns = message
+            case m.ResolvedAvoided():
+                self._avoids_resolved = message.is_avoided
             case m.AcceptanceApplied():
                 self._applied[message.source] = message.domains
             case m.NamesInForce():
@@ -159,7 +162,7 @@ class Dashboard:
     def _forget_actors(self, ended: Collection[str]) -> None:
         """Forget the snapshots of actors that the daemon no longer has."""
         if "dns" in ended:
-            self._dns = None
+            self._dns, self._avoids_resolved = None, False
         if "metrics" in ended:
             self._metrics_served = None
         if "prober" in ended:
@@ -278,7 +281,7 @@ class Dashboard:
 
     @property
     def _name_services(self) -> Services:
-        actors = {actor.name for actor in self._supervised.actors}
+        actors = {actor.name for actor in self._supervised.actors} - ({"dns"} if self._avoids_resolved else set())
         return {each: self._names_in_force.get(each) for each in ("hosts", "dns") if each in actors}
 
     @property

@@ -12,11 +12,13 @@ from smeg.cli.settings import AsksDaemon
 from smeg.commands.names import LIST_NAMES, NameList
 from smeg.commands.node import STATUS
 from smeg.config.configuration import Config
+from smeg.edges.dns.host_resolver import HOSTS_FILE
 from smeg.edges.dns.resolved import is_asked
 from smeg.edges.underlay.addresses import resolve
 from smeg.errors import LocalError, SmegError
 from smeg.names.zone_meshes import SHORT
-from smeg.problems.names import NAMES_NEED_DNS, NAMES_NOT_FOUND
+from smeg.problems.names import NAMES_NEED_DNS, NAMES_NOT_FOUND, RESOLVED_FALLBACK
+from smeg.replacing import replace
 from smeg.steps.configuring import configured
 from smeg.steps.polling import poll_for
 
@@ -40,10 +42,13 @@ def await_names(settings: AsksDaemon, members: Collection[str], mesh: str) -> li
         status = settings.ask(STATUS({}))
         # A member with the name of this host gets no short name.
         wanted = {name for name in members if long[name] not in status.get("long_names", ()) and name != status["name"]}
+        if any(note["code"] == RESOLVED_FALLBACK.code for note in status.get("notes", [])):
+            config = replace(config, hosts_file=config.hosts_file or HOSTS_FILE)
         missing_long, missing_short = _missing(config, long.values(), wanted)
         if not (missing_long or missing_short) or (missing_long and time.monotonic() >= long_deadline):
             break
-    hints = [f"{note['message']}: {note['hint']}" for note in status.get("notes", []) if note["code"] in NOTE_CODES]
+    shown = (*NOTE_CODES, RESOLVED_FALLBACK.code)
+    hints = [f"{note['message']}: {note['hint']}" for note in status.get("notes", []) if note["code"] in shown]
     if late := [name for name in missing_short if long[name] not in missing_long]:
         hints.append(f"there is no short name for {first_few(late)} yet: use {first_few(long[name] for name in late)}")
     return hints

@@ -33,6 +33,13 @@ class ResolvedTurnedOff(Struct, frozen=True):
     """After a reload, no DNS actor will register at systemd-resolved. The present actor is about to be stopped."""
 
 
+class ResolvedAvoided(Struct, frozen=True):
+    """Whether the hosts file has to stand in for systemd-resolved, because a registration would turn off the only DNS
+    servers of this host."""
+
+    is_avoided: bool
+
+
 class SelfConfigured(Struct, frozen=True):
     """The settings for this node's record in a mesh, read again."""
 

@@ -41,6 +41,13 @@ RESOLVED_UNTOLD = ProblemKind(
     "The daemon could not configure systemd-resolved.",
     "`smeg-cli manual dns` explains how to set it up by hand; or set dnsResolved to false",
 )
+RESOLVED_FALLBACK = ProblemKind(
+    "resolved-fallback",
+    Gravity.NOTE,
+    "systemd-resolved has only its `FallbackDNS=` servers, so the daemon uses the hosts file instead.",
+    "if you need wildcards or split DNS, name the servers with DNS= in /etc/systemd/resolved.conf, and restart "
+    "systemd-resolved",
+)
 HOSTS_UNWRITTEN = ProblemKind(
     "hosts-unwritten",
     Gravity.PROBLEM,

@@ -142,3 +142,32 @@ def test_the_steps_that_install_resolved_keep_the_servers_across_a_reboot(bed: B
     web.run(steps, seconds=120)
     web.reboot()
     finds_all()
+
+
+def test_a_host_keeps_its_fallback_servers_and_finds_members_too(bed: Bed, release: int) -> None:
+    (web,) = bed.boot("web", packages=["systemd-resolved"])
+    web.run("printf '[DHCPv4]\\nUseDNS=no\\n' >>/etc/systemd/network/10-wire.network; networkctl reload")
+    web.write("/etc/systemd/resolved.conf.d/test.conf", f"[Resolve]\nCache=no\nFallbackDNS={ADDRESS}\n")
+    web.run("systemctl restart systemd-resolved")
+    web.eventually(f"! resolvectl dns eth0 | grep {ADDRESS}")
+    install(web)
+    form_mesh(web)
+    web.run("smeg-cli name add wiki web")
+
+    def finds_all(by_hosts_file: bool) -> None:
+        negation = "" if by_hosts_file else "!"
+        web.eventually(f"{negation} grep smeg-node /etc/hosts && {negation} smeg-cli status | grep FallbackDNS")
+        web.eventually("getent hosts wiki.home.smeg && getent hosts wiki && smeg-cli name list | grep active")
+        finds(web, INTERNET_NAME, INTERNET)
+        web.run("smeg-cli status")
+
+    finds_all(by_hosts_file=release == 12)
+    web.run(f"resolvectl dns eth0 {ADDRESS}")
+    finds_all(by_hosts_file=False)
+    web.run("resolvectl revert eth0")
+    finds_all(by_hosts_file=release == 12)
+    # The next daemon removes the lines that are left.
+    web.run(
+        f"systemctl kill --signal=STOP smeg-node; resolvectl dns eth0 {ADDRESS}; systemctl kill --signal=KILL smeg-node"
+    )
+    finds_all(by_hosts_file=False)

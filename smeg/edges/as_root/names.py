@@ -15,6 +15,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from smeg.config.configuration import Config
 from smeg.documents.endpoints import Endpoint
 from smeg.domains import closest
+from smeg.edges.dns.host_resolver import HOSTS_FILE
 from smeg.edges.dns.hosts_file import HostsFile
 from smeg.edges.dns.resolved import run_registration
 from smeg.edges.system.command_sequence import CommandSequence
@@ -33,7 +34,7 @@ Accepted = Callable[[], Container[str]]
 
 def write_hosts(request: WriteHosts, configs: Sequence[Config], accepted: Accepted) -> tuple[bool, frozenset[str]]:
     path, zone = request.file
-    if not path or all(request.file != (config.hosts_file, config.dns_zone) for config in configs):
+    if not path or not any(zone == config.dns_zone and path == _hosts_file_of(config) for config in configs):
         raise ValueError("this hosts file is not configured with this zone")
     if not all(each.endswith(f".{zone}") for zones in request.meshes.values() for each in zones):
         raise ValueError(f"the zone of a mesh is not below {zone}")
@@ -47,6 +48,11 @@ def write_hosts(request: WriteHosts, configs: Sequence[Config], accepted: Accept
         file = _hosts_file(path, zone)
         is_written = file.write(names, meshes, request.resolvable, time.monotonic(), request.last, long_names)
         return is_written, file.short_names
+
+
+def _hosts_file_of(config: Config) -> str:
+    """The hosts file stands in for systemd-resolved while that has only its fallback servers."""
+    return config.hosts_file or (HOSTS_FILE if config.dns_address and config.dns_resolved else "")
 
 
 def _mesh_address(packed: bytes) -> IPv4Address | IPv6Address:

@@ -109,6 +109,14 @@ class _HostsFileInHelper(HostsFile):
 hosts_file_at = root_helper.here_or_in_helper(HostsFile, _HostsFileInHelper)
 
 
+def has_own_lines(path: str) -> bool:
+    try:
+        with open(path, "rb") as file:
+            return bool(own_lines(file.read(_MAX_BYTES)))
+    except OSError:
+        return False
+
+
 def _fingerprint(found: os.stat_result) -> tuple[int, ...]:
     """A value that is different after each change of the file."""
     return (found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns)

@@ -4,6 +4,7 @@ A registration belongs to a mesh interface. resolved loses it when it or the int
 So both are checked regularly.
 
 If a registration with outside domains fails, it is repeated without them, so that the mesh's own names still work.
+While a registration would turn off the host's fallback servers (`resolved_fallback.py`), it is reverted instead.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import socket
 import time
 from contextlib import closing, suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
@@ -23,6 +25,9 @@ from smeg.edges.system.root_requests import RegisterAtResolved
 from smeg.errors import Problem
 from smeg.problems.names import RESOLVED_UNTOLD
 from smeg.schedule import Schedule
+
+if TYPE_CHECKING:
+    from smeg.edges.dns.resolved_fallback import FallbackWatch
 
 SOCKET = Path("/run/systemd/resolve/io.systemd.Resolve")
 """The socket on which resolved listens. The file remains when resolved stops."""
@@ -77,8 +82,12 @@ class _Link(Struct):
 
 
 class ResolvedLinks:
-    def __init__(self, socket: Path = SOCKET) -> None:
+    def __init__(self, socket: Path = SOCKET, fallback: FallbackWatch | None = None) -> None:
         self._socket = socket
+        self._fallback = fallback
+        self._is_reverting = False
+        """Whether each `registered` stands for a reverted registration."""
+        self._awaits_fallback = False
         self._links: dict[str, _Link] = {}
         """By mesh id."""
         self._running: tuple[CommandSequence | root_helper.CommandsInHelper, _Link] | None = None
@@ -93,12 +102,19 @@ class ResolvedLinks:
     @property
     def is_registered(self) -> bool:
         """Whether any interface has been registered."""
-        return any(link.registered is not None for link in self._links.values())
+        return not self._is_reverting and any(link.registered is not None for link in self._links.values())
+
+    @property
+    def is_avoided(self) -> bool | None:
+        """Whether resolved must not get the domains. None while that is unknown."""
+        if self._fallback is None or self._fallback.is_in_danger is None:
+            return None
+        return self._is_reverting and bool(self._links)
 
     @property
     def is_up_to_date(self) -> bool:
         """After `register`: whether resolved has all domains, as far as it runs."""
-        return self._running is None and not self.problems
+        return self._running is None and not self._awaits_fallback and not self.problems
 
     def is_behind(self) -> bool:
         """Whether resolved runs, and a registration is running or still has to be started."""
@@ -133,7 +149,7 @@ class ResolvedLinks:
             if not commands.poll(schedule.now):
                 schedule.wake_at(schedule.now + POLL_EVERY)
                 return None
-            if commands.error and link.outside and not self._outside_error:
+            if commands.error and link.outside and not (self._outside_error or self._is_reverting):
                 self._outside_error = (
                     f"only the mesh's own zone is registered, not the accepted domains: {commands.error}"
                 )
@@ -148,8 +164,10 @@ class ResolvedLinks:
             # Another mesh may need a registration, too.
             self._check_at = schedule.now
         if self._links and schedule.is_due(self._check_at):
-            self._check_at = schedule.now + CHECK_EVERY
-            self._start_next(server, schedule.now)
+            self._follow_fallback(schedule.now)
+            self._check_at = schedule.now + (POLL_EVERY if self._awaits_fallback else CHECK_EVERY)
+            if not self._awaits_fallback:
+                self._start_next(server, schedule.now)
         return problem
 
     def withdraw_outside(self, server: str) -> list[str]:
@@ -157,7 +175,7 @@ class ResolvedLinks:
         when this server is turned off. Unlike the other methods, this waits for `resolvectl`."""
         self.close()
         errors, deadline = [], time.monotonic() + WITHDRAW_TIMEOUT
-        for link in (each for each in self._links.values() if each.outside and each.registered is not None):
+        for link in (each for each in self._links.values() if each.outside and each.registered and self.is_registered):
             with closing(_start_registration(link.interface, server, link.domains, time.monotonic())) as commands:
                 while not (has_ended := commands.poll(time.monotonic())) and time.monotonic() < deadline:
                     time.sleep(POLL_EVERY)
@@ -167,6 +185,17 @@ class ResolvedLinks:
     def close(self) -> None:
         if self._running is not None:
             self._running[0].close()
+        if self._fallback is not None:
+            self._fallback.close()
+
+    def _follow_fallback(self, now: float) -> None:
+        if self._fallback is None:
+            return
+        self._awaits_fallback = not self._fallback.poll(is_running(self._socket) and _has_program(), now)
+        if self._is_reverting != bool(self._fallback.is_in_danger):
+            self._is_reverting = not self._is_reverting
+            for link in self._links.values():
+                link.registered = None
 
     def _start_next(self, server: str, now: float) -> None:
         """Start the registration of the first mesh that needs one."""
@@ -177,7 +206,8 @@ class ResolvedLinks:
                 link.registered = link.problem = None
             elif generation != link.registered or (link.problem is not None and now >= link.retry_at):
                 link.registered = generation
-                self._running = _start_registration(link.interface, server, (*link.domains, *link.outside), now), link
+                domains = () if self._is_reverting else (*link.domains, *link.outside)
+                self._running = _start_registration(link.interface, server, domains, now), link
                 return
 
 
@@ -193,6 +223,8 @@ _start_registration = root_helper.here_or_in_helper(run_registration, _run_in_he
 
 
 def _commands(link: _Link, server: str) -> list[list[str]]:
+    if not link.domains:
+        return [[PROGRAM, "revert", link.interface]]
     options = [domain[1:] if domain.startswith(".") else f"~{domain}" for domain in link.domains]
     return [
         [PROGRAM, "dns", link.interface, server],

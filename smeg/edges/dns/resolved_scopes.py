@@ -61,11 +61,32 @@ class _Link(Struct):
     tls: str = msgspec.field(name="DNSOverTLS")
 
 
+class _Delegate(Struct):
+    """The scope of a `.dns-delegate` file, since version 258."""
+
+    servers: list[_ListedServer] = msgspec.field(name="DNS")
+    current: _ListedServer = msgspec.field(name="CurrentDNSServer")
+    domains: list[tuple[str, bool]] = msgspec.field(name="Domains")
+    is_default_route: bool = msgspec.field(name="DefaultRoute")
+
+
+class _Delegates(Struct):
+    data: tuple[list[tuple[str, str]]]
+    """The name and the path of each."""
+
+
 class _Property(Struct):
     data: object
 
 
-_Properties = TypeVar("_Properties", _Manager, _Link)
+_Properties = TypeVar("_Properties", _Manager, _Link, _Delegate)
+_INTERFACES = {_Manager: "Manager", _Link: "Link", _Delegate: "DnsDelegate"}
+
+
+def read_servers() -> tuple[set[Server], set[Server]]:
+    """The global servers with those of all links, and the fallback servers. Raises `UnknownScopesError`."""
+    manager = _read(_Manager, _PATH)
+    return {_server(each, {}) for each in manager.servers}, {_server(each, {}) for each in manager.fallback}
 
 
 def read_scopes(own: Collection[Server]) -> list[Scope]:
@@ -79,23 +100,44 @@ def read_scopes(own: Collection[Server]) -> list[Scope]:
         links |= _read_links(dict(socket.if_nameindex()).keys() - links.keys())
     interfaces = dict(socket.if_nameindex())
 
+    def ways(servers: list[_ListedServer], current: _ListedServer | _LinkServer) -> dict[Server, str | None]:
+        current_first = sorted(servers, key=lambda each: each.address != current.address)
+        found = {_server(each, interfaces): interfaces.get(each.link) for each in current_first}
+        return {server: interface for server, interface in found.items() if server not in own}
+
     def scope(index: int, servers: list[_ListedServer], state: _Manager | _Link) -> Scope:
-        current_first = sorted(servers, key=lambda each: each.address != state.current.address)
-        ways = {_server(each, interfaces): interfaces.get(each.link) for each in current_first}
         domains = frozenset(name.lower() for link, name, _ in manager.domains if link == index)
-        return Scope(ways, domains, isinstance(state, _Manager) or state.is_default_route, state.tls == "yes").without(
-            own
-        )
+        is_default_route = isinstance(state, _Manager) or state.is_default_route
+        return Scope(ways(servers, state.current), domains, is_default_route, state.tls == "yes")
+
+    def delegated(delegate: _Delegate) -> Scope:
+        domains = frozenset(name.lower() for name, _ in delegate.domains)
+        return Scope(ways(delegate.servers, delegate.current), domains, delegate.is_default_route, manager.tls == "yes")
 
     of_links = {
         index: scope(index, [_ListedServer(index, each.family, each.address, each.port) for each in link.servers], link)
         for index, link in links.items()
     }
     of_host = scope(_GLOBAL, _global_servers(manager, links), manager)
-    if not any(each.servers for each in (of_host, *of_links.values())):
+    delegates = [delegated(each) for each in _read_delegates()]
+    preferred = (of_host, *of_links.values(), *(each for each in delegates if each.is_default_route))
+    if not any(each.servers for each in preferred):
         of_host = scope(_GLOBAL, manager.fallback, manager)
     in_use = (index for index, link in links.items() if link.protocols & _UNICAST_DNS and index in interfaces)
-    return [of_host, *(of_links[index] for index in in_use)]
+    return [of_host, *(of_links[index] for index in in_use), *delegates]
+
+
+def _read_delegates() -> list[_Delegate]:
+    listed = run(["busctl", "--json=short", "call", _SERVICE, _PATH, f"{_SERVICE}.Manager", "ListDelegates"])
+    if "Unknown method" in listed.error:
+        return []
+    if not listed.worked:
+        raise UnknownScopesError(listed.error)
+    try:
+        (delegates,) = msgspec.json.decode(listed.output, type=_Delegates).data
+    except msgspec.DecodeError as error:
+        raise UnknownScopesError(f"the output of busctl is unreadable: {error}") from None
+    return [_read(_Delegate, path) for _, path in delegates]
 
 
 def _global_servers(manager: _Manager, links: dict[int, _Link]) -> list[_ListedServer]:
@@ -130,7 +172,7 @@ def _read_links(indexes: Iterable[int]) -> dict[int, _Link]:
 
 def _read(kind: type[_Properties], path: str) -> _Properties:
     names: list[str] = [each.encode_name for each in msgspec.structs.fields(kind)]
-    interface = f"{_SERVICE}.{'Manager' if kind is _Manager else 'Link'}"
+    interface = f"{_SERVICE}.{_INTERFACES[kind]}"
     shown = run(["busctl", "--json=short", "get-property", _SERVICE, path, interface, *names])
     if not shown.worked:
         raise UnknownScopesError(shown.error)

@@ -7,15 +7,17 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from itertools import count
 from pathlib import Path
 
 import pytest
 
 from smeg.edges.dns.resolved import CHECK_EVERY, POLL_EVERY, TIMEOUT, ResolvedLinks, is_asked
+from smeg.edges.dns.resolved_fallback import READ_AGAIN_SECONDS, FallbackWatch
 from smeg.errors import Problem
 from smeg.schedule import Schedule
+from tests.edges.dns.busctl import listed, write_busctl
 from tests.helpers.nodes import wait_for
 
 SERVER = "[::1]:51753"
@@ -147,3 +149,46 @@ def test_programs_use_resolved_if_it_runs_and_resolv_conf_links_to_its_stub(fold
         assert not is_asked(configuration, path)
         configuration.write_text("nameserver 192.0.2.1\n")
         assert not is_asked(configuration, path)
+
+
+OWN, ROUTER, PUBLIC = listed("::1", 51753, link=1), listed("192.0.2.1", link=2), listed("192.0.2.53")
+
+
+@pytest.fixture
+def watched(folder: Path) -> Iterator[ResolvedLinks]:
+    write(folder)
+    fallback = FallbackWatch(lambda: [("::1", 51753)], pytest.fail)
+    with running_resolved(folder), closing(ResolvedLinks(folder / "socket", fallback)) as links:
+        links.add("a2", "lo", ("home.smeg",))
+        yield links
+
+
+def first_command(folder: Path, links: ResolvedLinks, now: float) -> str:
+    """The first word of the first call of resolvectl in the next check."""
+    (folder / "calls").write_text("")
+    times = count(now, POLL_EVERY)
+
+    def has_settled() -> bool:
+        links.register(SERVER, Schedule(next(times)))
+        return links.is_up_to_date
+
+    wait_for("the check ends", has_settled, 20)
+    return (folder / "calls").read_text().partition(" ")[0]
+
+
+def test_the_registration_is_reverted_while_the_host_has_only_fallback_servers(
+    folder: Path, watched: ResolvedLinks
+) -> None:
+    times = count(0.0, 1000 * READ_AGAIN_SECONDS)
+    for servers, command in (([], "revert"), ([ROUTER], "dns"), ([ROUTER, OWN], ""), ([OWN], "revert"), ([], "")):
+        write_busctl(folder, 252, servers, [PUBLIC])
+        assert first_command(folder, watched, next(times)) == command
+        assert (watched.is_avoided, watched.is_registered) == (ROUTER not in servers, ROUTER in servers)
+
+
+@pytest.mark.parametrize(("version", "fallback"), [(257, [PUBLIC]), (252, [])])
+def test_a_host_with_no_fallback_servers_to_lose_is_registered(
+    folder: Path, watched: ResolvedLinks, version: int, fallback: list
+) -> None:
+    write_busctl(folder, version, [], fallback)
+    assert (first_command(folder, watched, 0.0), watched.is_avoided) == ("dns", False)
