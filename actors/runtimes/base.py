@@ -38,6 +38,7 @@ class Actor(Scheduled):
         """Messages that came before the first directory."""
         self._states: dict[StateKey, Message] = {}
         """The newest state of each kind that this actor has sent."""
+        self._reported_problems: Mapping[str, tuple[Problem, ...]] = {}
 
     # Subclasses override these methods, and `begin`, `act` and `problems`.
 
@@ -90,6 +91,7 @@ class Actor(Scheduled):
         if isinstance(message, MeshStopped):
             # The listeners forget the states of this mesh. If the node joins it again, equal ones are news.
             self._states = {key: state for key, state in self._states.items() if key[1] != message.mesh}
+            self._reported_problems = {}
         self.emit(self.handle(message, now))
 
     def end(self) -> None:
@@ -133,8 +135,10 @@ class Actor(Scheduled):
                     address.tell(message)
 
     def _report_problems(self) -> None:
-        source = self.kind.value
-        self.emit([ProblemsChanged(mesh, source, tuple(found)) for mesh, found in self.problems_by_mesh().items()])
+        problems = {mesh: tuple(found) for mesh, found in self.problems_by_mesh().items()}
+        if problems != self._reported_problems:
+            self._reported_problems = problems
+            self.emit([ProblemsChanged(mesh, self.kind.value, found) for mesh, found in problems.items()])
 
     def _use_directory(self, directory: Directory, now: float) -> None:
         """Use a newer directory. Actors that are new in it get the states that they missed."""

@@ -56,11 +56,12 @@ class ThreadInbox:
         self._deadline = inf
         self._watched: tuple[int, ...] = ()
         self._epoll = select.epoll()
+        self._wake_up: int | None = None
+        """An eventfd. None before the actor's start and after its end."""
+        self._wake_up_lock = threading.Lock()
         self._lock = threading.Lock()
         """Guards the attributes below."""
         self._inbox = WaitingMessages()
-        self._wake_up: int | None = None
-        """An eventfd. None until the actor is started."""
         self._sleeps_until = -inf
         """When the actor's thread wakes up by itself. `-inf` while it is awake."""
         self._taken = 0
@@ -125,9 +126,10 @@ class ThreadInbox:
             if (gossip := _this_thread.to_help) is not None:
                 _this_thread.to_help = None
                 gossip.help()
-        with self._running:
+        with self._running, self._wake_up_lock:
             self._epoll.close()
             os.close(self._wake_up)
+            self._wake_up = None
 
     def help(self) -> None:
         """Run the actor on the calling thread if it is idle and has little to do. Leave the rest to its own thread."""
@@ -141,8 +143,12 @@ class ThreadInbox:
     def wake_by(self, at: float) -> None:
         """Wake the actor's thread, unless it will look at the inbox and the deadline by this time anyway."""
         with self._lock:
-            if at < self._sleeps_until and self._wake_up is not None:
-                self._sleeps_until = -inf
+            if at >= self._sleeps_until:
+                return
+            self._sleeps_until = -inf
+        # The woken thread takes `_lock` first, and would have to sleep again.
+        with self._wake_up_lock:
+            if self._wake_up is not None:
                 os.eventfd_write(self._wake_up, 1)
 
     def _wait(self) -> list[tuple[int, int]]:

@@ -108,8 +108,8 @@ class HostBackend(ABC):
 
     def read_link(self) -> InterfaceState:
         interface = self._opened()
-        link = interface.link()
-        addresses, routes = interface.ip.addresses(link.index), interface.routes.read(link.index)
+        link, listed = interface.link(), interface.ip.routes()
+        addresses, routes = interface.ip.addresses(link.index), interface.routes.read(link.index, listed)
         return InterfaceState(
             public_key=b"",
             listen_port=0,
@@ -120,7 +120,7 @@ class HostBackend(ABC):
             peers={},
             unmarked_routes=routes[Table.UNMARKED],
             own_routes=routes[Table.OWN],
-            has_misplaced_routes=not interface.routes.is_settled(),
+            has_misplaced_routes=not interface.routes.is_settled(listed),
         )
 
     def apply(self, operations: tuple[Operation, ...]) -> None:

@@ -14,7 +14,7 @@ answers must be routed as if there were no mesh: by a main table without routes 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from ipaddress import IPv6Network
 from threading import Lock
 
@@ -52,9 +52,9 @@ class Routes:
     def are_narrowed(self) -> bool:
         return bool(self._with_mtu)
 
-    def read(self, index: int) -> dict[Table, tuple[IPv6Network, ...]]:
-        """smegmesh's routes through an interface, sorted, for each table."""
-        routes = [route for route in self._ip.routes() if route.index == index]
+    def read(self, index: int, listed: Sequence[KernelRoute]) -> dict[Table, tuple[IPv6Network, ...]]:
+        """Those of the `listed` routes that lead through an interface, sorted, for each table."""
+        routes = [route for route in listed if route.index == index]
         self._with_mtu = {(route.table, _prefix(route)) for route in routes if route.metric == MTU_METRIC}
         found: dict[int, set[IPv6Network]] = {}
         for route in routes:
@@ -93,21 +93,20 @@ class Routes:
             self._ip.add_route(route, link.name)
         self._with_mtu = {(route.table, _prefix(route)) for route in wanted}
 
-    def is_settled(self) -> bool:
-        return not self._misplaced()[0]
+    def is_settled(self, listed: Sequence[KernelRoute]) -> bool:
+        return not self._misplaced(listed)[0]
 
     def settle(self) -> None:
         """Move the routes into the meshes to the right table."""
         with _settling:
-            misplaced, table = self._misplaced()
+            misplaced, table = self._misplaced(self._ip.routes())
             for route in misplaced:
                 self._copy(route, table)
             for route in misplaced:
                 self._ip.remove_route(route)
 
-    def _misplaced(self) -> tuple[list[KernelRoute], int]:
+    def _misplaced(self, routes: Sequence[KernelRoute]) -> tuple[list[KernelRoute], int]:
         """The routes into meshes that are in the wrong table, and the number of the right table."""
-        routes = self._ip.routes()
         # An exit offers `::/0`, which contains every address. Packets through it mostly have an address of the exit.
         offered = [route.prefix for route in routes if route.table == UNMARKED_TABLE and route.prefix.prefixlen]
         is_offered = offered and any(each.ip in network for each in outside_ipv6() for network in offered)
