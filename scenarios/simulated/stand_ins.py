@@ -22,6 +22,7 @@ from smeg.errors import LocalError, Problem
 from smeg.model.manifest import Manifest
 from smeg.model.stored import Ended, StoredMesh
 from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
+from smeg.relaying.local_addresses import ROUTED, LocalAddresses
 from smeg.relaying.port import OffloadResult, WireGuardPort
 from smeg.relaying.table import Flow
 from smeg.replacing import replace
@@ -188,6 +189,9 @@ class NoPort:
     descriptors: tuple[int, ...] = ()
     last_offload = OffloadResult()
 
+    def __init__(self) -> None:
+        self.local_addresses = LocalAddresses()
+
     def receive_sessions(self, sessions: Collection[int]) -> None:
         pass
 
@@ -203,7 +207,7 @@ class NoPort:
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         return iter(())
 
-    def send(self, payload: bytes, to: Endpoint) -> None:
+    def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
         pass
 
     def close(self) -> None:

@@ -10,6 +10,7 @@ from scenarios.simulated.stand_ins import LiteralUnderlay, NoPort
 from scenarios.simulated.wireguard import WireGuard
 from smeg.documents.endpoints import Endpoint
 from smeg.interface.meter import HOST_PING
+from smeg.relaying.local_addresses import ROUTED
 from smeg.relaying.port import WireGuardPort
 from smeg.relaying.table import INITIATION
 
@@ -24,6 +25,7 @@ class SimulatedPort(NoPort):
     descriptors = (PORT_DESCRIPTOR,)
 
     def __init__(self, name: str, port: int, wireguard: WireGuard) -> None:
+        super().__init__()
         self._name = name
         self._port = port
         self._wireguard = wireguard
@@ -34,7 +36,7 @@ class SimulatedPort(NoPort):
         self._arrived.clear()
         return iter(arrived)
 
-    def send(self, payload: bytes, to: Endpoint) -> None:
+    def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
         if payload[:4] == INITIATION:
             self._arrived += self._wireguard.answers(self._name, self._port, payload, to)
         elif (found := self._wireguard.internet.send(self._name, self._port, to)) is not None:

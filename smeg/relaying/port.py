@@ -7,6 +7,7 @@ from typing import NamedTuple, Protocol
 
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
+from smeg.relaying.local_addresses import ROUTED, LocalAddresses
 from smeg.relaying.table import Flow
 
 
@@ -22,6 +23,8 @@ class WireGuardPort(Protocol):
 
     opened: bool
     """Whether this process may use the port."""
+    local_addresses: LocalAddresses
+    """`received` notes here at which address each packet has arrived."""
 
     @property
     def descriptors(self) -> tuple[int, ...]:
@@ -47,6 +50,7 @@ class WireGuardPort(Protocol):
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         """The packets that have arrived, each with its source."""
 
-    def send(self, payload: bytes, to: Endpoint) -> None: ...
+    def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
+        """Send a packet from the address `local`, or from the routed address if this host has lost that one."""
 
     def close(self) -> None: ...

@@ -17,6 +17,7 @@ from smeg.errors import Problem
 from smeg.model.interface import PeerStats
 from smeg.relaying.port import WireGuardPort
 from smeg.relaying.table import COOKIE, DATA, INITIATION, MOVE_GRACE, RESPONSE, Flow, RelayTable
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 REFRESH_FOR_HANDSHAKE = 1.0
@@ -88,6 +89,8 @@ class SharedPort:
         self.stop_relaying()
         self._port = port
         self._flows = frozenset(port.offloaded_flows())
+        for flow in self._flows:
+            port.local_addresses.arrived(flow.to, flow.local, in_session=True)
         if self._flows:
             self._table.set_endpoints(self._read_stats(), (), self._clock())
             self._table.resume(self._flows, self._clock())
@@ -111,25 +114,29 @@ class SharedPort:
         port = self._port
         if port is None:
             return False
-        answered_before, transfers_before = len(self._probes.answered), self._table.transfers_seen
+        local = port.local_addresses
+        answered_before, changes_before = len(self._probes.answered), (self._table.transfers_seen, local.changes)
         responses: list[tuple[bytes, Endpoint]] = []
         has_handshake = False
         for source, packet in _newest_initiations_first(list(port.received())):
             if packet[:4] not in (DATA, INITIATION, RESPONSE, COOKIE):
                 if (answer := self._probes.receive(packet, source)) is not None:
-                    port.send(answer, source)
+                    _send_from_candidates(port, answer, source)
             elif (endpoint := self._next_hop(port, source, packet, now)) is None:
                 has_handshake |= packet[:4] != DATA
             elif packet[:4] == RESPONSE:
                 responses.append((packet, endpoint))
+            elif packet[:4] == DATA:
+                port.send(packet, endpoint, local.latest(endpoint))
             else:
-                port.send(packet, endpoint)
+                _send_from_candidates(port, packet, endpoint)
         if responses:
             self._update_filter(port, now)
         for packet, endpoint in responses:
-            port.send(packet, endpoint)
-        if self._table.transfers_seen != transfers_before:
+            _send_from_candidates(port, packet, endpoint)
+        if (self._table.transfers_seen, local.changes) != changes_before:
             self._offload_at = min(self._offload_at, now)
+        local.trim(self._table.knows)
         return has_handshake or len(self._probes.answered) > answered_before
 
     def _next_hop(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> Endpoint | None:
@@ -169,7 +176,7 @@ class SharedPort:
             self._offload(self._port, schedule.now)
 
     def _offload(self, port: WireGuardPort, now: float) -> None:
-        flows = frozenset(self._table.flows(now))
+        flows = frozenset(replace(each, local=port.local_addresses.latest(each.to)) for each in self._table.flows(now))
         if flows != self._flows:
             self._flows, self._offloaded_at = flows, self._clock()
             port.offload(flows)
@@ -193,7 +200,8 @@ class SharedPort:
 
     def send(self, packet: bytes, to: Endpoint) -> None:
         if self._port is not None:
-            self._port.send(packet, to)
+            for address in self._port.local_addresses.for_own_packet(to):
+                self._port.send(packet, to, address)
 
     def stop_relaying(self) -> None:
         """Close the port, and remove the rules from the kernel."""
@@ -212,6 +220,11 @@ class SharedPort:
             self._watch(())
             self._port.close()
         self._port = None
+
+
+def _send_from_candidates(port: WireGuardPort, packet: bytes, to: Endpoint) -> None:
+    for address in port.local_addresses.candidates(to):
+        port.send(packet, to, address)
 
 
 def _newest_initiations_first(packets: list[tuple[Endpoint, bytes]]) -> list[tuple[Endpoint, bytes]]:

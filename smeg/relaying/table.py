@@ -22,6 +22,7 @@ from msgspec import Struct
 from smeg.allowance import TokenBuckets
 from smeg.documents.endpoints import Endpoint
 from smeg.model.interface import INITIATION_BYTES, SESSION_LIFETIME, PeerStats
+from smeg.relaying.local_addresses import ROUTED
 
 INITIATION, RESPONSE, COOKIE, DATA = (bytes((kind, 0, 0, 0)) for kind in (1, 2, 3, 4))
 """The first four octets of each kind of packet."""
@@ -70,6 +71,8 @@ class Flow(Struct, frozen=True):
     to: Endpoint
     packet_bytes: int = 0
     """The size of the packets in the last transfer of this source, if that went to the same endpoint. Otherwise 0."""
+    local: str = ROUTED
+    """The address of this host from which the packets leave."""
 
 
 class _Run(Struct):

@@ -97,6 +97,30 @@ assert rules.set(many) == many and rules.set([near]) == {near}
 assert sent_to().count("fwd") == 1
 assert rules.set(not_taken) == set() and not sent_to()
 """
+SECOND_LINK = """
+first, second, gateway, length, near, far = sys.argv[1:]
+
+def ip(*commands):
+    for command in commands:
+        subprocess.run(["ip", "-6" if ":" in first else "-4", *command.split()], check=True)
+
+def rule_for(local):
+    flows = {Flow(Endpoint(near, 5000), 7, Endpoint(far, 5000), local=local)}
+    assert RelayOffload(7).set(flows) == flows
+    listed = subprocess.run(["nft", "list", "table", "netdev", "smeg-relay-7"], capture_output=True, text=True).stdout
+    return next(line for line in listed.splitlines() if "fwd" in line)
+
+ip("link add eth1 type veth peer eth2", "link set eth1 up", "link set eth2 up")
+ip(f"address add {second}/{length} dev eth1" + " nodad" * (":" in first))
+ip(f"route add default via {gateway} table 7", f"rule add from {second} table 7")
+rule = rule_for(second)
+assert f"saddr set {second} " in rule and f'to {gateway} device "eth1"' in rule, rule
+ip(f"address delete {second}/{length} dev eth1")
+rule = rule_for(second)
+assert f"saddr set {first} " in rule and 'device "eth0"' in rule, rule
+ip("link delete eth1", f"rule delete from {second} table 7")
+RelayOffload(7).close()
+"""
 BY_TCP = """
 with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as line:
     line.connect(("127.0.0.1", 40000))
@@ -172,7 +196,7 @@ def test_only_data_packets_of_known_sessions_are_passed_on(hosts: dict[str, Host
     near, relay, far = hosts["near"], hosts["relay"], hosts["far"]
     source, through = str(near.address(family)), str(relay.address(family))
     add = f"""
-flows = {{Flow(Endpoint({source!r}, 5000), 7, Endpoint({FAR[family]!r}, 40000))}}
+flows = {{Flow(Endpoint({source!r}, 5000), 7, Endpoint({FAR[family]!r}, 40000), local={through!r})}}
 RelayOffload(40000).set([Flow(Endpoint({source!r}, 5000), 8, Endpoint({FAR[family]!r}, 40000))])
 assert RelayOffload(40000).set(flows) == flows
 assert RelayOffload(40000).offloaded_flows() == flows
@@ -225,6 +249,15 @@ assert RelayOffload(40000).offloaded_flows() == flows
 
 def test_flows_are_taken_where_the_kernel_has_a_route_outside_the_meshes(hosts: dict[str, Host]) -> None:
     hosts["relay"].run(python(TAKEN))
+
+
+@FAMILIES
+def test_packets_from_a_second_address_take_its_routes_for_as_long_as_the_host_has_it(
+    hosts: dict[str, Host], family: Any
+) -> None:
+    second = {4: ("10.79.0.2", "10.79.0.1", "24"), 6: ("fd79::2", "fd79::1", "64")}[family]
+    first, near = (str(hosts[name].address(family)) for name in ("relay", "near"))
+    hosts["relay"].run(python(SECOND_LINK, first, *second, near, FAR[family]))
 
 
 def test_packets_from_a_gossip_connection_are_relayed_like_others(hosts: dict[str, Host]) -> None:

@@ -9,7 +9,7 @@ import pytest
 from tests.helpers.nodes import make_world
 
 MEETING = """
-import select, socket, sys
+import select, socket, subprocess, sys
 from smeg.paths.evidence.path_probes import MAGIC
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.port import WireGuardPort
@@ -69,6 +69,17 @@ for size in (1, 2, 29, 1400, 1401):
     assert sender.recvfrom(2000)[:1] + sender.getsockname()[:1] == (b"x" * size, here)
 port.send(b"x", source)
 assert sender.recvfrom(2000)[1][1] == PORT
+
+# Packets leave from a second address for as long as the host has it.
+second = "fd79::3" if ":" in here else "10.79.0.3"
+subprocess.run(["ip", "address", "add", second, "dev", "lo", *["nodad"] * (":" in here)], check=True)
+assert list(port.local_addresses.candidates(Endpoint(here, 9))) == [here, second]
+sender.sendto(data(RELAYED), (second, PORT))
+assert arrived(1) and port.local_addresses.latest(source) == second
+port.send(b"x", source, second)
+assert sender.recvfrom(2000)[1][:2] == (second, PORT)
+port.send(b"x", source, second[:-1] + "4")
+assert sender.recvfrom(2000)[1][:2] == (here, PORT)
 port.close()
 assert port.descriptors == () and list(port.received()) == []
 port.send(b"x", source)

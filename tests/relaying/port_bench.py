@@ -8,9 +8,10 @@ from random import Random
 from smeg.documents.endpoints import Endpoint
 from smeg.model.interface import PeerStats
 from smeg.paths.evidence.path_probes import PathProbes
+from smeg.relaying.local_addresses import ROUTED, LocalAddresses
 from smeg.relaying.port import OffloadResult
 from smeg.relaying.shared_port import SharedPort
-from smeg.relaying.table import OFFLOAD_PACKETS, Flow
+from smeg.relaying.table import DATA, OFFLOAD_PACKETS, RESPONSE, Flow
 from smeg.schedule import Schedule
 from tests.relaying.packets import ALICE, BOB, ENDPOINTS, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
 
@@ -25,6 +26,11 @@ class Port:
     def __init__(self) -> None:
         self.arriving: list[tuple[Endpoint, bytes]] = []
         self.sent: list[tuple[Endpoint, bytes]] = []
+        self.left_from: list[str] = []
+        self.local_addresses = LocalAddresses(lambda _: self.own_addresses)
+        self.own_addresses: tuple[str, ...] = ()
+        self.dialled: dict[Endpoint, str] = {}
+        """The address of the relay to which each endpoint sends."""
         self.sessions: set[int] = set()
         self.flows: set[Flow] = set()
 
@@ -42,9 +48,13 @@ class Port:
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         arrived, self.arriving = self.arriving, []
+        for source, packet in arrived:
+            if source in self.dialled:
+                self.local_addresses.arrived(source, self.dialled[source], packet.startswith((DATA, RESPONSE)))
         return iter(arrived)
 
-    def send(self, payload: bytes, to: Endpoint) -> None:
+    def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
+        self.left_from.append(local)
         self.sent.append((to, payload))
 
     def close(self) -> None:
@@ -72,7 +82,7 @@ class Bench:
 
     def passed(self, now: float, *packets: tuple[Endpoint, bytes]) -> list[Endpoint]:
         """The endpoints to which these packets were sent on."""
-        self.port.arriving, self.port.sent = list(packets), []
+        self.port.arriving, self.port.sent, self.port.left_from = list(packets), [], []
         self.relay.receive(now)
         self.relay.act(Schedule(now))
         return [to for to, _ in self.port.sent]

@@ -20,7 +20,7 @@ from msgspec import Struct
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.listener import ANY
 from smeg.edges.gossip.sealed_beats import MAX_DATAGRAM_BYTES
-from smeg.edges.system.sockets import set_receive_buffer, set_send_buffer, underlay_socket
+from smeg.edges.system.sockets import IP_PKTINFO, set_receive_buffer, set_send_buffer, underlay_socket
 
 DATAGRAMS_A_SECOND = 4096
 RECEIVE_BUFFER = DATAGRAMS_A_SECOND * 1024
@@ -30,8 +30,6 @@ MAX_WAITING = 3 * DATAGRAMS_A_SECOND
 """More datagrams than the buffer holds. One read takes all that wait, and still ends during a flood."""
 SEND_BUFFER = RECEIVE_BUFFER
 """A peer sends to all its clients at once."""
-_IP_PKTINFO = 8
-"""From linux/in.h. Python has this name only from version 3.12 on."""
 _SO_TIMESTAMP = 29
 """From asm-generic/socket.h."""
 _TIMESTAMP = struct.Struct("ll")
@@ -153,7 +151,7 @@ def _bound(address: str, port: int) -> socket.socket | None:
     if made.family is socket.AF_INET6:
         made.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
     else:
-        made.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
+        made.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
     try:
         made.bind((address, port))
     except OSError:

@@ -229,14 +229,16 @@ def _internet_source(family: socket.AddressFamily) -> IPv4Address | IPv6Address 
     return source_address(Endpoint(_OUTSIDE[family], _ANY_PORT))
 
 
-def source_address(endpoint: Endpoint) -> IPv4Address | IPv6Address | None:
-    """The source address of packets to `endpoint`; None if there is no route. Connecting a UDP socket only looks up the
-    route."""
+def source_address(endpoint: Endpoint, local: str = "") -> IPv4Address | IPv6Address | None:
+    """The source address of packets to `endpoint`; None if there is no route, or if they cannot leave from `local`.
+    Connecting a UDP socket only looks up the route."""
     try:
         address = ip_address(endpoint.host)
         with underlay_socket(family_of(endpoint.host), socket.SOCK_DGRAM) as probe:
             if address.version == 6:
                 probe.setsockopt(socket.IPPROTO_IPV6, _IPV6_ADDR_PREFERENCES, _IPV6_PREFER_SRC_PUBLIC)
+            if local:
+                probe.bind((local, 0))
             probe.connect((endpoint.host, endpoint.port))
             return ip_address(probe.getsockname()[0].partition("%")[0])
     except (OSError, ValueError, OverflowError):

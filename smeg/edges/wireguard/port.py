@@ -12,16 +12,22 @@ import socket
 import struct
 import time
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import lru_cache
-from ipaddress import ip_address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.system.interfaces import MESH_PREFIX, is_internal
+from smeg.edges.system.sockets import IP_PKTINFO
 from smeg.edges.underlay.addresses import source_address
 from smeg.edges.wireguard.background_offload import BackgroundOffload
 from smeg.edges.wireguard.relay_offload import RelayOffload
+from smeg.edges.wireguard.rtnetlink import RouteSocket
+from smeg.errors import LocalError
 from smeg.model.interface import DIRECT_MARK, INITIATION_BYTES
 from smeg.paths.evidence.path_probes import MAGIC
+from smeg.public_addresses import is_public
+from smeg.relaying.local_addresses import ROUTED, LocalAddresses
 from smeg.relaying.port import OffloadResult
 from smeg.relaying.table import (
     COOKIE,
@@ -43,6 +49,7 @@ _HEADER = struct.Struct(">HHHH")
 _SO_ATTACH_FILTER = 26
 _SOL_RAW = 255
 _IPV6_CHECKSUM = 7
+_PACKET_INFO_BYTES = socket.CMSG_SPACE(20)
 _MAX_SESSIONS = 1900
 """A filter has at most 4,096 instructions, and each session needs two."""
 _BUFFER_BYTES = 1 << 20
@@ -63,6 +70,7 @@ class WireGuardPort:
 
     def __init__(self, port: int) -> None:
         self._port = port
+        self.local_addresses = LocalAddresses(_sources_for)
         self._rules = RelayOffload(port)
         self._background = BackgroundOffload(self._rules)
         self._sockets: dict[int, socket.socket] = {}
@@ -80,6 +88,7 @@ class WireGuardPort:
         try:
             if family == socket.AF_INET6:
                 raw.setsockopt(_SOL_RAW, _IPV6_CHECKSUM, 6)
+                raw.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
             raw.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
             # The same firewall mark as on WireGuard's own packets keeps them out of tunnels.
             with suppress(PermissionError):
@@ -118,25 +127,29 @@ class WireGuardPort:
         for family, each in self._sockets.items():
             for _ in range(_MAX_READ):
                 try:
-                    packet, (host, *_) = each.recvfrom(65535)
+                    packet, info, _, (host, *_) = each.recvmsg(65535, _PACKET_INFO_BYTES)
                 except OSError:
                     break
-                start = (packet[0] & 15) * 4 if family == socket.AF_INET else 0
+                # Only IPv4 packets come with their IP header.
+                start, local = (0, info[0][2][:16]) if info else ((packet[0] & 15) * 4, packet[16:20])
                 if len(packet) >= start + _HEADER.size:
                     source = Endpoint(host.partition("%")[0], _HEADER.unpack_from(packet, start)[0])
+                    in_session = packet.startswith((DATA, RESPONSE), start + _HEADER.size)
+                    self.local_addresses.arrived(source, socket.inet_ntop(family, local), in_session)
                     for payload in split_joined(packet[start + _HEADER.size :]):
                         yield source, payload
 
-    def send(self, payload: bytes, to: Endpoint) -> None:
+    def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
         """Send a packet from WireGuard's port. It may get lost, as any packet."""
         family = socket.AF_INET6 if ":" in to.host else socket.AF_INET
         if family not in self._sockets:
             return
         head = _HEADER.pack(self._port, to.port, _HEADER.size + len(payload), 0)
+        addresses, info = _way(to.host, to.port, local, int(time.monotonic()))
         if family == socket.AF_INET:
-            head = head[:6] + _checksum(to, head + payload)
+            head = head[:6] + _checksum(addresses, head + payload)
         with suppress(OSError):
-            self._sockets[family].sendto(head + payload, (to.host, 0))
+            self._sockets[family].sendmsg((head, payload), info, 0, (to.host, 0))
 
     def close(self) -> None:
         self._background.close()
@@ -177,16 +190,46 @@ def split_joined(payload: bytes) -> Iterator[bytes]:
         yield payload[start : start + size]
 
 
-def _checksum(to: Endpoint, datagram: bytes) -> bytes:
-    """The checksum of a UDP datagram by IPv4 (RFC 768)."""
-    addresses = _addresses(to, int(time.monotonic()))
+def _checksum(addresses: bytes, datagram: bytes) -> bytes:
+    """The checksum of a UDP datagram by IPv4 (RFC 768). `addresses` are its source and its destination."""
     whole = addresses + struct.pack(">HH", socket.IPPROTO_UDP, len(datagram)) + datagram + b"\0" * (len(datagram) % 2)
     # The sum of 16-bit words in ones' complement is the remainder modulo 65,535.
     return (0xFFFF - int.from_bytes(whole) % 0xFFFF).to_bytes(2)
 
 
 @lru_cache(maxsize=1024)
-def _addresses(to: Endpoint, second: int) -> bytes:
-    """The source and the destination of packets to an endpoint. They are looked up once a second."""
-    found = source_address(to)
-    return (found.packed if found is not None else bytes(4)) + ip_address(to.host).packed
+def _way(host: str, port: int, local: str, second: int) -> tuple[bytes, list[tuple[int, int, bytes]]]:
+    """The source and the destination of packets to an endpoint, and the ancillary data that sets this source. They are
+    looked up once a second."""
+    to = Endpoint(host, port)
+    chosen = source_address(to, local) if local else None
+    found = chosen or source_address(to)
+    addresses = (found.packed if found is not None else bytes(4)) + ip_address(host).packed
+    if chosen is None:
+        return addresses, []
+    if chosen.version == 4:
+        return addresses, [(socket.IPPROTO_IP, IP_PKTINFO, struct.pack("=I4s4x", 0, chosen.packed))]
+    return addresses, [(socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, struct.pack("=16sI", chosen.packed, 0))]
+
+
+def _sources_for(to: Endpoint) -> Iterator[str]:
+    """The routed source address for an endpoint, then the other addresses of this host in that family."""
+    routed = source_address(to)
+    if routed is None:
+        return
+    yield str(routed)
+    listed = () if routed.is_loopback else _outside_addresses(int(time.monotonic()))
+    yield from (str(each) for each in listed if each.version == routed.version and each != routed)
+
+
+@lru_cache(maxsize=1)
+def _outside_addresses(second: int) -> list[IPv4Address | IPv6Address]:
+    """The addresses at which other hosts may reach this one, the public ones first. They are read once a second."""
+    try:
+        with closing(RouteSocket()) as ip:
+            names, listed = dict(socket.if_nameindex()), ip.all_addresses()
+    except (LocalError, OSError):
+        return []
+    outside = {index for index, name in names.items() if not name.startswith(MESH_PREFIX) and not is_internal(name)}
+    found = (each.ip for index, each in listed if index in outside and not (each.is_loopback or each.is_link_local))
+    return sorted(found, key=lambda each: not is_public(each))

@@ -121,12 +121,14 @@ class RelayOffload:
 def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route], set[Link]]:
     """The flows that the kernel can pass on, each with its way onward, and the links by which they arrive."""
     link_at = cache(ip.link_at)
+    local_for = {flow.to: flow.local for flow in flows}
 
     @cache
     def route_to(to: Endpoint) -> Route | None:
         """None if WireGuard's packets do not leave this host directly, for example if the route leads into a mesh."""
         with suppress(LocalError, ValueError):
-            if (hop := ip.next_hop(ip_address(to.host))) and (source := source_address(to)):
+            local = source_address(to, local_for[to]) if local_for.get(to) else None
+            if (hop := ip.next_hop(ip_address(to.host), local)) and (source := local or source_address(to)):
                 link = link_at(hop.index)
                 # A name that is not text cannot be written into a rule.
                 if link.name != "lo" and not link.name.startswith(MESH_PREFIX) and link.name.isprintable():

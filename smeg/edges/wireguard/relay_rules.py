@@ -26,6 +26,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.rtnetlink import Link
+from smeg.relaying.local_addresses import ROUTED
 from smeg.relaying.table import LEAST_DATA_BYTES, Flow
 
 MIXED_MILLISECONDS = 500
@@ -38,6 +39,8 @@ _SENDER_TYPES = {4: "type ipv4_addr . inet_service", 6: "type ipv6_addr . inet_s
 _IP = {4: "ip", 6: "ip6"}
 _ELEMENT = re.compile(r"(\S+) \. (\d+) \. (0x[0-9a-f]+) : goto to-(\S+)-(\d+)")
 """An element of a map, as nftables prints it, or the comment of a rule that stands for one."""
+_SOURCE = re.compile(r"daddr set (\S+) udp dport set (\d+) ip6? saddr set (\S+)")
+"""The receiver and the source address in a rule of `_forwarding`."""
 
 
 class Route(Struct, frozen=True):
@@ -130,11 +133,13 @@ def by_sender(whole: Contents) -> Contents:
 
 def listed_flows(listing: str) -> frozenset[Flow]:
     """The flows in what `nft list table` prints."""
+    sources = {_chain("to", Endpoint(host, int(port))): local for host, port, local in _SOURCE.findall(listing)}
     return frozenset(
         Flow(
             Endpoint(host, int(port)),
             int.from_bytes(int(session, 16).to_bytes(4, "big"), "little"),
             Endpoint(to.replace("_", ":"), int(to_port)),
+            local=sources.get(f"to-{to}-{to_port}", ROUTED),
         )
         for host, port, session, to, to_port in _ELEMENT.findall(listing)
     )

@@ -179,12 +179,18 @@ class RouteSocket:
         with explained(f"remove the route {route.prefix}", "the kernel", ignored=(errno.ESRCH, errno.ENODEV)):
             self._request(rtnl.RTM_DELROUTE, CHANGE, route_message(route))
 
-    def next_hop(self, address: IPv4Address | IPv6Address) -> NextHop | None:
+    def next_hop(
+        self, address: IPv4Address | IPv6Address, source: IPv4Address | IPv6Address | None = None
+    ) -> NextHop | None:
         """Where WireGuard's own packets to an address go. None if the route leads to this host itself, to several
-        hosts, or into an encapsulation. Raises `LocalError` if there is no route."""
+        hosts, or into an encapsulation. Raises `LocalError` if there is no route. Policy routing may depend on the
+        `source`."""
         family = AF_INET if address.version == 4 else AF_INET6
         without_zone = str(address).partition("%")[0]
-        query = message(rtmsg, family=family, dst_len=address.max_prefixlen, RTA_DST=without_zone, RTA_MARK=DIRECT_MARK)
+        origin = {} if source is None else {"src_len": source.max_prefixlen, "RTA_SRC": str(source)}
+        query = message(
+            rtmsg, family=family, dst_len=address.max_prefixlen, RTA_DST=without_zone, RTA_MARK=DIRECT_MARK, **origin
+        )
         with explained("find the route", str(address)):
             (route,) = self._request(rtnl.RTM_GETROUTE, GET, query)
         if route["type"] != _UNICAST or not route.get("oif") or route.get("via") or route.get("encap_type"):

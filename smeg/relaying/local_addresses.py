@@ -1,0 +1,70 @@
+"""Chooses the source address of the packets that the daemon sends from WireGuard's port.
+
+A server may have several addresses, and the kernel's routes prefer one of them. But a NAT or a stateful firewall
+accepts only packets from the address to which its host has sent. So packets leave from the local address at which the
+receiver's packets arrive, as WireGuard's own do.
+
+The daemon does not see the data of its own tunnels. So it may not know that address, for example after a restart, or
+may know several, because a member tests all published endpoints. A handshake then leaves from each candidate. The
+receiver ignores the copies, and its response shows which address works.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from itertools import islice
+
+from smeg.documents.endpoints import Endpoint
+
+MAX_CANDIDATES = 8
+"""The most addresses from which one packet is sent."""
+MAX_STRANGERS = 4096
+"""The most endpoints that are remembered besides those of members."""
+ROUTED = ""
+"""Stands for the source address that the kernel's routes choose."""
+
+
+class LocalAddresses:
+    def __init__(self, sources_for: Callable[[Endpoint], Iterable[str]] = lambda _: ()) -> None:
+        """`sources_for` lists the addresses of this host that can send to an endpoint, the routed one first."""
+        self._sources_for = sources_for
+        self._by_endpoint: dict[tuple[str, int], tuple[str, ...]] = {}
+        """The addresses at which each endpoint's packets have arrived, the latest first. Tuples hash faster than
+        endpoints, and each relayed packet needs two look-ups."""
+        self._by_host: dict[str, tuple[str]] = {}
+        """The latest address for each host. It stays right when a NAT changes the port."""
+        self._trim_above = MAX_STRANGERS
+        self.changes = 0
+        """Grows whenever the packets of a host arrive at another address than before."""
+
+    def arrived(self, source: Endpoint, local: str, in_session: bool) -> None:
+        """A packet has arrived at `local`. Unless it is `in_session`, it may be a test, so earlier addresses stay."""
+        key = source.host, source.port
+        known = self._by_endpoint.get(key, ())
+        if known == (local,):
+            return
+        self.changes += self.latest(source) not in (local, ROUTED)
+        earlier = () if in_session else (each for each in known if each != local)
+        self._by_endpoint[key] = (local, *earlier)[:MAX_CANDIDATES]
+        self._by_host[source.host] = (local,)
+
+    def latest(self, to: Endpoint) -> str:
+        """The source address for data."""
+        return (self._by_endpoint.get((to.host, to.port)) or self._by_host.get(to.host) or (ROUTED,))[0]
+
+    def candidates(self, to: Endpoint) -> Sequence[str]:
+        """The source addresses for relayed handshakes and for answers to probes."""
+        known = self._by_endpoint.get((to.host, to.port))
+        return known or tuple(islice(self._sources_for(to), MAX_CANDIDATES)) or (ROUTED,)
+
+    def for_own_packet(self, to: Endpoint) -> Sequence[str]:
+        """The routed address is always included, because this host may have moved since the last arrival."""
+        latest = self.latest(to)
+        return (latest,) if latest == ROUTED or latest in islice(self._sources_for(to), 1) else (latest, ROUTED)
+
+    def trim(self, is_member: Callable[[Endpoint], bool]) -> None:
+        """Forget the strangers if there are too many."""
+        if len(self._by_endpoint) > self._trim_above:
+            self._by_endpoint = {key: known for key, known in self._by_endpoint.items() if is_member(Endpoint(*key))}
+            self._by_host = {host: self._by_host[host] for host, _ in self._by_endpoint}
+            self._trim_above = len(self._by_endpoint) + MAX_STRANGERS
