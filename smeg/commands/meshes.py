@@ -155,6 +155,7 @@ class PortTest(TypedDict):
     member: str
     tcp: NotRequired[bool]
     udp: NotRequired[bool | None]
+    """Null if nothing arrived, but the member has not shown that it can send UDP."""
     outside: NotRequired[bool]
     """Whether the member is outside the network of this host."""
     ping: NotRequired[bool]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from enum import Enum
+from enum import Enum, IntEnum
 
 from msgspec import Struct
 
@@ -169,6 +169,15 @@ class DialBack(Struct, frozen=True):
     """The member's address in the mesh, if it also wants to know whether a ping reaches it there."""
 
 
+class UdpReach(IntEnum):
+    """How far a node has shown that it can send UDP."""
+
+    NONE = 0
+    PRIVATE = 1
+    """To private addresses only. A firewall may still block UDP to the internet."""
+    INTERNET = 2
+
+
 class DialBackResult(Struct, frozen=True):
     """The protocols by which a member was reached."""
 
@@ -190,6 +199,8 @@ class DialledBack(Struct, frozen=True):
     """None if the test was not possible, because the member has not proven that it is where its record says."""
     ping_answered: bool = False
     """Whether the member has answered a ping through the mesh."""
+    address: str = ""
+    """The address from which the member's connection to this node comes."""
 
 
 class HostsReached(Struct, frozen=True):

@@ -109,7 +109,9 @@ class DialBackAttempt:
         )
         if found is not None and reached:
             found = replace(found, unpublished=self._unpublished)
-        return m.DialledBack(request.mesh, request.member.key, request.number, found, self._ping_answered)
+        return m.DialledBack(
+            request.mesh, request.member.key, request.number, found, self._ping_answered, request.address
+        )
 
     def close(self) -> None:
         for udp in self._sockets.values():

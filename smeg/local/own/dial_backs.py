@@ -8,6 +8,9 @@
 A node is dialled only at ports that it publishes, and only at the address from which it has connected itself or, with
 IPv6, on the same link (`edges/gossip/proven_endpoints.py`). The rate is limited. So no member can have others send
 packets to a stranger. A member that may not be a peer is only pinged.
+
+A tester's own network may block UDP. So if only UDP fails, that counts only if the tester has a tunnel over UDP that
+reaches as far as the test. Otherwise the result is *doubtful*.
 """
 
 from __future__ import annotations
@@ -21,6 +24,7 @@ from smeg import messages as m
 from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.commands.meshes import PortTest, PortTests
 from smeg.core import Message
+from smeg.documents.endpoints import is_private
 from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret, x25519_public
 from smeg.documents.records import Record
 from smeg.gossip_versions import Since
@@ -36,6 +40,8 @@ network. It is empty if the test was not possible.
 
 If the node was reached at an address that it does not publish, the 4 or 16 bytes of the address follow. Nodes of
 release 2 ignore such a result."""
+DOUBTFUL_BYTES = 1
+"""A doubtful result only says whether the tester is on another network. Releases up to 6 take it for an empty one."""
 
 ROUND_TIMEOUT = 5.0
 """Seconds to wait for the answers, or more if this node's link is slow."""
@@ -104,6 +110,8 @@ class Round:
         self.ends_at = now + max(ROUND_TIMEOUT, round_trip.time_for(ROUND_TRIPS + 2)) if testers else now
         self.unanswered = list(testers)
         self.results: dict[NodeKey, m.DialBackResult] = {}
+        self.doubtful: dict[NodeKey, bool] = {}
+        """The testers with a doubtful result, and whether each is on another network."""
         self.decides_role = True
         self.tickets: list[int] = []
         """The requests of users that wait for the end of this round."""
@@ -130,6 +138,8 @@ class Round:
             self.ends_at = now
         if ping:
             self._pings[tester] = ping[0] != b"\0"
+        if len(result) == DOUBTFUL_BYTES:
+            self.doubtful[tester] = result != b"\0"
         if len(result) < RESULT_BYTES:
             return
         tcp, udp, outside = map(bool, result[:RESULT_BYTES])
@@ -141,7 +151,8 @@ class Round:
 
     def finish(self, members: Members, outdated_peers: list[str]) -> list[Message]:
         """Have the interface forget the keys of this round, and answer the users who wait."""
-        tests = [self._row(key, members[key].record.name) for key in self.results | self._pings if key in members]
+        testers = self.results | self.doubtful | self._pings
+        tests = [self._row(key, members[key].record.name) for key in testers if key in members]
         answer: PortTests = {
             "tests": sorted(tests, key=lambda row: row["member"]),
             "silent": sorted(members[key].record.name for key in self.unanswered if key in members),
@@ -155,6 +166,8 @@ class Round:
         if tester in self.results:
             row["tcp"], row["udp"] = self.results[tester].tcp, self.results[tester].udp
             row["outside"] = self.results[tester].outside
+        if tester in self.doubtful:
+            row["tcp"], row["udp"], row["outside"] = True, None, self.doubtful[tester]
         if tester in self._pings:
             row["ping"] = self._pings[tester]
         return row
@@ -181,12 +194,17 @@ class DialBacks:
         round_number = int.from_bytes(number, "big")
         return [m.DialBack(self._mesh, member, round_number, message.address, Secret(secret), message.line, pinged)]
 
-    def report_result(self, message: m.DialledBack, members: Members) -> list[Message]:
-        """Send the result of a test to the member."""
+    def report_result(
+        self, message: m.DialledBack, members: Members, reach: m.UdpReach = m.UdpReach.INTERNET
+    ) -> list[Message]:
+        """Send the result of a test to the member. `reach` is how far this node's own tunnels get over UDP."""
         result = message.found
         octets = bytes((result.tcp, result.udp, result.outside)) if result is not None else b""
         if result is not None and result.unpublished:
             octets += ip_address(result.unpublished).packed
+        needed = m.UdpReach.PRIVATE if is_private(message.address) else m.UdpReach.INTERNET
+        if result is not None and result.tcp and not result.udp and reach < needed:
+            octets = bytes((result.outside,))
         items = [message.number.to_bytes(NUMBER_BYTES, "big"), octets]
         member = members.get(message.member)
         if member is not None and member.record.protocol >= Since.PINGS:

@@ -18,6 +18,7 @@ from math import inf
 from random import Random
 
 from smeg import messages as m
+from smeg.backoff import Backoff
 from smeg.core import Message
 from smeg.documents.endpoints import is_private, may_be_public_ipv4
 from smeg.documents.keys import Entropy, NodeKey
@@ -37,6 +38,8 @@ NEW_ENDPOINTS_KNOWN_AFTER = 2.0
 """Seconds until the testers know this node's new endpoints."""
 LEAST_INTERVAL = 15.0
 """Seconds from one round until a restored connection may cause the next."""
+DOUBT_RETRIES = (2.0, 30.0)
+"""The least and the most seconds until a round is repeated that doubtful results have left undecided."""
 STAND_IN_AFTER = 60.0
 """Seconds without a living peer after which a client acts as a peer, because somebody has to let others in."""
 ASKERS_PER_NEW_PEER = 8
@@ -168,6 +171,7 @@ class Reachability:
         self._entropy = entropy
         self._testers = Testers(own, random)
         self._hysteresis = Hysteresis()
+        self._doubt_backoff = Backoff(None, *DOUBT_RETRIES, 2 * DOUBT_RETRIES[1])
         self._stand_in = StandIn(self._testers)
         self._mesh = mesh
         self._round: Round | None = None
@@ -297,6 +301,8 @@ class Reachability:
             self._stand_in.end()
         if self.enabled:
             wait = self._hysteresis.count_round(outcome, now, from_outside=bool(outside))
+            if ended.doubtful and not outside:
+                wait = min(wait, self._doubt_backoff.failed(now))
             self._next_round_at = now + wait * self._random.uniform(1.0, 1.1)
         self._update_nat_address(ended, outcome, now)
 
@@ -308,7 +314,7 @@ class Reachability:
             # A public address is preferred, because only the router's neighbours can reach a private one.
             self.nat_address = max(addresses, key=lambda address: (is_public(address), addresses.count(address)))
         elif self.nat_address is not None and outcome is not Outcome.DIALLABLE:
-            has_moved = not ended.results and not ended.unanswered
+            has_moved = not (ended.results or ended.doubtful or ended.unanswered)
             if has_moved or self._hysteresis.accepted is not Outcome.DIALLABLE:
                 self.nat_address = None
             if has_moved:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable
 from random import Random
 
@@ -80,6 +81,8 @@ class Wire:
         self.replies: list[tuple[int, object]] = []
         self.asked = b""
         """The member that dials back."""
+        self.address = "192.0.2.1"
+        self.reach: dict[bytes, m.UdpReach] = defaultdict(lambda: m.UdpReach.INTERNET)
 
     def know(self, message: m.MembersChanged) -> None:
         self.asker.update(message, self.now)
@@ -107,14 +110,16 @@ class Wire:
                 self.expected = message.keys
             if not isinstance(message, m.SendMember):
                 continue
-            asked = m.Received(MESH.id, message.channel, NODES[0].key, b"", message.payload, "192.0.2.1")
+            asked = m.Received(MESH.id, message.channel, NODES[0].key, b"", message.payload, self.address)
             for attempt in self.others[message.to].start_test(asked, self.members, self.now):
                 assert isinstance(attempt, m.DialBack)
                 assert x25519_public(attempt.secret) in self.expected
                 self.dialled += 1
                 self.asked = message.to
-                found = m.DialledBack(MESH.id, NODES[0].key, attempt.number, self.dial(attempt), bool(attempt.pinged))
-                for answer in self.others[message.to].report_result(found, self.members):
+                found = m.DialledBack(
+                    MESH.id, NODES[0].key, attempt.number, self.dial(attempt), bool(attempt.pinged), attempt.address
+                )
+                for answer in self.others[message.to].report_result(found, self.members, self.reach[message.to]):
                     assert isinstance(answer, m.SendMember)
                     back = m.Received(MESH.id, answer.channel, message.to, b"", answer.payload)
                     self.asker.add_answer(back, self.now)
@@ -151,6 +156,51 @@ def test_after_a_reload_a_client_soon_becomes_a_peer_although_one_of_two_testers
     wire.asker.endpoints_changed(wire.now)
     wire.run(30)
     assert wire.asker.outcome is Outcome.DIALLABLE
+
+
+@pytest.mark.parametrize(
+    ("address", "reach", "tcp", "outcome"),
+    [
+        ("192.0.2.1", m.UdpReach.NONE, True, Outcome.DIALLABLE),
+        ("192.0.2.1", m.UdpReach.PRIVATE, True, Outcome.DIALLABLE),
+        ("2001:db8::1", m.UdpReach.PRIVATE, True, Outcome.DIALLABLE),
+        ("10.1.0.1", m.UdpReach.NONE, True, Outcome.DIALLABLE),
+        ("10.1.0.1", m.UdpReach.PRIVATE, True, Outcome.NO_UDP),
+        ("192.0.2.1", m.UdpReach.NONE, False, Outcome.NEITHER),
+    ],
+)
+def test_lost_udp_counts_only_if_the_tester_can_send_udp_that_far(
+    address: str, reach: m.UdpReach, tcp: bool, outcome: Outcome
+) -> None:
+    wire = Wire(lambda _: m.DialBackResult(tcp, False, True))
+    wire.address, wire.reach = address, dict.fromkeys(wire.others, reach)
+    wire.know(members(*NODES[:3]))
+    wire.run(300)
+    assert wire.asker.outcome is outcome
+
+
+def test_a_doubtful_result_is_shown_and_repeated_until_the_tester_can_send_udp() -> None:
+    wire = Wire(lambda _: m.DialBackResult(True, False, True))
+    wire.reach[NODES[1].key] = m.UdpReach.NONE
+    wire.asker.resume(Outcome.DIALLABLE, "192.0.2.1")
+    wire.know(members(*NODES[:2]))
+    wire.run(HOUR)
+    assert wire.asker.nat_address == "192.0.2.1"
+    wire.pass_on(wire.asker.test_for_user(7, wire.now))
+    wire.run(1)
+    ((_, answer),) = wire.replies
+    assert answer["tests"] == [{"member": "n1", "tcp": True, "udp": None, "outside": True, "ping": True}]
+    wire.reach[NODES[1].key] = m.UdpReach.INTERNET
+    wire.run(40)
+    assert wire.asker.outcome is Outcome.NO_UDP
+
+
+def test_testers_without_udp_do_not_outvote_one_that_gets_through() -> None:
+    wire = Wire(lambda _: m.DialBackResult(True, wire.asked == NODES[1].key, True))
+    wire.reach |= {node.key: m.UdpReach.NONE for node in NODES[2:]}
+    wire.know(members(*NODES[:4]))
+    wire.run(5)
+    assert wire.asker.last_outcome is Outcome.DIALLABLE
 
 
 def test_inconclusive_rounds_are_repeated_only_a_few_times() -> None:
